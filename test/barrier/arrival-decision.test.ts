@@ -141,7 +141,7 @@ describe.each(fates)('a withdrawal %s', (_, strike) => {
 });
 
 describe('a round', () => {
-  // guarantees.md: A death is told
+  // guarantees.md: member-crash
   it('is broken by a party that dies, for all, and the next one is clean', async () => {
     await using world = await World.open();
     world.allowKeys(cyclicAt('b'));
@@ -165,7 +165,7 @@ describe('a round', () => {
     await expectClean(world, [a, c, d, e]);
   });
 
-  // guarantees.md: Together or not at all
+  // guarantees.md: barrier-agreement
   it('trips although the last one dies before it could say so', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
@@ -182,7 +182,7 @@ describe('a round', () => {
     if (c) await expectClean(world, [a, c]);
   });
 
-  // guarantees.md: Together or not at all
+  // guarantees.md: barrier-agreement
   it('that has tripped is so also for one who gives up meanwhile', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
@@ -201,7 +201,7 @@ describe('a round', () => {
     await expectClean(world, [a, b]);
   });
 
-  // guarantees.md: Together or not at all
+  // guarantees.md: barrier-agreement
   it('does not trip if one gives up while the proposal is on its way', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world, 2);
@@ -243,7 +243,7 @@ describe('a round', () => {
     await expectClean(world, [a, b, c]);
   });
 
-  // guarantees.md: A party crashes
+  // guarantees.md: party-crash
   it('goes on without one that came and died where nobody saw it', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
@@ -296,7 +296,7 @@ describe('a round', () => {
     },
   );
 
-  // guarantees.md: Parties outlast the store
+  // guarantees.md: barrier-outage
   it('is not held up by compactions, broken streams and watches that lag', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
@@ -369,7 +369,7 @@ describe('a round', () => {
     await expectClean(world, [a, b, c]);
   });
 
-  // guarantees.md: Parties outlast the store
+  // guarantees.md: barrier-outage
   it('is left by who gives up while the store is full; who comes then is refused', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
@@ -420,7 +420,7 @@ describe('a round', () => {
     await leaveAlone();
   });
 
-  // guarantees.md: A party crashes
+  // guarantees.md: party-crash
   it('leaves no more than a few keys however many rounds follow each other', async () => {
     await using world = await World.open();
     const members = await three(world);

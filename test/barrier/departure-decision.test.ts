@@ -62,7 +62,7 @@ describe.each(fates)('leaving by a request %s', (_, strike) => {
 });
 
 describe('a round that is inside', () => {
-  // guarantees.md: A round inside is closed
+  // guarantees.md: round-closed
   it('hears when it leaves of a death that nobody saw, and of nobody else', async () => {
     await using world = await World.open();
     const all = await inside(world, 4);
@@ -97,7 +97,7 @@ describe('a round that is inside', () => {
     await expectClean(world, all);
   });
 
-  // guarantees.md: A round inside is closed
+  // guarantees.md: round-closed
   it('includes one that died after the round had tripped, and had not heard of it', async () => {
     await using world = await World.open();
     world.allowKeys(doubleAt('b'));
@@ -157,7 +157,7 @@ describe('a round that is inside', () => {
     await expectClean(world, all);
   });
 
-  // guarantees.md: A round inside is closed
+  // guarantees.md: round-closed
   it('is told to stop when its Conclave closes, which waits for the callback', async () => {
     await using world = await World.open();
     const [a, b] = await members(world, 2);
@@ -246,7 +246,7 @@ describe('a round that is inside', () => {
     await expectClean(world, all);
   });
 
-  // guarantees.md: A round inside is closed
+  // guarantees.md: round-closed
   it('cannot be joined, and an attempt does it no harm', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);

@@ -90,7 +90,7 @@ describe.each(fates)('a request %s', (_, strike) => {
 });
 
 describe('who waits at a gate', () => {
-  // guarantees.md: A gate that was open lets pass
+  // guarantees.md: gate-open
   it('passes although it was closed again before that was seen', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
@@ -147,7 +147,7 @@ describe('who waits at a gate', () => {
     ]);
   });
 
-  // guarantees.md: A gate that was open lets pass
+  // guarantees.md: gate-open
   it('passes when a crashed process has closed it while it was alive', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, 5_000), await opened(world)];
@@ -263,7 +263,7 @@ describe('a latch', () => {
     await latch.reset();
   });
 
-  // guarantees.md: A latch counts each id once
+  // guarantees.md: latch-counts-once
   it('counts who has arrived and crashed', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, 5_000), await opened(world)];
@@ -278,7 +278,7 @@ describe('a latch', () => {
     await latch.reset();
   });
 
-  // guarantees.md: A latch counts each id once
+  // guarantees.md: latch-counts-once
   it('does not count for the next latch what a crashed process had sent for this one', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];

@@ -86,7 +86,7 @@ describe("a gate that is a barrier of Go's", { timeout: 3 * guardMs }, () => {
     }
   });
 
-  // guarantees.md: A gate that was open lets pass
+  // guarantees.md: gate-open
   it('lets theirs pass when we open it, also those that came long after it was closed, whoever has closed it', async () => {
     await using theirs = await program();
     await using others = await program();

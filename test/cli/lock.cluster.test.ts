@@ -78,7 +78,7 @@ describe('conclave lock', () => {
     expect(await next.ended).toMatchObject({ status: 0, stdout: 'my turn\n' });
   });
 
-  // guarantees.md: A process crashes
+  // guarantees.md: process-crash
   it('passes signals on to the command, whose status counts, and releases at once', async () => {
     const script = 'trap "echo asked to stop; exit 9" TERM; echo ready; while :; do sleep 0.05; done';
     await using program = lock(['--ttl', '60s'], 'sh', '-c', script);

@@ -53,8 +53,8 @@ async function revokeLeaseOf(key: string): Promise<void> {
   await cluster.etcdctl('lease', 'revoke', /([0-9a-f]+)-\d+$/.exec(key)![1]!);
 }
 
-// guarantees.md: Somebody takes it away
-// operations.md: Runbooks
+// guarantees.md: force-release
+// operations.md: runbooks
 it('kills the command at once when its lease is revoked: somebody else may hold the lock', async () => {
   await using held = await holdUnder(stubborn);
   const { program, pid, key } = held;
@@ -66,7 +66,7 @@ it('kills the command at once when its lease is revoked: somebody else may hold 
   expect(isRunning(pid)).toBe(false);
 });
 
-// guarantees.md: Somebody takes it away
+// guarantees.md: force-release
 it('kills the command at once when its ticket is found removed', async () => {
   await using held = await holdUnder(stubborn);
   const { program, key } = held;
@@ -77,7 +77,7 @@ it('kills the command at once when its ticket is found removed', async () => {
   expect(stderr).toContain('was removed by somebody else');
 });
 
-// guarantees.md: The network splits
+// guarantees.md: network-partition
 it('asks the command to stop when etcd is silent for too long; 76 wins over its status', async () => {
   await using held = await holdUnder(obedient);
   const { program } = held;
@@ -98,7 +98,7 @@ it('kills a command that does not stop when it is asked to', async () => {
   expect(isRunning(pid)).toBe(false);
 });
 
-// guarantees.md: A process is paused
+// guarantees.md: process-pause
 it('kills the command at once when it wakes up too late itself', async () => {
   await using held = await holdUnder(stubborn);
   const { program, pid, key } = held;

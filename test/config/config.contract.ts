@@ -124,7 +124,7 @@ export function configContract(start: () => Promise<Backend>): void {
       await problems.stop();
     });
 
-    // guarantees.md: No change is overwritten unseen
+    // guarantees.md: no-lost-update
     it('is not overwritten by who has not seen the latest', async () => {
       const place = newPlace();
       const { one, other, raw } = at(place);
@@ -175,7 +175,7 @@ export function configContract(start: () => Promise<Backend>): void {
   });
 
   describe.each(places)('settings %s', (_, newPlace) => {
-    // guarantees.md: Settings belong together
+    // guarantees.md: consistent-settings
     it('are known as they were at one revision, each checked by itself', async () => {
       const place = newPlace();
       const settings = stage.one.settings(place, { schema: limits });

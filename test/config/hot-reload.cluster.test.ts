@@ -43,7 +43,7 @@ describe('a running program', () => {
   });
   afterAll(() => cluster.dispose());
 
-  // guarantees.md: The last good value stays
+  // guarantees.md: last-good-value
   it('goes by its present configuration on etcd, and ignores a bad value', async () => {
     const [endpoint = ''] = cluster.endpoints;
     const child: ChildProcess = spawn(process.execPath, [program, endpoint]);

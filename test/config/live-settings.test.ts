@@ -8,7 +8,7 @@ const at = 'conclave/config/s/';
 const good = (rate: number): string => JSON.stringify({ rate });
 
 describe('live settings', () => {
-  // guarantees.md: The last good value stays
+  // guarantees.md: last-good-value
   it('keep the last good value of one that went bad, but not of one that was deleted and put again', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -42,7 +42,7 @@ describe('live settings', () => {
     expect([...settings.current.keys()]).toEqual([]);
   });
 
-  // guarantees.md: The last good value stays
+  // guarantees.md: last-good-value
   it('tell of each bad value once, also over compactions, and of nothing that has not changed', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -85,7 +85,7 @@ describe('live settings', () => {
       }
   });
 
-  // guarantees.md: No change is overwritten unseen
+  // guarantees.md: no-lost-update
   it('are followed by one read and one watch, and written under the same guards as a value', async () => {
     await using world = await World.open();
     const client = await world.client();

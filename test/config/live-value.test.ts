@@ -43,7 +43,7 @@ describe('a live value', () => {
     await changes.return();
   });
 
-  // guarantees.md: Away is not gone
+  // guarantees.md: config-outage
   it('stays as it is while the store is away, and says for how long it may be out of date', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -70,7 +70,7 @@ describe('a live value', () => {
     await seen.stop();
   });
 
-  // guarantees.md: Away is not gone
+  // guarantees.md: config-outage
   it('waits for a store that is away, as long as it may', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -96,7 +96,7 @@ describe('a live value', () => {
     expect(await stored(world)).toBe(1);
   });
 
-  // guarantees.md: Values come in order
+  // guarantees.md: value-order
   it('skips what was compacted away, ends at the latest, and repeats neither value nor problem', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -129,7 +129,7 @@ describe('a live value', () => {
     await Promise.all([seen.stop(), problems.stop()]);
   });
 
-  // guarantees.md: Values come in order
+  // guarantees.md: value-order
   it('is told to a slow reader as it was, but no more than 64 changes of it, the latest always', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -150,7 +150,7 @@ describe('a live value', () => {
     await late.stop();
   });
 
-  // guarantees.md: Values come in order
+  // guarantees.md: value-order
   it('is not told twice to a reader that has been spared what was between', async () => {
     await using world = await World.open();
     const value = (await world.client()).config<number>('c', { fallback: 0 });
@@ -165,7 +165,7 @@ describe('a live value', () => {
     expect(told.filter((each, i) => each === told[i - 1])).toEqual([]);
   });
 
-  // guarantees.md: Away is not gone
+  // guarantees.md: config-outage
   it('says that it may not be read any more, keeps the last value, and goes on when it may', async () => {
     await using world = await World.open();
     const client = await world.client();

@@ -119,7 +119,7 @@ describe('a counter', () => {
     expect(await stored(world)).toBe('20');
   });
 
-  // guarantees.md: Done once, and told
+  // guarantees.md: transaction-once
   it('counts once what was under way when the session got lost', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 6_000 });

@@ -72,7 +72,7 @@ describe('ids', () => {
     expect([fault.hasFired, new Set(all).size]).toEqual([true, all.length]);
   });
 
-  // guarantees.md: No id is given twice
+  // guarantees.md: unique-ids
   it('that a crashed process had in reserve are never given to another', async () => {
     await using world = await World.open();
     const [one, other] = [await stage(world), await stage(world)];

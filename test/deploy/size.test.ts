@@ -87,14 +87,14 @@ function expectAbout(cost: Cost, expected: Cost): void {
   }
 }
 
-// size.md: What a process costs while nothing happens
+// size.md: idle-cost
 it('a process that waits costs what docs/reference/size.md says', { timeout: 60_000 }, async () => {
   const documented = documentedCosts();
   expect([...documented.keys()]).toEqual(Object.keys(occupations));
   for (const [name, expected] of documented) expectAbout(await costOf([name], 16), expected);
 });
 
-// size.md: What a process costs while nothing happens
+// size.md: idle-cost
 it(`each of ${clients} processes costs as much as each of a few`, { timeout: 3_600_000 }, async () => {
   const documented = [...documentedCosts().values()];
   const mean = (what: keyof Cost): number =>

@@ -6,7 +6,7 @@ import { isTake, lineUp, Observer, outcome, ticketsOf, warm } from './fixture.js
 const take = { method: 'txn', where: isTake } as const;
 
 describe('a candidate', () => {
-  // guarantees.md: A lost candidate never leads
+  // guarantees.md: lost-candidate
   it('whose lease is revoked while it waits rejects at once, while the older leader still leads', async () => {
     await using world = await World.open();
     const [leader, dead] = [await world.client(), await world.client()];
@@ -21,7 +21,7 @@ describe('a candidate', () => {
     expect(await lineUp(leader.election('e'))).toEqual(['a']);
   });
 
-  // guarantees.md: A lost candidate never leads
+  // guarantees.md: lost-candidate
   it('whose lease was revoked is never crowned, though the leader resigns before it has heard of that', async () => {
     await using world = await World.open();
     const [leader, dead, last] = [await world.client(), await world.client(), await world.client()];
@@ -44,7 +44,7 @@ describe('a candidate', () => {
     await observer.stop();
   });
 
-  // guarantees.md: A lost candidate never leads
+  // guarantees.md: lost-candidate
   it('rejects at its own deadline when the store is out of reach, whoever leads', async () => {
     await using world = await World.open();
     const leader = await world.client({ sessionTtlMs: 60_000 });
@@ -76,7 +76,7 @@ describe('a candidate', () => {
     expect(await waiting).toBeInstanceOf(ConflictError);
   });
 
-  // guarantees.md: A lost candidate never leads
+  // guarantees.md: lost-candidate
   it('that was stopped past its deadline, and wakes up first in line, is not crowned', async () => {
     await using world = await World.open();
     const [leader, stopped] = [await world.client({ sessionTtlMs: 60_000 }), await world.client()];
@@ -115,7 +115,7 @@ describe('a candidate', () => {
     await world.run(next.resign());
   });
 
-  // guarantees.md: A leader crashes
+  // guarantees.md: leader-crash
   it('leads after a leader that crashed, once its lease has ended, and keeps its place over a change of the store', async () => {
     await using world = await World.open();
     const [crashed, next, last] = [await world.client(), await world.client(), await world.client()];
@@ -137,7 +137,7 @@ describe('a candidate', () => {
     await (await third).resign();
   });
 
-  // guarantees.md: Changes of leader are compacted away
+  // guarantees.md: election-compaction
   it('is crowned although its watch was compacted away, or is late', async () => {
     await using world = await World.open();
     const leader = await world.client({ sessionTtlMs: 60_000 });
@@ -290,7 +290,7 @@ describe('a resignation', () => {
 });
 
 describe('a leader', () => {
-  // guarantees.md: A leader crashes
+  // guarantees.md: leader-crash
   it('hears of its loss before the next one is crowned', async () => {
     await using world = await World.open();
     const [cut, other] = [await world.client({ sessionTtlMs: 5_000 }), await world.client()];

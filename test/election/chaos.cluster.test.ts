@@ -40,8 +40,8 @@ afterAll(async () => {
   await run[Symbol.asyncDispose]();
 });
 
-// guarantees.md: One leader
-// guarantees.md: Observers miss nothing
+// guarantees.md: one-leader
+// guarantees.md: observers-complete
 it(
   'there is one leader at a time, and five observers see one history of leaders, while leaders and members are killed and stopped and the past is compacted',
   { timeout: ChaosRun.timeoutMs },

@@ -67,7 +67,7 @@ function isPending(promise: Promise<unknown>): Promise<boolean> {
 }
 
 describe('lead', () => {
-  // guarantees.md: One callback at a time
+  // guarantees.md: one-leader-callback
   it('resigns only after its callback has settled, and campaigns again after the pause', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -119,7 +119,7 @@ describe('lead', () => {
     await busy;
   });
 
-  // guarantees.md: One callback at a time
+  // guarantees.md: one-leader-callback
   it('tells its callback to stop with the reason of its signal, while it still leads, then waits for it', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -164,7 +164,7 @@ describe('lead', () => {
     expect(await outcome(leading)).toBeUndefined();
   });
 
-  // guarantees.md: One callback at a time
+  // guarantees.md: one-leader-callback
   it('resolves after drainTimeoutMs, and leaves the key to a callback that still runs until it ends', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -377,7 +377,7 @@ describe('lead', () => {
 });
 
 describe('lead, when the leadership is lost,', () => {
-  // guarantees.md: One callback at a time
+  // guarantees.md: one-leader-callback
   it('waits for its callback, and then campaigns again in a new session', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -517,8 +517,8 @@ describe('lead, when the leadership is lost,', () => {
     }
   });
 
-  // guarantees.md: One callback at a time
-  // operations.md: Runbooks
+  // guarantees.md: one-leader-callback
+  // operations.md: runbooks
   it('goes on after its store was away for minutes', async () => {
     await using world = await World.open();
     const client = await world.client();

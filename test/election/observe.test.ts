@@ -4,7 +4,7 @@ import { World } from '../../src/testing/index.js';
 import { lineUp, Observer, outcome } from './fixture.js';
 
 describe('observe', () => {
-  // guarantees.md: Observers miss nothing
+  // guarantees.md: observers-complete
   it('tells of nobody, of a leader, of every value it proclaims, and of nobody again', async () => {
     await using world = await World.open();
     const observer = new Observer((await world.client()).election('e'));
@@ -66,7 +66,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  // guarantees.md: Observers miss nothing
+  // guarantees.md: observers-complete
   it('misses no change although a candidate beside it knows more already', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client(), await world.client()];
@@ -87,7 +87,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  // guarantees.md: Observers miss nothing
+  // guarantees.md: observers-complete
   it('misses no change between what it reads at first and its watch', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client(), await world.client()];
@@ -105,7 +105,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  // guarantees.md: Observers miss nothing
+  // guarantees.md: observers-complete
   it('misses no change while the store is away, and tells of it in order when it is back', async () => {
     await using world = await World.open();
     const [one, away] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
@@ -143,7 +143,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  // guarantees.md: Changes of leader are compacted away
+  // guarantees.md: election-compaction
   it('may leave out what was compacted away, and invents nothing', async () => {
     await using world = await World.open();
     const [one, away] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
@@ -220,7 +220,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  // guarantees.md: Observers miss nothing
+  // guarantees.md: observers-complete
   it('lets a slow reader fall behind by thousands, without keeping them all, and leaves out none', async () => {
     await using world = await World.open();
     const [one, slow] = [await world.client(), await world.client()];
@@ -244,7 +244,7 @@ describe('observe', () => {
     await leadership.resign();
   });
 
-  // guarantees.md: Observers miss nothing
+  // guarantees.md: observers-complete
   it('never goes backwards, and tells nothing twice, whatever happens to its streams', async () => {
     await using world = await World.open({ seed: 7 });
     const [one, two] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];

@@ -35,7 +35,7 @@ async function lineOf(world: World): Promise<readonly string[]> {
 }
 
 describe('priority', () => {
-  // guarantees.md: A leader gives way to nobody
+  // guarantees.md: no-preemption
   it('overtakes lower ones that wait, and never the leader', async () => {
     await using world = await World.open();
     const { leadership, waiting } = await standing(world, undefined, 0, -1, 5);
@@ -68,7 +68,7 @@ describe('priority', () => {
     }
   });
 
-  // guarantees.md: A leader gives way to nobody
+  // guarantees.md: no-preemption
   it('costs one write for each that gives way, and then there is quiet', async () => {
     await using world = await World.open();
     await standing(world, 0, 0, 0, 0, 0);
@@ -101,7 +101,7 @@ describe('priority', () => {
     expect(await lineOf(world)).toEqual(['leader', ...priorities.reverse().map((p) => `p${p}`)]);
   });
 
-  // guarantees.md: A leader gives way to nobody
+  // guarantees.md: no-preemption
   it('makes no leader give way, also one that leads before it has noticed', async () => {
     await using world = await World.open();
     const { clients, leadership, waiting } = await standing(world, 0);
@@ -236,7 +236,7 @@ describe('a candidate that gives way', () => {
     await next;
   });
 
-  // guarantees.md: An election has no space
+  // guarantees.md: election-quota
   it('and finds that the store has no space for a new ticket rejects, and leaves nothing', async () => {
     await using world = await World.open();
     const { clients, leadership, waiting } = await standing(world, 0);

@@ -15,7 +15,7 @@ async function leading(world: World): Promise<{ client: Conclave; leadership: Le
 }
 
 describe('proclaim', () => {
-  // guarantees.md: Proclaim keeps the place
+  // guarantees.md: proclaim-keeps-position
   it('keeps the place, the token, the guard and the lease', async () => {
     await using world = await World.open();
     const { leadership } = await leading(world);
@@ -72,7 +72,7 @@ describe('proclaim', () => {
     await leadership.resign();
   });
 
-  // guarantees.md: Proclaim keeps the place
+  // guarantees.md: proclaim-keeps-position
   it('that lands late does not overwrite a newer one', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
@@ -104,7 +104,7 @@ describe('proclaim', () => {
     await observer.stop();
   });
 
-  // guarantees.md: Proclaim keeps the place
+  // guarantees.md: proclaim-keeps-position
   it('that lands late brings no resigned leader back', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
@@ -151,7 +151,7 @@ describe('proclaim', () => {
     await observer.stop();
   });
 
-  // guarantees.md: An election has no space
+  // guarantees.md: election-quota
   it('is refused while the store is over its quota; what lands after all is overwritten by the next', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);

@@ -74,7 +74,7 @@ async function expectTakeover(
 }
 
 describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
-  // guarantees.md: A leader crashes
+  // guarantees.md: leader-crash
   it('that is killed is followed by the next one when its lease has ended', async () => {
     const { leader, led, next } = await contest();
     const killedAt = performance.now();
@@ -98,7 +98,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
     }
   });
 
-  // guarantees.md: One leader
+  // guarantees.md: one-leader
   it('that was stopped past its TTL finds out at its first look, when another one leads, and is refused', async () => {
     const { leader, led, next } = await contest();
     await using stopped = leader;
@@ -119,7 +119,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
     expect(await election.leader()).toMatchObject({ value: 'new' });
   });
 
-  // guarantees.md: A leader crashes
+  // guarantees.md: leader-crash
   it('that is cut off from etcd has given up when the next one leads, and is refused afterwards', async () => {
     const proxies = await Promise.all(cluster.endpoints.map((endpoint) => Proxy.start(endpoint)));
     const endpoints = proxies.map(({ endpoint }) => endpoint);
@@ -153,7 +153,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
     }
   });
 
-  // guarantees.md: One leader
+  // guarantees.md: one-leader
   it('that resigns is followed by the next one at once: by a delete, while its lease stands', async () => {
     await using session = await conclave.withSession({ ttlMs: 600_000 });
     const old = await session.election(name).campaign('old');

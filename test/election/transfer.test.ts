@@ -41,7 +41,7 @@ async function wishOf(world: World): Promise<string | undefined> {
 }
 
 describe('transferTo', () => {
-  // guarantees.md: A transfer happens or leaves no trace
+  // guarantees.md: atomic-transfer
   it('gives the leadership to the one that is named; the others give way once and stay behind it', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
@@ -86,7 +86,7 @@ describe('transferTo', () => {
     await (await b.crowned).resign();
   });
 
-  // guarantees.md: A transfer happens or leaves no trace
+  // guarantees.md: atomic-transfer
   it('is not stopped by priority, of those before the one named and of those behind', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
@@ -141,7 +141,7 @@ describe('transferTo', () => {
     expect(await wishOf(world)).toBeUndefined();
   });
 
-  // guarantees.md: A transfer happens or leaves no trace
+  // guarantees.md: atomic-transfer
   it('rejects when its time is up, or its signal aborts; the leader stays, and its wish is withdrawn', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
@@ -200,7 +200,7 @@ describe('transferTo', () => {
     expect(await transferring).toBeInstanceOf(HoldLostError);
   });
 
-  // guarantees.md: A leader crashes
+  // guarantees.md: leader-crash
   it('waits for a crashed candidate in between until its lease has ended', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
@@ -401,7 +401,7 @@ describe('the note of a transfer', () => {
     await (await b.crowned).resign();
   });
 
-  // guarantees.md: A transfer happens or leaves no trace
+  // guarantees.md: atomic-transfer
   it('that lands late, after it was withdrawn, bothers nobody', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
@@ -438,8 +438,8 @@ describe('the note of a transfer', () => {
 });
 
 describe('transferTo from within lead', () => {
-  // guarantees.md: A transfer happens or leaves no trace
-  // guarantees.md: One callback at a time
+  // guarantees.md: atomic-transfer
+  // guarantees.md: one-leader-callback
   it('tells the callback to stop and resolves; the leadership passes on when that has ended', async () => {
     await using world = await World.open();
     const client = await world.client();

@@ -195,7 +195,7 @@ describe('a password that is not given', () => {
     expect(ends[0]!.detail).toContain('authentication took longer than 50 ms');
   });
 
-  // operations.md: Credentials
+  // operations.md: credentials
   it('since its function fails, is reported with the reason, and asked for again by the next call', async () => {
     let calls = 0;
     const password = (): string => {

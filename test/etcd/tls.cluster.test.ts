@@ -107,7 +107,7 @@ describe('with TLS', () => {
     await client.call('get', get('k'));
   }, 20_000);
 
-  // operations.md: Credentials
+  // operations.md: credentials
   it('a function is asked for certificates at each new connection, so that they can be replaced', async () => {
     await using proxy = await Proxy.start(endpoint);
     const authorities = [theirs.authority.cert, ours.authority.cert, ours.authority.cert];

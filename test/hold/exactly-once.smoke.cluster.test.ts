@@ -75,7 +75,7 @@ function mend(): void {
   transport.onCall = transport.onAnswer = () => {};
 }
 
-// guarantees.md: A resize is done once
+// guarantees.md: resize-once
 it('what was done once on etcd before its session ended is known to be done', async () => {
   const { doing } = await beginAndEnd('answer');
   await admin.put('other', 'later');

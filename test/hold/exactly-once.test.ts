@@ -130,7 +130,7 @@ describe('a transaction that the network doubles', () => {
     await expectOnce(world);
   });
 
-  // guarantees.md: An item is put once and taken by one
+  // guarantees.md: recipe-queue-once
   it('is done once, though somebody undoes it before its copy comes', async () => {
     await using world = await World.open();
     await using at = await stage(world);
@@ -246,7 +246,7 @@ describe.each(ends)('a transaction whose session %s while its outcome is open', 
 });
 
 describe('a transaction whose session is lost by the clock while its outcome is open', () => {
-  // guarantees.md: A resize is done once
+  // guarantees.md: resize-once
   it('is not done again when it arrives after that, while the lease still lives', async () => {
     await using world = await World.open();
     await using at = await stage(world);

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { connect } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 
-// operations.md: Probes
+// operations.md: probes
 it('of a Conclave without a session: connected, to which member, and no session', async () => {
   await using world = await World.open();
   const client = await world.client();
@@ -15,7 +15,7 @@ it('of a Conclave without a session: connected, to which member, and no session'
   expect(world.calls(client)).toMatchObject([{ method: 'get' }]);
 });
 
-// operations.md: Probes
+// operations.md: probes
 it('tells how long its session can go without a renewal, and nothing once it is lost', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 10_000 });
@@ -70,7 +70,7 @@ it('tells how long this process did not run meanwhile', async () => {
   expect((await asked).lagMs).toBe(395); // a timer was due 5 ms later
 });
 
-// operations.md: Probes
+// operations.md: probes
 it('tells the same of a process that computes', async () => {
   await using conclave = await connect('memory:');
   const asked = conclave.health();

@@ -17,8 +17,8 @@ beforeAll(async () => {
 
 afterAll(() => run[Symbol.asyncDispose]());
 
-// guarantees.md: One holder
-// guarantees.md: Guarded writes
+// guarantees.md: one-holder
+// guarantees.md: guarded-writes
 it(
   'nobody overlaps and no increment is lost while members and clients are killed and stopped',
   { timeout: ChaosRun.timeoutMs },
@@ -38,7 +38,7 @@ it(
   },
 );
 
-// guarantees.md: Guarded writes
+// guarantees.md: guarded-writes
 it('the same checks find what happens without the fence', { timeout: 2 * guardMs }, async () => {
   await using crowd = run.crowd({ ...job, isFenced: false });
   await run.observer.store.remove(counter);

@@ -25,8 +25,8 @@ afterAll(async () => {
 const client = (): Promise<Client> => Client.connect({ endpoints: cluster.endpoints, sessionTtlMs });
 
 describe('a holder', () => {
-  // guarantees.md: A process crashes
-  // operations.md: Shutdown
+  // guarantees.md: process-crash
+  // operations.md: shutdown
   it(
     'that is killed leaves the lock to the next one, when its lease ends',
     { timeout: guardMs },
@@ -46,7 +46,7 @@ describe('a holder', () => {
     },
   );
 
-  // guarantees.md: A process is paused
+  // guarantees.md: process-pause
   it(
     'that was stopped past its TTL finds out at the first look, and its writes are refused',
     { timeout: 2 * guardMs },
@@ -87,7 +87,7 @@ describe('a holder', () => {
 });
 
 describe('a waiter whose lease is revoked', () => {
-  // guarantees.md: Somebody takes it away
+  // guarantees.md: force-release
   it(
     'rejects while the older holder still holds, 100 of 100, and nobody is granted a ticket that is gone',
     { timeout: 2 * guardMs },

@@ -64,7 +64,7 @@ describe('a path shared with etcdctl lock', { timeout: guardMs }, () => {
     await theirs.interrupt();
   });
 
-  // guarantees.md: First come, first served
+  // guarantees.md: lock-fifo
   it('is served in the order in which two clients and two etcdctl came', async () => {
     const path = randomUUID();
     const first = await one.mutex({ path }).acquire();

@@ -54,8 +54,8 @@ describe('on three members, a waiter keeps its place in line', () => {
     expect(granted).toEqual(waiters.map(({ key }) => key));
   }
 
-  // guarantees.md: etcd changes its leader
-  // operations.md: Upgrades
+  // guarantees.md: etcd-leader-change
+  // operations.md: upgrades
   it('when the leader is killed, and comes back', { timeout: 3 * guardMs }, async () => {
     await expectOrderKept(async () => {
       const leader = await cluster.leader();
@@ -76,7 +76,7 @@ describe('on three members, a waiter keeps its place in line', () => {
     },
   );
 
-  // guarantees.md: etcd changes its leader
+  // guarantees.md: etcd-leader-change
   it('when a member is stopped while the lock is handed on', { timeout: 3 * guardMs }, async () => {
     const leader = await cluster.leader();
     const follower = (leader + 2) % 3;
@@ -88,7 +88,7 @@ describe('on three members, a waiter keeps its place in line', () => {
     await cluster.healthy();
   });
 
-  // guarantees.md: etcd changes its leader
+  // guarantees.md: etcd-leader-change
   it('when all members are killed and started again', { timeout: 3 * guardMs }, async () => {
     await expectOrderKept(() => cluster.restartAll());
   });
@@ -100,7 +100,7 @@ async function untilWatching({ transport }: Recorded): Promise<void> {
 }
 
 describe('a waiter that could not see the release', () => {
-  // guarantees.md: etcd is compacted
+  // guarantees.md: etcd-compaction
   it(
     'since its watch was cut off, and what it missed is compacted away, is granted all the same',
     { timeout: 2 * guardMs },

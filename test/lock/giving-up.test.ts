@@ -11,7 +11,7 @@ function turns(): { readonly order: string[]; take: (client: Conclave, name: str
 
 // A process has one place in line for all of its tasks.
 describe('a task that gives up', () => {
-  // guarantees.md: First come, first served
+  // guarantees.md: lock-fifo
   it('leaves the place of its process to the next one', async () => {
     await using world = await World.open();
     const [holder, client, other] = [await world.client(), await world.client(), await world.client()];
@@ -123,7 +123,7 @@ describe('a task that gives up', () => {
   });
 });
 
-// guarantees.md: First come, first served
+// guarantees.md: lock-fifo
 it('a process whose tasks wait for a moment only has its turn in each round', async () => {
   await using world = await World.open({ trace: false });
   const stop = new AbortController();

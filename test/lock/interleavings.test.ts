@@ -15,7 +15,7 @@ import { outcome, ticketsOf } from './observe.js';
  * code that guards each is listed with a mutant in `test/evidence/mutants`.
  */
 describe('a waiter', () => {
-  // guarantees.md: One holder
+  // guarantees.md: one-holder
   it('whose ticket is gone is not granted the lock when the holder leaves', async () => {
     await using world = await World.open();
     const holder = await world.client();
@@ -59,7 +59,7 @@ describe('a waiter', () => {
     expect(await waiting).toMatchObject({ code: 'CONFLICT' });
   });
 
-  // guarantees.md: Somebody takes it away
+  // guarantees.md: force-release
   it('rejects as soon as its session is revoked, while the holder still holds', async () => {
     await using world = await World.open();
     const holder = await world.client();
@@ -75,7 +75,7 @@ describe('a waiter', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  // guarantees.md: The network splits
+  // guarantees.md: network-partition
   it('rejects at its own deadline when the store is out of reach', async () => {
     await using world = await World.open();
     const holder = await world.client({ sessionTtlMs: 60_000 });
@@ -91,7 +91,7 @@ describe('a waiter', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  // guarantees.md: etcd is compacted
+  // guarantees.md: etcd-compaction
   it('is served although its watch was compacted away while it waited', async () => {
     await using world = await World.open();
     const holder = await world.client({ sessionTtlMs: 60_000 });
@@ -111,8 +111,8 @@ describe('a waiter', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  // guarantees.md: One holder
-  // operations.md: Versions
+  // guarantees.md: one-holder
+  // operations.md: versions
   it('is not granted the lock by a view from before its ticket', async () => {
     await using world = await World.open();
     const a = await world.client();
@@ -131,7 +131,7 @@ describe('a waiter', () => {
 });
 
 describe('a take', () => {
-  // guarantees.md: An answer is lost
+  // guarantees.md: lost-response
   it('that was applied but not answered is found, and the lock is held', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -156,7 +156,7 @@ describe('a take', () => {
     expect(await ticketsOf(world, 'm')).toHaveLength(1);
   });
 
-  // guarantees.md: An answer is lost
+  // guarantees.md: lost-response
   it('that lands after the release of what followed it leaves nothing', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -240,7 +240,7 @@ describe('tryAcquire', () => {
 });
 
 describe('a release', () => {
-  // guarantees.md: An answer is lost
+  // guarantees.md: lost-response
   it('whose answer was lost is a release, not a loss', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -252,7 +252,7 @@ describe('a release', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  // guarantees.md: An answer is lost
+  // guarantees.md: lost-response
   it('that lands late deletes no newer ticket', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -321,7 +321,7 @@ describe('a release', () => {
     await world.advance(5_000);
   });
 
-  // guarantees.md: Somebody takes it away
+  // guarantees.md: force-release
   it('of a ticket that somebody removed is reported as a loss', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -347,8 +347,8 @@ describe('a release', () => {
 });
 
 describe('a holder', () => {
-  // guarantees.md: A process is paused
-  // operations.md: Choosing a TTL
+  // guarantees.md: process-pause
+  // operations.md: ttl
   it('that was stopped past its deadline finds out at the first look, before any answer is read', async () => {
     await using world = await World.open();
     const stopped = await world.client({ sessionTtlMs: 3_000 });
@@ -371,8 +371,8 @@ describe('a holder', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  // guarantees.md: A process crashes
-  // guarantees.md: The network splits
+  // guarantees.md: process-crash
+  // guarantees.md: network-partition
   it('hears of the loss before the store can give the lock away', async () => {
     await using world = await World.open();
     const crashed = await world.client({ sessionTtlMs: 3_000 });
@@ -394,7 +394,7 @@ describe('a holder', () => {
     world.heal(crashed);
   });
 
-  // guarantees.md: A process is paused
+  // guarantees.md: process-pause
   it('does not count its deadline from an answer that came late', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 10_000 });
@@ -411,7 +411,7 @@ describe('a holder', () => {
     await world.advance(10_000);
   });
 
-  // guarantees.md: The network splits
+  // guarantees.md: network-partition
   it('is not kept alive by a member with an old raft term', async () => {
     await using world = await World.open({ members: 3 });
     const client = await world.client({ sessionTtlMs: 3_000 });
@@ -426,9 +426,9 @@ describe('a holder', () => {
     expect(hold.signal.reason).toMatchObject({ cause: { reason: 'expired' } });
   });
 
-  // guarantees.md: A clock jumps
-  // operations.md: Choosing a TTL
-  // operations.md: Runbooks
+  // guarantees.md: clock-jump
+  // operations.md: ttl
+  // operations.md: runbooks
   it('keeps quiet but is not held while the wall clock says that the machine slept, until a renewal tells', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 9_000 });
@@ -446,7 +446,7 @@ describe('a holder', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  // guarantees.md: A clock jumps
+  // guarantees.md: clock-jump
   it('with a slow clock, on a machine that slept for a moment, loses its lock before the store gives it away', async () => {
     await using world = await World.open();
     const other = await world.client({ sessionTtlMs: 60_000 });
@@ -470,7 +470,7 @@ describe('a holder', () => {
     world.heal(client);
   });
 
-  // guarantees.md: A clock jumps
+  // guarantees.md: clock-jump
   it('is not granted anything while its session is suspect', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 9_000 });
@@ -491,9 +491,9 @@ describe('a holder', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  // guarantees.md: etcd changes its leader
-  // guarantees.md: Somebody takes it away
-  // operations.md: Versions
+  // guarantees.md: etcd-leader-change
+  // guarantees.md: force-release
+  // operations.md: versions
   it('learns of a revoked lease from its watch although keep-alives go on being answered', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -505,8 +505,8 @@ describe('a holder', () => {
     expect(hold.signal.reason).toMatchObject({ code: 'HOLD_LOST', cause: { reason: 'revoked' } });
   });
 
-  // guarantees.md: Somebody takes it away
-  // operations.md: Versions
+  // guarantees.md: force-release
+  // operations.md: versions
   it('learns by the slow look that its ticket was removed', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
@@ -518,7 +518,7 @@ describe('a holder', () => {
     expect(hold.signal.reason).toBeInstanceOf(HoldLostError);
   });
 
-  // guarantees.md: etcd changes its leader
+  // guarantees.md: etcd-leader-change
   it('keeps its lock over a change of the leader', async () => {
     await using world = await World.open({ members: 3 });
     const client = await world.client({ sessionTtlMs: 3_000 });
@@ -588,7 +588,7 @@ describe('a session', () => {
     expect(after.fencingToken).toBeGreaterThan(before.fencingToken);
   });
 
-  // guarantees.md: One holder
+  // guarantees.md: one-holder
   it('of one task is not the lock of another', async () => {
     await using world = await World.open();
     const client = await world.client();

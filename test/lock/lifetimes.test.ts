@@ -215,7 +215,7 @@ describe('close', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  // guarantees.md: A process crashes
+  // guarantees.md: process-crash
   it('releases by delete, before the lease is revoked', async () => {
     await using world = await World.open();
     const client = await world.client();

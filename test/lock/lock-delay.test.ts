@@ -35,7 +35,7 @@ const crashed = async (world: World, name = 'm'): Promise<Hold> => {
 };
 
 describe('a lock delay', () => {
-  // guarantees.md: Lock delay
+  // guarantees.md: lock-delay
   it('makes who waits for a holder that crashes wait that much longer', async () => {
     await using world = await World.open();
     const [holder, client] = [await opened(world, 5_000), await opened(world)];
@@ -97,7 +97,7 @@ describe('a lock delay', () => {
     expect(after.isHeld()).toBe(true);
   });
 
-  // guarantees.md: Lock delay
+  // guarantees.md: lock-delay
   it('makes the next one wait, too, if a successor crashes while it waits', async () => {
     await using world = await World.open();
     const first = await crashed(world);

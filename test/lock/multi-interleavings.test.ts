@@ -123,7 +123,7 @@ describe('a take of many', () => {
 });
 
 describe('a waiter for many', () => {
-  // guarantees.md: All or nothing
+  // guarantees.md: multi-lock-atomic
   it('is not granted if a ticket was removed where its turn had come already, also on a lagging watch', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
@@ -213,7 +213,7 @@ describe('a waiter for many', () => {
 });
 
 describe('a hold on many', () => {
-  // guarantees.md: All or nothing
+  // guarantees.md: multi-lock-atomic
   it('learns by the slow look that any of its tickets was removed, and gives back the others', async () => {
     for (const name of ['a', 'b', 'c']) {
       await using world = await World.open();

@@ -15,7 +15,7 @@ beforeAll(async () => {
 
 afterAll(() => run[Symbol.asyncDispose]());
 
-// guarantees.md: All or nothing
+// guarantees.md: multi-lock-atomic
 it(
   'multi-locks and mutexes of the same names exclude each other, and nobody waits for ever, while members and clients are killed and stopped',
   { timeout: ChaosRun.timeoutMs },

@@ -11,7 +11,7 @@ function noting(order: string[]): (name: string, acquiring: Promise<Hold>) => Pr
   };
 }
 
-// guarantees.md: First come, first served
+// guarantees.md: lock-fifo
 it('the lock goes from process to process in the order in which they came', async () => {
   await using world = await World.open();
   const order: string[] = [];
@@ -29,7 +29,7 @@ it('the lock goes from process to process in the order in which they came', asyn
   expect(order).toEqual(['first', 'second', 'third', 'fourth']);
 });
 
-// guarantees.md: First come, first served
+// guarantees.md: lock-fifo
 it('the lock goes from task to task in the order in which they came', async () => {
   await using world = await World.open();
   const order: string[] = [];
@@ -40,7 +40,7 @@ it('the lock goes from task to task in the order in which they came', async () =
   expect(order).toEqual(names);
 });
 
-// guarantees.md: First come, first served
+// guarantees.md: lock-fifo
 it('a process with further tasks in wait lets the next process go before them', async () => {
   await using world = await World.open();
   const order: string[] = [];
@@ -56,7 +56,7 @@ it('a process with further tasks in wait lets the next process go before them', 
   expect(order).toEqual(['the other process', 'second task of the busy one']);
 });
 
-// guarantees.md: Tokens grow
+// guarantees.md: monotonic-tokens
 it('every later holder has a larger token', async () => {
   await using world = await World.open();
   const clients = [await world.client(), await world.client()];

@@ -40,8 +40,8 @@ async function renewals(count: number): Promise<void> {
 }
 
 describe('while etcd is over its quota', () => {
-  // guarantees.md: etcd is over its quota
-  // operations.md: Runbooks
+  // guarantees.md: etcd-quota
+  // operations.md: runbooks
   it('a hold is renewed and released, and new ones are refused without a trace', async () => {
     const hold = await conclave.mutex('held').acquire();
     await fillStore();
@@ -74,7 +74,7 @@ describe('while etcd is over its quota', () => {
       expect((await conclave.store.get(prefix(`conclave/${folder}/`))).kvs).toEqual([]);
   });
 
-  // guarantees.md: etcd is over its quota
+  // guarantees.md: etcd-quota
   it('a process without a session cannot open one, and says why', async () => {
     const late = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 3_000 });
     const error: unknown = await late

@@ -167,7 +167,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       expect(await tickets(world)).toEqual([]);
     });
 
-    // guarantees.md: Reentrancy
+    // guarantees.md: reentrancy
     it('gives it back when the last of them is released, whichever that is', async () => {
       await using world = await World.open();
       const client = await world.client();

@@ -13,7 +13,7 @@ describe.each<[string, Locks]>([
   ['a writer', (client) => client.rwLock('l').write],
   ['several mutexes', (client) => client.multiLock(['m', 'n'])],
 ])('the release of %s', (_, lock) => {
-  // guarantees.md: A clock jumps
+  // guarantees.md: clock-jump
   it('is a loss if the store had removed the lease before, whichever answer comes first', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
@@ -39,7 +39,7 @@ describe.each<[string, Locks]>([
     expect(await world.run(releasing)).toMatchObject({ code: 'HOLD_LOST' });
   });
 
-  // guarantees.md: A clock jumps
+  // guarantees.md: clock-jump
   it('after the function that ran under it, while the machine slept, makes run reject', async () => {
     await using world = await World.open();
     const client = await world.client();

@@ -83,7 +83,7 @@ describe.each(fates)('a downgrade %s', (_, strike) => {
 });
 
 describe('a downgrade', () => {
-  // guarantees.md: Downgrade and upgrade
+  // guarantees.md: downgrade-upgrade
   it('is no writer any more from the call on, and no reader until the store has said so', async () => {
     await using world = await World.open();
     const client = await opened(world);
@@ -304,7 +304,7 @@ describe('an upgrade', () => {
     }
   });
 
-  // guarantees.md: Downgrade and upgrade
+  // guarantees.md: downgrade-upgrade
   it('that is on its way when another reader comes is not done, also when its copy lands later', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];

@@ -17,8 +17,8 @@ beforeAll(async () => {
 
 afterAll(() => run[Symbol.asyncDispose]());
 
-// guarantees.md: A writer is alone
-// guarantees.md: Downgrade and upgrade
+// guarantees.md: exclusive-writer
+// guarantees.md: downgrade-upgrade
 it(
   'a writer is alone while members and clients are killed and stopped, also one that was a reader or becomes one',
   { timeout: ChaosRun.timeoutMs },

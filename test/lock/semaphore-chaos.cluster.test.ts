@@ -15,7 +15,7 @@ beforeAll(async () => {
 
 afterAll(() => run[Symbol.asyncDispose]());
 
-// guarantees.md: Permits stay within the limit
+// guarantees.md: permit-limit
 it(
   'no more permits than the limit are taken while members and clients are killed and stopped',
   { timeout: ChaosRun.timeoutMs },

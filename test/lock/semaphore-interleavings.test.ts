@@ -148,7 +148,7 @@ describe('a resize', () => {
     expect((await world.store.get('conclave/semaphore/s/limit')).kvs).toMatchObject([{ version: 1n }]);
   });
 
-  // guarantees.md: A resize is done once
+  // guarantees.md: resize-once
   it('whose session ends before it arrives is done under the next one, once', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, patientTtlMs), await opened(world, 60_000)];
@@ -266,7 +266,7 @@ describe('a resize', () => {
     expect(kv?.version).toBe(6n);
   });
 
-  // guarantees.md: Permits stay within the limit
+  // guarantees.md: permit-limit
   it('downward turns away the waiter that is too heavy, wherever it stands, also if its watch lags', async () => {
     await using world = await World.open();
     const [client, lagging] = [await opened(world, 60_000), await opened(world, 60_000)];
@@ -356,7 +356,7 @@ describe('a waiter for permits', () => {
     await (await waiting.promise).release();
   });
 
-  // guarantees.md: Permits stay within the limit
+  // guarantees.md: permit-limit
   it('is one of many in a process, and never do they hold more than there is', async () => {
     await using world = await World.open();
     const clients = [await opened(world), await opened(world)];
@@ -456,7 +456,7 @@ describe('tryAcquire of permits', () => {
     await world.run(mine!.release());
   });
 
-  // guarantees.md: Permits stay within the limit
+  // guarantees.md: permit-limit
   it('does not overtake a resize that it has not seen', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];

@@ -117,7 +117,7 @@ describe('a watch of a group', () => {
 });
 
 describe('shards', () => {
-  // guarantees.md: A shard has one owner
+  // guarantees.md: one-shard-owner
   it('that are free are taken, however many others are waited for', async () => {
     const holds = await Promise.all(
       Array.from({ length: 70 }, (_, shard) => other.mutex(`g/shards/${shard}`).acquire()),
@@ -131,7 +131,7 @@ describe('shards', () => {
     await worker.stop();
   });
 
-  // guarantees.md: A shard has one owner
+  // guarantees.md: one-shard-owner
   it('are not taken by a run that has ended, whenever that was told in the turn in which they fell to it', async () => {
     for (let turns = 0; turns < 30; turns++) {
       const name = `late${turns}`;

@@ -40,7 +40,7 @@ describe('an assignment', () => {
     ]);
   });
 
-  // guarantees.md: Few shards move
+  // guarantees.md: minimal-rebalance
   it('moves only what is too much, and what belonged to who has gone, through any comings and goings', () => {
     const change = fc.record({ joins: fc.boolean(), who: fc.nat(30) });
     fc.assert(

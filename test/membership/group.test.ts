@@ -50,7 +50,7 @@ describe('a member', () => {
     expect(await ids(group)).toEqual(members.map(({ id }) => id));
   });
 
-  // guarantees.md: An id is one member
+  // guarantees.md: unique-member-id
   it('waits for its id until the one before has gone', async () => {
     const first = await one.group('workers').join('old', { id: 'a' });
     const joining = other.group('workers').join('new', { id: 'a' });
@@ -73,7 +73,7 @@ describe('a member', () => {
     expect(members).toMatchObject([{ value: '3', fencingToken: token }]);
   });
 
-  // guarantees.md: An id is one member
+  // guarantees.md: unique-member-id
   it('registers again by itself under the next session, with its latest value', async () => {
     const member = await one.group('workers').join('old', { id: 'a' });
     const token = member.fencingToken ?? 0n;
@@ -89,7 +89,7 @@ describe('a member', () => {
     expect((await other.group('workers').members()).members).toMatchObject([{ id: 'a', value: 'new' }]);
   });
 
-  // guarantees.md: An id is one member
+  // guarantees.md: unique-member-id
   it('that has crashed is gone once its lease has run out', async () => {
     await one.group('workers').join('x', { id: 'a' });
     const watcher = new Watcher(other.group('workers'));
@@ -192,7 +192,7 @@ describe('the value of a member', () => {
 });
 
 describe('a watch of a group', () => {
-  // guarantees.md: Changes add up
+  // guarantees.md: counter-atomic
   it('tells the present members first, then each change', async () => {
     const a = await one.group('workers').join('1', { id: 'a' });
     const watcher = new Watcher(other.group('workers'));
@@ -219,7 +219,7 @@ describe('a watch of a group', () => {
     await watcher.stop();
   });
 
-  // guarantees.md: A group changes while nobody looks
+  // guarantees.md: group-resync
   it('adds up to the members after a compaction in its absence', async () => {
     const a = await one.group('workers').join('1', { id: 'a' });
     const watcher = new Watcher(other.group('workers'));

@@ -103,7 +103,7 @@ function isOwner(line: readonly Life[], token: bigint, revision: bigint): boolea
   );
 }
 
-// guarantees.md: A shard has one owner
+// guarantees.md: one-shard-owner
 it(
   'shards of processes that are killed, stopped past their TTL, come and go have one owner each, and soon all of them one again',
   { timeout: seconds * 1_000 + 5 * guardMs },

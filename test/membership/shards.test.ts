@@ -52,7 +52,7 @@ describe('shards', () => {
     await Promise.all([one.stop(), two.stop()]);
   });
 
-  // guarantees.md: A shard has one owner
+  // guarantees.md: one-shard-owner
   it('are handed over only when the work on them has ended, however long that takes', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
@@ -69,7 +69,7 @@ describe('shards', () => {
     await Promise.all([one.stop(), two.stop()]);
   });
 
-  // guarantees.md: A shard has one owner
+  // guarantees.md: one-shard-owner
   it('of one who stops fall to the others at once, without any lease that runs out', async () => {
     const workers = [await Worker.start(world), await Worker.start(world), await Worker.start(world)];
     await world.advance(2_000);
@@ -82,7 +82,7 @@ describe('shards', () => {
     await Promise.all([two.stop(), three.stop()]);
   });
 
-  // guarantees.md: A shard has one owner
+  // guarantees.md: one-shard-owner
   it('of one that has crashed fall to the others when its lease has run out, not before, also if it was the planner', async () => {
     const one = await Worker.start(world);
     const two = await Worker.start(world);

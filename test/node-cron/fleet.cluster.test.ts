@@ -14,7 +14,7 @@ function behindBy(ms: number): string {
   return `--import=data:text/javascript,${encodeURIComponent(code)}`;
 }
 
-// guarantees.md: An instant runs at most once
+// guarantees.md: cron-at-most-once
 it('replicas whose clocks differ run no instant twice, go on without the first, and say who ran what', async () => {
   const cluster = await Cluster.start();
   onTestFinished(() => cluster.dispose());

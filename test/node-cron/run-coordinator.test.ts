@@ -18,7 +18,7 @@ async function replica(world: World, name: string) {
   return { client, ...(runCoordinator(client) satisfies RunCoordinator) };
 }
 
-// guarantees.md: An instant runs at most once
+// guarantees.md: cron-at-most-once
 it('gives an instant to one of all who ask at a time, and says to whom', async () => {
   await using world = await World.open();
   const all = await Promise.all(['a', 'b', 'c'].map((name) => replica(world, name)));

@@ -7,7 +7,7 @@ import { type Database, missing, sqlIn, startPostgres } from '../recipes/postgre
 import { Cluster } from '../support/rig/cluster.js';
 import { fromNpm } from '../support/rig/packages.js';
 
-// guarantees.md: A row is enqueued once
+// guarantees.md: outbox-once
 it('each row of PostgreSQL becomes one job: with a late commit, a leader killed before remove, and one paused in read', async (context) => {
   const postgres = await startPostgres();
   if (postgres === undefined) return context.skip(missing);

@@ -9,7 +9,7 @@ const upTo = (length: number): number[] => Array.from({ length }, (_, i) => i + 
 const hang = (): Promise<never> => new Promise(() => {});
 const fail = (): Promise<never> => Promise.reject(new Error('database is down'));
 
-// guarantees.md: A row is enqueued once
+// guarantees.md: outbox-once
 describe('each row once', () => {
   it('moves a backlog in order without a pause, and a row that commits after those with higher ids', async () => {
     await using shop = await Shop.open();
@@ -173,7 +173,7 @@ describe('the database', () => {
   });
 });
 
-// guarantees.md: A row that cannot be enqueued stays
+// guarantees.md: outbox-keeps-row
 describe('rows that the queue does not take', () => {
   it('are told once, hold up no others, and go when they are corrected', async () => {
     await using shop = await Shop.open();

@@ -4,62 +4,59 @@ import { expect, it } from 'vitest';
 import { root } from './program.js';
 
 /**
- * Which test shows what a page promises is said by the test: `// PAGE: NAME OF THE PROMISE`, right above it. So nobody keeps
- * a list, and a search for the name of a promise finds its tests.
+ * A page marks each guarantee with `<!-- id: ID -->`, and a test cites it with `// PAGE: ID` on the line above. Either
+ * side can be reworded, and a search for the id finds both.
  */
-interface Reference {
-  readonly page: string;
-  readonly promise: string;
-  /** The code below. */
-  readonly above: string;
+function citationsIn(source: string): { page: string; id: string; code: string }[] {
+  const found = source.matchAll(/^ *\/\/ ([a-z-]+\.md): (.+)(?=\n(?: *\/\/.*\n)* *(.*))/gm);
+  return [...found].map(([, page = '', id = '', code = '']) => ({ page, id, code }));
 }
 
-function referencesIn(source: string): Reference[] {
-  const found = source.matchAll(/^ *\/\/ ([a-z]+\.md): (.+)(?=\n(?: *\/\/.*\n)* *(.*))/gm);
-  return [...found].map(([, page = '', promise = '', above = '']) => ({ page, promise, above }));
+/** A guarantee starts with its name in bold, in a list item or in the first cell of a row. */
+const guarantee = /^(?:- |\| )\*\*.+?\*\*(?: <!-- id: (\S+) -->)?/gm;
+const section = /^## .+(?:\n<!-- id: (\S+) -->)?/gm;
+
+/** The id of each match, or its text if it has none: that can never be cited, so the test reports it. */
+function idsIn(page: string, pattern: RegExp): string[] {
+  return [...page.matchAll(pattern)].map(([text, id]) => id ?? text);
 }
 
-/** What shows something: tests, and what is played on simulated and real clusters. */
-const shows = /^(it|test|describe)\b|^export const \w+: (Scenario|Workload) =/;
-
-/** In the guarantees each promise begins with its name, in bold: in a list, or in the first cell of a row. */
-function promisesIn(page: string): string[] {
-  return [...page.matchAll(/^(?:- |\| )\*\*(.+?)[.,:]?\*\*/gm)].map(([, name = '']) => name);
-}
-
-/** Elsewhere a whole section is shown. */
-function headingsIn(page: string): string[] {
-  return [...page.matchAll(/^## (.+)$/gm)].map(([, heading = '']) => heading.replaceAll('`', ''));
-}
-
-const references = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
+const read = (page: string): string => readFileSync(join(root, 'docs/reference', page), 'utf8');
+const citations = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
   .filter((file) => file.endsWith('.ts'))
-  .flatMap((file) => referencesIn(readFileSync(join(root, 'test', file), 'utf8')));
+  .flatMap((file) => citationsIn(readFileSync(join(root, 'test', file), 'utf8')));
 
-it.each<[string, (page: string) => string[], readonly string[]]>([
-  ['guarantees.md', promisesIn, []],
-  ['operations.md', headingsIn, []],
-  ['migration.md', headingsIn, ['From redis-semaphore and redlock', 'From BullMQ']],
-])('%s promises nothing that no test shows', (page, namesIn, withoutTests) => {
-  const names = namesIn(readFileSync(join(root, 'docs/reference', page), 'utf8'));
-  expect(names).toEqual([...new Set(names)]);
-  const shown = new Set(references.filter((each) => each.page === page).map(({ promise }) => promise));
-  expect(names.filter((name) => !shown.has(name))).toEqual(withoutTests);
-  expect([...shown].filter((promise) => !names.includes(promise))).toEqual([]);
+it.each<[string, RegExp, readonly string[]]>([
+  ['guarantees.md', guarantee, []],
+  ['operations.md', section, []],
+  ['migration.md', section, ['from-redis', 'from-bullmq']],
+])('every guarantee of %s has a unique id and a test', (page, pattern, untested) => {
+  const ids = idsIn(read(page), pattern);
+  expect(ids).toEqual([...new Set(ids)]);
+  const cited = new Set(citations.filter((each) => each.page === page).map(({ id }) => id));
+  expect(ids.filter((id) => !cited.has(id))).toEqual(untested);
 });
 
-it('what says that it shows a promise is a test', () => {
-  expect(references.filter(({ above }) => !shows.test(above))).toEqual([]);
+it('every citation names an id of its page', () => {
+  expect(citations.filter(({ page, id }) => !read(page).includes(`<!-- id: ${id} -->`))).toEqual([]);
 });
 
-it('reads what stands above a test, and the names in a page', () => {
-  const source = ['  // a.md: One', '  // b.md: Two, three', '  // and a remark', "  it('x', f);"].join('\n');
-  const above = "it('x', f);";
-  expect(referencesIn(source)).toEqual([
-    { page: 'a.md', promise: 'One', above },
-    { page: 'b.md', promise: 'Two, three', above },
+it('every citation is directly above a test, a scenario or a workload', () => {
+  const test = /^(it|test|describe)\b|^export const \w+: (Scenario|Workload) =/;
+  expect(citations.filter(({ code }) => !test.test(code))).toEqual([]);
+});
+
+it('parses citations and ids', () => {
+  const source = ['  // a.md: one', '  // b.md: two', '  // a remark', "  it('x', f);"].join('\n');
+  const code = "it('x', f);";
+  expect(citationsIn(source)).toEqual([
+    { page: 'a.md', id: 'one', code },
+    { page: 'b.md', id: 'two', code },
   ]);
-  const page = '## `A` b\n\n**No promise**\n\n- **One.** Text\n- **Two,** or\n\n| **Three** (if) | **x** |\n';
-  expect(promisesIn(page)).toEqual(['One', 'Two', 'Three']);
-  expect(headingsIn(page)).toEqual(['A b']);
+  const page = [
+    ...['## A', '<!-- id: a -->', '## B', '**Not a guarantee**'],
+    ...['- **One.** <!-- id: one --> Text', '- **Two.** Text', '| **Three** <!-- id: three --> | **x** |'],
+  ].join('\n');
+  expect(idsIn(page, guarantee)).toEqual(['one', '- **Two.**', 'three']);
+  expect(idsIn(page, section)).toEqual(['a', '## B']);
 });

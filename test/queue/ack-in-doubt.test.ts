@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { World } from '../../src/testing/world.js';
 import { outcome } from '../lock/observe.js';
 
-// guarantees.md: One acknowledgement
+// guarantees.md: one-ack
 it('an ack is never confirmed to a worker whose session had ended before, though its first request is lost', async () => {
   await using world = await World.open();
   const [slow, other] = [await world.client(), await world.client()];
@@ -39,7 +39,7 @@ async function endWhileAcking(isInTime: boolean): Promise<unknown> {
   return await acking;
 }
 
-// guarantees.md: One acknowledgement
+// guarantees.md: one-ack
 it('an ack that the store got in time is confirmed, though the end of the session is heard of first', async () => {
   expect(await endWhileAcking(true)).toBeUndefined();
 });

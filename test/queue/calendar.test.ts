@@ -56,7 +56,7 @@ function clocksOf(timeZone: string): (at: number) => number {
   return (instant) => at(`${format.format(instant).replace(' ', 'T')}Z`);
 }
 
-// guarantees.md: Each local time fires once a day
+// guarantees.md: schedule-dst
 // The clocks change by day and by night, by half an hour, and by a whole day.
 it.each([
   ['Europe/Berlin', 2026],

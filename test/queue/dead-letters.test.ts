@@ -128,7 +128,7 @@ describe('a dead letter that is retried', () => {
     expect((await queue.receive()).attempt).toBe(2);
   });
 
-  // guarantees.md: Dead letters stay
+  // guarantees.md: dead-letters-kept
   it('is done once, whatever becomes of the answer', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -163,7 +163,7 @@ describe('a dead letter that is retried', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0, running: [], dead: 1 });
   });
 
-  // guarantees.md: Dead letters stay
+  // guarantees.md: dead-letters-kept
   it('is retried by one of several that try at a time', async () => {
     await using world = await World.open();
     const queues = [(await world.client()).queue('q'), (await world.client()).queue('q')] as const;
@@ -231,7 +231,7 @@ it('all dead letters are retried, in a few transactions', async () => {
   expect(await queue.inspect()).toMatchObject({ ready: 40, dead: 0 });
 });
 
-// guarantees.md: Dead letters stay
+// guarantees.md: dead-letters-kept
 it('dead letters are all retried once though two retry all of them and drop some at a time', async () => {
   await using world = await World.open();
   const queues = [(await world.client()).queue('q'), (await world.client()).queue('q')] as const;
@@ -251,8 +251,8 @@ it('dead letters are all retried once though two retry all of them and drop some
   expect(await queues[0].inspect()).toMatchObject({ ready: a + b, dead: 0 });
 });
 
-// guarantees.md: Dead letters stay
-// guarantees.md: A queue has no space
+// guarantees.md: dead-letters-kept
+// guarantees.md: queue-quota
 it('a dead letter that is dropped is gone for good, its id is free, and that works while the store is full', async () => {
   await using world = await World.open();
   const client = await world.client();
@@ -279,7 +279,7 @@ it('a dead letter is dropped once, whatever becomes of the answer', async () => 
   expect(await queue.inspect()).toMatchObject({ dead: 0 });
 });
 
-// guarantees.md: A queue has no space
+// guarantees.md: queue-quota
 it('dead letters are dropped by age, many at a time, also while the store is full', async () => {
   await using world = await World.open();
   const client = await world.client();

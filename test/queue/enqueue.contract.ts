@@ -23,7 +23,7 @@ export function enqueueContract(stage: Stage): void {
     expect([(await take(other)).id, (await take(other)).id]).toEqual([first.id, second.id]);
   });
 
-  // guarantees.md: A job is put once
+  // guarantees.md: enqueue-once
   it('puts a job of an id once, from whichever process, and remembers it when it has ended', async () => {
     const { one, other } = pairOn(stage);
     const id = 'a/b é';

@@ -199,7 +199,7 @@ describe('queue events', () => {
     });
   });
 
-  // guarantees.md: Events come in order
+  // guarantees.md: event-order
   it('tell each thing once, also if an answer is lost and the request is repeated', async () => {
     await using stage = await Stage.open();
     const { world, client, events } = stage;
@@ -228,7 +228,7 @@ describe('queue events', () => {
     expect(events.told.slice(-2)).toEqual(['retried a', 'dropped b']);
   });
 
-  // guarantees.md: Events come in order
+  // guarantees.md: event-order
   it('go on after a broken stream, none left out', async () => {
     await using stage = await Stage.open();
     const { world, client, events } = stage;
@@ -241,7 +241,7 @@ describe('queue events', () => {
     expect(events.told).toEqual(['watching', 'enqueued a', 'enqueued b', 'enqueued c']);
   });
 
-  // guarantees.md: Events come in order
+  // guarantees.md: event-order
   it('say that some are missing when the past was compacted away, and go on', async () => {
     await using world = await World.open();
     const [client, onlooker] = [await world.client(), await world.client()];

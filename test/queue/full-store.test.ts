@@ -4,7 +4,7 @@ import { fullAfter } from '../lock/lines.js';
 import { isCancelled } from './requests.js';
 import { take } from './pair.js';
 
-// guarantees.md: A queue has no space
+// guarantees.md: queue-quota
 it('is emptied by what only deletes, and its workers go on when there is space', async () => {
   await using world = await World.open();
   const [producer, worker] = [await world.client(), await world.client()];

@@ -66,7 +66,7 @@ describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
     expect(await ours.keysBelow(path)).toEqual([]);
   });
 
-  // guarantees.md: An item is put once and taken by one
+  // guarantees.md: recipe-queue-once
   it('that both fill has one order', async () => {
     await using theirs = await program();
     for (let i = 0; i < 6; i += 2) {
@@ -95,7 +95,7 @@ describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
     expect(await answer).toBe('dequeued late');
   });
 
-  // guarantees.md: An item is put once and taken by one
+  // guarantees.md: recipe-queue-once
   it('gives each item to one of those who race for it', async () => {
     await using theirs = await program();
     await using others = await program();
@@ -142,7 +142,7 @@ describe('a priority queue shared with a Go program', { timeout: 2 * guardMs }, 
       expect(await theirs.ask('dequeue-priority')).toBe(`dequeued ${value}`);
   });
 
-  // guarantees.md: An item is put once and taken by one
+  // guarantees.md: recipe-queue-once
   it('loses and doubles nothing when both fill one priority at once', async () => {
     await using theirs = await program();
     await using others = await program();

@@ -95,7 +95,7 @@ it('a handler that computes for longer than the TTL keeps its job', async () => 
   expect(await start().endOf('compute')).toMatchObject({ result: { attempt: 1 } });
 });
 
-// guarantees.md: A handler's process ends with its job
+// guarantees.md: handler-process-exits
 it.each(['SIGKILL', 'SIGSTOP'] as const)(
   'a handler in an endless loop ends when its parent gets %s',
   async (signal) => {

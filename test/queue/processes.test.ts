@@ -172,7 +172,7 @@ describe('the process of a handler', () => {
     expect([...pids].filter(isRunning)).toEqual([]);
   });
 
-  // guarantees.md: A handler's process ends with its job
+  // guarantees.md: handler-process-exits
   it('is killed when its job has taken too long', async () => {
     const { queue, run } = await start({ drainTimeoutMs: Infinity });
     const first = (await run(pid)) as number;
@@ -182,7 +182,7 @@ describe('the process of a handler', () => {
     expect(isRunning(first)).toBe(false);
   });
 
-  // guarantees.md: A handler's process ends with its job
+  // guarantees.md: handler-process-exits
   it('is killed when that time is over, also if it has settled its job before', async () => {
     const { queue, run, errors } = await start({ drainTimeoutMs: Infinity });
     const first = (await run(pid)) as number;
@@ -201,7 +201,7 @@ describe('the process of a handler', () => {
     expect(await queue.waitFor('long')).toMatchObject({ state: 'completed' });
   });
 
-  // guarantees.md: A handler's process ends with its job
+  // guarantees.md: handler-process-exits
   it('is killed when its job is lost, also after it was told to stop', async () => {
     const { queue, begin, stop, working } = await start({ drainTimeoutMs: Infinity });
     const child = await begin(spin);

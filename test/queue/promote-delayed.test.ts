@@ -21,7 +21,7 @@ it('a delayed job is ready at its time, also after the history behind a watch wa
   expect(await producer.inspect()).toMatchObject({ delayed: 0, ready: 1 });
 });
 
-// guarantees.md: Clocks differ
+// guarantees.md: clock-skew
 describe.each([
   ['ahead', 300_000],
   ['behind', -300_000],
@@ -47,7 +47,7 @@ describe.each([
   });
 });
 
-// guarantees.md: Clocks differ
+// guarantees.md: clock-skew
 it('jobs of a process whose clock is behind wait as long as they say, also if they come one after the other', async () => {
   await using world = await World.open();
   const [keeper, producer] = [await world.client(), await world.client()];

@@ -34,7 +34,7 @@ describe('a queue', () => {
     await expect(delivery.retry()).rejects.toThrow('settled');
   });
 
-  // guarantees.md: A worker crashes
+  // guarantees.md: worker-crash
   it('gives the job of a crashed worker to another', async () => {
     await using world = await World.open();
     const worker = await world.client({ sessionTtlMs: 5_000 });

@@ -55,7 +55,7 @@ describe('a receive', () => {
     await delivery.ack();
   });
 
-  // guarantees.md: No false "empty"
+  // guarantees.md: no-false-empty
   it('of timeoutMs 0 looks anew although its process has just looked', async () => {
     await using world = await World.open();
     const [one, other] = await clients(world, 2);
@@ -208,7 +208,7 @@ describe('a receive', () => {
     await delivery.ack();
   });
 
-  // guarantees.md: Workers outlast the store
+  // guarantees.md: worker-outage
   it('that waits gets what is left of the jobs that were put while it was cut off, and the queue paused, though all that is compacted', async () => {
     await using world = await World.open();
     const [waiting, other] = (await clients(world, 2)) as [Conclave, Conclave];
@@ -356,7 +356,7 @@ describe('jobs that are put at once', () => {
     },
   );
 
-  // operations.md: Versions
+  // operations.md: versions
   it('are found within 15 s if the store loses the event of the first one', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];

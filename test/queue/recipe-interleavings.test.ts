@@ -83,7 +83,7 @@ describe.each(kinds)('%s', (_, of) => {
     });
   });
 
-  // guarantees.md: An item is put once and taken by one
+  // guarantees.md: recipe-queue-once
   it('an item whose removal is in doubt when the session ends is not lost', async () => {
     await using world = await World.open();
     await using one = await player(world, 3_000);
@@ -98,7 +98,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await world.run(taken)).toBe('a');
   });
 
-  // guarantees.md: An item is put once and taken by one
+  // guarantees.md: recipe-queue-once
   it('an item of which nobody can tell any more whether it was taken is reported', async () => {
     await using world = await World.open();
     await using one = await player(world, 3_000);
@@ -116,7 +116,7 @@ describe.each(kinds)('%s', (_, of) => {
     });
   });
 
-  // guarantees.md: An item is put once and taken by one
+  // guarantees.md: recipe-queue-once
   it('a removal that arrives after the end of its session takes nothing', async () => {
     await using world = await World.open();
     await using one = await player(world, 3_000);
@@ -159,7 +159,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await world.run(waiting.promise)).toBe('a');
   });
 
-  // guarantees.md: An item is put once and taken by one
+  // guarantees.md: recipe-queue-once
   it('who waits goes on after what it watched was compacted away', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
@@ -253,7 +253,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(waiting.isIn).toBe(true);
   });
 
-  // guarantees.md: An item is put once and taken by one
+  // guarantees.md: recipe-queue-once
   it('a wait that ends while an item is being removed gives that item, and loses nothing', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
@@ -285,7 +285,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await one.keysBelow('q/')).toHaveLength(1);
   });
 
-  // guarantees.md: An item is put once and taken by one
+  // guarantees.md: recipe-queue-once
   it('close waits until it is known whether an item was taken', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
@@ -310,7 +310,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await outcome(of(one).enqueue('a'))).toMatchObject({ code: 'CLOSED' });
   });
 
-  // guarantees.md: An item is put once and taken by one
+  // guarantees.md: recipe-queue-once
   it('however many wait, a process reads and tries once for each item', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
@@ -430,7 +430,7 @@ describe('two names that are the same', () => {
 });
 
 describe('a priority queue', () => {
-  // guarantees.md: An item is put once and taken by one
+  // guarantees.md: recipe-queue-once
   it('gives no number twice while its items are taken', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);

@@ -56,7 +56,7 @@ async function expectDone(world: World, worker: Conclave, done: readonly string[
     expect((await world.store.get(prefix(`conclave/queue/q/${area}/`))).kvs).toEqual([]);
 }
 
-// guarantees.md: First the one, then the other
+// guarantees.md: job-dependencies
 it(
   'jobs that wait for others begin, whenever who looks after the queue crashes',
   { timeout: 60_000 },

@@ -119,7 +119,7 @@ describe('a schedule', () => {
     expect(ranges()).toBe(before);
   });
 
-  // guarantees.md: Each instant fires once
+  // guarantees.md: schedule-once
   it('in a time zone fires at 02:30 on both days on which the clocks are changed, once', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -151,7 +151,7 @@ describe('a schedule', () => {
     await worker.stop();
   });
 
-  // guarantees.md: Each instant fires once
+  // guarantees.md: schedule-once
   it('that every process puts when it starts is not begun anew, nor written', async () => {
     await using world = await World.open();
     const put = (client: Conclave): Promise<unknown> =>
@@ -417,7 +417,7 @@ describe('each instant is fired once', () => {
     expect(worker.runs).toEqual(firesOf('s', ...instants(5)));
   });
 
-  // guarantees.md: Each instant fires once
+  // guarantees.md: schedule-once
   it('though the one that does it stands still, and goes on when another has taken over', async () => {
     const fault = world.onProbe('queue.fire', (peer: Peer) => world.pause(peer), { client: first });
     await world.advance(30_000);
@@ -427,7 +427,7 @@ describe('each instant is fired once', () => {
     expect(worker.runs).toEqual(firesOf('s', ...instants(5)));
   });
 
-  // guarantees.md: Each instant fires once
+  // guarantees.md: schedule-once
   it('though its answer is lost', async () => {
     const fault = world.dropReply(first, { method: 'txn', where: isFiring });
     await world.advance(40_000);
@@ -435,7 +435,7 @@ describe('each instant is fired once', () => {
     expect(worker.runs).toEqual(firesOf('s', ...instants(5)));
   });
 
-  // guarantees.md: Each instant fires once
+  // guarantees.md: schedule-once
   it('though a copy of the request arrives later', async () => {
     const fault = world.repeatRequest(first, { method: 'txn', where: isFiring, ms: 15_000 });
     await world.advance(40_000);
@@ -443,7 +443,7 @@ describe('each instant is fired once', () => {
     expect(worker.runs).toEqual(firesOf('s', ...instants(5)));
   });
 
-  // guarantees.md: Each instant fires once
+  // guarantees.md: schedule-once
   it('though the request arrives only when the schedule is gone, and another has its name', async () => {
     const fault = world.delayRequest(first, { method: 'txn', where: isFiring, ms: 3_000 });
     world.onProbe('queue.fired', (peer: Peer) => world.pause(peer), { client: first });
@@ -455,8 +455,8 @@ describe('each instant is fired once', () => {
     expect(worker.runs).toEqual(firesOf('s', ...instants(1)));
   });
 
-  // guarantees.md: A clock jumps over instants
-  // operations.md: Runbooks
+  // guarantees.md: schedule-clock-jump
+  // operations.md: runbooks
   it('though the clock of the one that does it goes back', async () => {
     await world.advance(10_000);
     world.jumpWall(first, -15_000);
@@ -465,7 +465,7 @@ describe('each instant is fired once', () => {
     expect(worker.runs).toEqual(firesOf('s', ...instants(3)));
   });
 
-  // guarantees.md: A queue has no space
+  // guarantees.md: queue-quota
   it('though it was found that the store had no space', async () => {
     world.engine.noSpace = true;
     await world.advance(14_000);
@@ -507,20 +507,20 @@ describe('what was missed while nobody was there', () => {
     expect(await anHourLater('last')).toEqual([at(60)]);
   });
 
-  // guarantees.md: Missed instants
+  // guarantees.md: schedule-catch-up
   it('is made up for completely by "all", in order', async () => {
     expect(await anHourLater('all')).toEqual([10, 20, 30, 40, 50, 60].map(at));
   });
 
-  // guarantees.md: Missed instants
+  // guarantees.md: schedule-catch-up
   it('is made up for by the latest 100 by "all"', async () => {
     const fired = await anHourLater('all', 150 * 10 * minute);
     expect(fired).toEqual(Array.from({ length: 100 }, (_, i) => at((51 + i) * 10)));
   });
 
-  // guarantees.md: Missed instants
-  // guarantees.md: A clock jumps over instants
-  // operations.md: Runbooks
+  // guarantees.md: schedule-catch-up
+  // guarantees.md: schedule-clock-jump
+  // operations.md: runbooks
   it('includes what the clock has jumped over', async () => {
     await using world = await World.open();
     const client = await world.client();

@@ -83,7 +83,7 @@ describe('an ack', () => {
     expect(await other.queue('q').inspect()).toMatchObject({ ready: 0, running: [] });
   });
 
-  // guarantees.md: A worker crashes
+  // guarantees.md: worker-crash
   it('of a worker that stood still past its time rejects, and another does the job, once', async () => {
     await using world = await World.open();
     const { worker, other, delivery } = await stage(world);

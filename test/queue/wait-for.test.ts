@@ -38,7 +38,7 @@ describe('waitFor', () => {
     expect(await world.run(waiting)).toEqual({ state: 'completed', result: undefined });
   });
 
-  // guarantees.md: An end is never guessed
+  // guarantees.md: proven-job-outcome
   it('waits over failures and lost workers, for the end', async () => {
     await using world = await World.open();
     const [producer, lost, worker] = [
@@ -82,7 +82,7 @@ describe('waitFor', () => {
     expect(await world.run(second)).toEqual({ state: 'cancelled' });
   });
 
-  // guarantees.md: An end is never guessed
+  // guarantees.md: proven-job-outcome
   it('tells a cancelled job from one that is done also if nothing is kept', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepMs: 0 });
@@ -171,7 +171,7 @@ describe('waitFor', () => {
     await (await other.queue('q').receive()).ack();
   });
 
-  // guarantees.md: An end is never guessed
+  // guarantees.md: proven-job-outcome
   it('is told of an end that it could not watch, if that is kept: cut off, and the past compacted away', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
@@ -196,7 +196,7 @@ describe('waitFor', () => {
     expect(lost).toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  // guarantees.md: An end is never guessed
+  // guarantees.md: proven-job-outcome
   it.each([
     ['a dead letter that was dropped', {}, 'fail'],
     ['a result that was kept for a moment', { keepMs: 1_000 }, 'ack'],
@@ -258,7 +258,7 @@ describe('waitFor', () => {
     expect(await world.run(waiting)).toEqual({ state: 'dead', reason: 'failed', error: 'no' });
   });
 
-  // guarantees.md: An end is never guessed
+  // guarantees.md: proven-job-outcome
   it('does not guess how a job has ended once that is forgotten', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
@@ -274,7 +274,7 @@ describe('waitFor', () => {
     expect(await world.run(waiting)).toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  // guarantees.md: An end is never guessed
+  // guarantees.md: proven-job-outcome
   it('is told of a cancel that waited for space, though it was cut off and the past compacted away', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
@@ -312,8 +312,8 @@ describe('waitFor', () => {
     expect(await world.run(waiting)).toMatchObject({ state: 'dead' });
   });
 
-  // guarantees.md: etcd loses an event
-  // operations.md: Versions
+  // guarantees.md: etcd-lost-event
+  // operations.md: versions
   it('finds out within 15 s if the store loses the event', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
@@ -326,7 +326,7 @@ describe('waitFor', () => {
     expect(end).toEqual({ state: 'completed', result: 1 });
   });
 
-  // guarantees.md: An end is never guessed
+  // guarantees.md: proven-job-outcome
   it('finds in the past what the store has not told of, also if nothing is kept', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];

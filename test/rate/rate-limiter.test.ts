@@ -39,7 +39,7 @@ function isTimeout(error: unknown): false {
 }
 
 describe('a rate limiter', () => {
-  // guarantees.md: A rate holds over any span of time
+  // guarantees.md: rate-limit
   it('gives out no more than its rate in any span of time, and nearly as much, to all processes together', async () => {
     await using world = await World.open();
     const clients = await Promise.all(Array.from({ length: 5 }, () => world.client()));

@@ -75,7 +75,7 @@ describe('connect to where no etcd is', { timeout: guardMs }, () => {
     expect(said[0]).toMatch(/^cannot connect to http:.*ECONNREFUSED.* Is etcd running there\?$/);
   });
 
-  // operations.md: Upgrades
+  // operations.md: upgrades
   it('a member that is alive is found behind dead and silent ones', async () => {
     await using cluster = await Cluster.start();
     const [port] = await freePorts(1);

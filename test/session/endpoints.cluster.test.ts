@@ -68,8 +68,8 @@ describe('another member takes over', () => {
     },
   );
 
-  // guarantees.md: The network splits
-  // operations.md: Upgrades
+  // guarantees.md: network-partition
+  // operations.md: upgrades
   it('from one behind a network that swallows everything', { timeout: 2 * guardMs }, async () => {
     const proxies = await Promise.all(cluster.endpoints.map((endpoint) => Proxy.start(endpoint)));
     try {

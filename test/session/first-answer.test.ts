@@ -27,7 +27,6 @@ describe('connect while no member answers', () => {
     return { peer, ending, said };
   }
 
-  // connecting.md: a pod that starts while etcd is away
   it('waits until one does, and says every five seconds what is wrong', async () => {
     await using world = await World.open();
     const { peer, ending, said } = start(world, { connectTimeoutMs: Infinity });

@@ -79,7 +79,7 @@ async function startHolder({
 }
 
 describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 120_000 }, () => {
-  // guarantees.md: A computation keeps its lock
+  // guarantees.md: thread-keeps-lock
   it('keeps a lock for longer than the TTL, with certificates and a password from functions, over a broken connection', async () => {
     await using certificates = await Certificates.create();
     await using safe = await Cluster.start({
@@ -138,7 +138,7 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
     expect(await holder.outcome()).toBe('kept');
   });
 
-  // guarantees.md: A thread that dies is replaced
+  // guarantees.md: thread-restart
   it('replaces a thread that has died', async () => {
     using holder = await startHolder({
       before: "worker.terminate(); await new Promise((resolve) => process.once('worker', resolve));",
@@ -146,7 +146,7 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
     expect(await holder.outcome()).toBe('kept');
   });
 
-  // guarantees.md: A process that hangs loses it
+  // guarantees.md: thread-stall-limit
   it('gives the lock of a process that hangs to the next one', async () => {
     using holder = await startHolder({
       options: 'maxStallMs: 2000',
@@ -155,7 +155,7 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
     await rival.mutex(holder.name).run(() => expect(holder.child.exitCode).toBeNull());
   });
 
-  // guarantees.md: A stall hides no loss
+  // guarantees.md: stall-reports-loss
   it('loses the lock of a process that is stopped', async () => {
     using holder = await startHolder({ stallMs: 100_000 });
     holder.child.kill('SIGSTOP');

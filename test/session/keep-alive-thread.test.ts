@@ -36,7 +36,7 @@ function expectLoss(cause: object): void {
   expect(hold.signal.reason).toMatchObject({ code: 'HOLD_LOST', cause });
 }
 
-// guarantees.md: A computation keeps its lock
+// guarantees.md: thread-keeps-lock
 describe('a process that computes', () => {
   it.each([500, 60_000])('keeps its lock for a minute, looking every %i ms', async (stepMs) => {
     for (let ms = 0; ms < 60_000; ms += stepMs) {
@@ -164,7 +164,7 @@ describe('a request that is answered only after a stall', () => {
   });
 });
 
-// guarantees.md: A process that hangs loses it
+// guarantees.md: thread-stall-limit
 it('a process that hangs loses its lock after maxStallMs, however often it looks, before another one gets it', async () => {
   const next = rival.mutex('m').acquire();
   while (hold.isHeld() && world.now() < 100_000) await compute(250);
@@ -180,7 +180,7 @@ it('a process that hangs loses its lock after maxStallMs, however often it looks
   expect(hold.isHeld()).toBe(true);
 });
 
-// guarantees.md: A stall hides no loss
+// guarantees.md: stall-reports-loss
 describe('in the middle of a computation a holder', () => {
   beforeEach(() => compute(10_000));
 
@@ -258,7 +258,7 @@ describe('in the middle of a computation a holder', () => {
 });
 
 describe('the thread', () => {
-  // guarantees.md: A thread that dies is replaced
+  // guarantees.md: thread-restart
   it('is replaced when it dies, by one that knows sessions and tickets', async () => {
     world.killThread(client);
     await world.advance(200);

@@ -3,7 +3,7 @@ import { World } from '../../src/testing/index.js';
 
 const sessionTtlMs = 3_000;
 
-// guarantees.md: etcd changes its leader
+// guarantees.md: etcd-leader-change
 it('a hold is in doubt from the news of a new leader until its lease is renewed under it', async () => {
   await using world = await World.open();
   const holder = await world.client({ sessionTtlMs });
@@ -22,7 +22,7 @@ it('a hold is in doubt from the news of a new leader until its lease is renewed 
   expect(hold.isHeld()).toBe(true);
 });
 
-// guarantees.md: etcd changes its leader
+// guarantees.md: etcd-leader-change
 it('a change of the leader costs a holder no more than one renewal', async () => {
   await using world = await World.open();
   const holder = await world.client({ sessionTtlMs });
@@ -38,7 +38,7 @@ it('a change of the leader costs a holder no more than one renewal', async () =>
   expect(hold.signal.aborted).toBe(false);
 });
 
-// guarantees.md: etcd changes its leader
+// guarantees.md: etcd-leader-change
 it('nothing is granted while it is in doubt whether the lease was renewed', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs });
@@ -55,7 +55,7 @@ it('nothing is granted while it is in doubt whether the lease was renewed', asyn
   expect((await world.run(taking)).isHeld()).toBe(true);
 });
 
-// guarantees.md: etcd changes its leader
+// guarantees.md: etcd-leader-change
 it('a writer is not a reader yet while it is in doubt whether the lease was renewed', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs });

@@ -70,7 +70,7 @@ async function told(
 }
 
 describe('a mirror of a range', () => {
-  // guarantees.md: Changes of leader are compacted away
+  // guarantees.md: election-compaction
   it('watches again where it stands if its watch is late, and leaves out nothing', async () => {
     await using world = await World.open();
     async function* again(): AsyncGenerator<object> {
@@ -96,7 +96,7 @@ describe('a mirror of a range', () => {
     expect(states).toEqual(['5: 5', '9: ']);
   });
 
-  // guarantees.md: Changes of leader are compacted away
+  // guarantees.md: election-compaction
   it('reads again if what it was told cannot be', async () => {
     await using world = await World.open();
     async function* first(_: bigint, signal: AbortSignal): AsyncGenerator<object> {

@@ -78,7 +78,7 @@ async function soon<T>(promise: Promise<T>, limitMs = sessionTtlMs): Promise<T> 
 }
 
 describe('after etcd was made anew', () => {
-  // guarantees.md: etcd is made anew, or restored from a snapshot
+  // guarantees.md: etcd-restore
   it.each([
     { raftTerm: 2n, writes: 0 },
     { raftTerm: 7n, writes: 0 },

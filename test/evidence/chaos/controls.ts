@@ -74,7 +74,7 @@ async function stopEtcd3(seed: number): Promise<readonly Violation[]> {
   return judge(stage.workload, evidence).filter(({ rule }) => rule !== 'error');
 }
 
-// guarantees.md: Guarded writes
+// guarantees.md: guarded-writes
 export const positiveControls: Scenario = {
   number: 32,
   title:

@@ -87,7 +87,7 @@ describe('another broken promise is found', () => {
     },
   );
 
-  // guarantees.md: Guarded writes
+  // guarantees.md: guarded-writes
   it('a guard that lets everything through', { timeout }, async () => {
     vi.spyOn(Hold.prototype, 'guard').mockReturnValue([]);
     await expectFinding(mutex, 'whose ticket is gone');

@@ -6,7 +6,7 @@ const name = 'b';
 const size = 3;
 
 /** Rounds of a cyclic barrier: of more parties than a round has, the first ones pass. */
-// guarantees.md: Together or not at all
+// guarantees.md: barrier-agreement
 export const barrier: Workload = {
   name: 'barrier',
   clients: size,

@@ -11,7 +11,7 @@ const counter = 'n';
 const followed = new WeakMap<Conclave, LiveValue<string>>();
 
 /** Clients set a value, count in another one, and see that they are told of what is stored. */
-// guarantees.md: Values come in order
+// guarantees.md: value-order
 export const config: Workload = {
   name: 'config',
   sometimes: ['set: ok', 'set: CONFLICT', 'count: ok', 'value'],

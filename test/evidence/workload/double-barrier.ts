@@ -4,7 +4,7 @@ import { patience } from './patience.js';
 
 const name = 'd';
 
-// guarantees.md: A round inside is closed
+// guarantees.md: round-closed
 export const doubleBarrier: Workload = roundsOf('double-barrier', 3);
 
 /** Rounds of a double barrier: in together, out together. Of more parties than a round has, some are refused. */

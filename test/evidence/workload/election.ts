@@ -19,7 +19,7 @@ const name = 'e';
 const onlookers = new WeakMap<Desk, Onlooker>();
 
 /** Candidates lead in turn, proclaim values, and see that those who look on are told of them. */
-// guarantees.md: One leader
+// guarantees.md: one-leader
 export const election: Workload = {
   name: 'election',
 

@@ -10,7 +10,7 @@ const limits = { attempts: 2, maxCrashes: 2 };
 const jobs = new Jobs('f', { keepMs, ...limits, backoff: { minMs: 40, maxMs: 200 } });
 
 /** Jobs that wait for others, some of which fail for good, and are brought back. */
-// guarantees.md: No job is lost
+// guarantees.md: no-job-lost
 export const flowQueue: Workload = {
   name: 'flow-queue',
   sometimes: ['queue.released', 'back from the dead', 'nack: ok', 'lost'],

@@ -11,7 +11,7 @@ const jobs = new Jobs('m', { keepMs, ...limits, backoff: { minMs: 40, maxMs: 200
 const followers = new WeakSet<Conclave>();
 
 /** Jobs that are put together, cancelled, and brought back from the dead, in a queue that runs few at a time, and is paused. */
-// guarantees.md: No job is lost
+// guarantees.md: no-job-lost
 export const managedQueue: Workload = {
   name: 'managed-queue',
   sometimes: [

@@ -10,7 +10,7 @@ import type { Desk, Workload } from './workload.js';
 const names = ['a', 'b', 'c'] as const;
 
 /** Some mutexes at once, in any order, beside others who want some of the same, or one. */
-// guarantees.md: All or nothing
+// guarantees.md: multi-lock-atomic
 export const multiLock: Workload = {
   name: 'multi-lock',
   clients: 3,

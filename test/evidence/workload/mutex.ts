@@ -13,7 +13,7 @@ const delayMs = 300;
 const optionsOf: Readonly<Record<Name, LockOptions>> = { m: {}, delayed: { lockDelayMs: delayMs } };
 
 /** Counters under mutexes: read and written only under their fence. */
-// guarantees.md: One holder
+// guarantees.md: one-holder
 export const mutex: Workload = {
   name: 'mutex',
 

@@ -5,7 +5,7 @@ import type { Evidence, Workload } from './workload.js';
 const jobs = new Jobs('p', { keepMs: 0 });
 
 /** Jobs of several priorities: the most urgent first, and of each priority in order. */
-// guarantees.md: First put, first taken
+// guarantees.md: queue-fifo
 export const priorityQueue: Workload = {
   name: 'priority-queue',
   sometimes: ['receive: ok', 'ack: ok', 'queue.reclaimed'],

@@ -6,7 +6,7 @@ const keepMs = 1_000;
 const jobs = new Jobs('q', { keepMs });
 
 /** Jobs in the order in which they were put; some in groups, of which one runs at a time. */
-// guarantees.md: No job is lost
+// guarantees.md: no-job-lost
 export const queue: Workload = {
   name: 'queue',
   sometimes: [

@@ -7,7 +7,7 @@ const limits = { attempts: 3, maxCrashes: 2 };
 const jobs = new Jobs('r', { keepMs, ...limits, backoff: { minMs: 40, maxMs: 200 } });
 
 /** Jobs that wait for their time, fail, are tried again, and become dead letters. */
-// guarantees.md: No job is lost
+// guarantees.md: no-job-lost
 export const retryQueue: Workload = {
   name: 'retry-queue',
   sometimes: ['nack: ok', 'nack: HOLD_LOST', 'queue.promoted', 'queue.reclaimed', 'lost'],

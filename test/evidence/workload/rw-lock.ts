@@ -8,7 +8,7 @@ const name = 'rw';
 const register = 'app/rw';
 
 /** Readers watch over what writers count; at times one becomes the other. */
-// guarantees.md: A writer is alone
+// guarantees.md: exclusive-writer
 export const rwLock: Workload = {
   name: 'rw-lock',
 

@@ -7,7 +7,7 @@ import type { Desk, Evidence, Workload } from './workload.js';
 /** Which semaphores, and how many permits each has. */
 export type Limits = Readonly<Record<'s' | 't', number>>;
 
-// guarantees.md: Permits stay within the limit
+// guarantees.md: permit-limit
 export const semaphore: Workload = { name: 'semaphore', clients: 3, ...permitsOf({ s: 3, t: 2 }) };
 
 /** Those who hold everything count together, the others each for himself. */

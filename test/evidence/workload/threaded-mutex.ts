@@ -2,7 +2,7 @@ import { mutex } from './mutex.js';
 import type { Workload } from './workload.js';
 
 /** The mutex, in processes with a keep-alive thread. Their event loops are blocked for less than they may be, and for longer. */
-// guarantees.md: A stall hides no loss
+// guarantees.md: stall-reports-loss
 export const threadedMutex: Workload = {
   ...mutex,
   name: 'threaded-mutex',

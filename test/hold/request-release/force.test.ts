@@ -22,8 +22,8 @@ const named = {
 };
 
 describe('a release by force', () => {
-  // guarantees.md: Somebody takes it away
-  // operations.md: Runbooks
+  // guarantees.md: force-release
+  // operations.md: runbooks
   it('hits the holder at once, who is told by whom and why, and the next one has the lock', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
@@ -441,7 +441,7 @@ describe('a release by force', () => {
     expect(await world.run(forcing)).toBeUndefined();
   });
 
-  // guarantees.md: Somebody takes it away
+  // guarantees.md: force-release
   it('of which a late copy comes hits nobody who has come since', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);

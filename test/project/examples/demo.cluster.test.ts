@@ -66,8 +66,8 @@ const claims = /^(yes {2}.+\n){8}$/m;
 const receipts =
   /(at the barrier: now all are there\n[^]*){4}; receipt (.+) was in its hands\n[^]*sends receipt \2, attempt 2\n[^]*receipts sent +200\n/;
 
-// guarantees.md: A process crashes
-// guarantees.md: Guarded writes
+// guarantees.md: process-crash
+// guarantees.md: guarded-writes
 it('the demo books every payment once on an etcd of its own, through a kill and a zombie', async () => {
   const run = demo();
   expect([await run.ended, run.output]).toEqual([0, expect.stringMatching(proof)]);

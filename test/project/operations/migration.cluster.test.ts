@@ -19,7 +19,7 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-// migration.md: From etcd3
+// migration.md: from-etcd3
 it('a lock of etcd3 and a mutex of Conclave do not exclude each other, whatever they are called', async () => {
   const theirs = await etcd3.lock('jobs').ttl(10).acquire();
   const mine = await conclave.mutex('jobs').tryAcquire();
@@ -30,7 +30,7 @@ it('a lock of etcd3 and a mutex of Conclave do not exclude each other, whatever 
   await theirs.release();
 });
 
-// migration.md: From etcd3
+// migration.md: from-etcd3
 it('an election of etcd3 and one of Conclave on its path have one leader, in the order in which they came', async () => {
   const election = conclave.election({ path: 'election/scheduler' });
   const untilTwo = (): Promise<void> =>

@@ -33,7 +33,7 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   return found;
 }
 
-// operations.md: Upgrades
+// operations.md: upgrades
 describe('what a newer version has written', () => {
   it('keeps its place in the line of a mutex: order alone counts there', async () => {
     const waited = await planted(`conclave/lock/m/${ticket}`, (client) =>

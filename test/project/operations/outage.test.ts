@@ -3,7 +3,7 @@ import { compare, put, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
 
-// operations.md: Runbooks
+// operations.md: runbooks
 it('after an outage that has cost every session locks are to be had again, leaders lead and workers work, without a restart', async () => {
   await using world = await World.open();
   const clients = await Promise.all([1, 2, 3].map(() => world.client()));
@@ -42,7 +42,7 @@ it('after an outage that has cost every session locks are to be had again, leade
   await world.run(Promise.allSettled(lives));
 });
 
-// guarantees.md: Guarded writes
+// guarantees.md: guarded-writes
 it('a lock alone lets a late write through, and the token keeps it out', async () => {
   await using world = await World.open();
   world.allowKeys('db/');

@@ -69,7 +69,7 @@ const byOthers: Readonly<Record<string, number>> = {
   'a lock that others hold: to stand in line, until it is granted': 1,
 };
 
-// operations.md: Costs
+// operations.md: costs
 it('each operation costs what docs/reference/operations.md says', async () => {
   const rows = documentedTable('operation');
   expect(rows.map(([what]) => what)).toEqual([openingASession, ...Object.keys(operations)]);
@@ -103,7 +103,7 @@ function isRequest({ method }: { readonly method: string }): boolean {
   return method !== 'watch' && method !== 'keepAlive';
 }
 
-// operations.md: Costs
+// operations.md: costs
 it('a process has one session, and one watch on a lock however many of its tasks wait for it', async () => {
   await using world = await World.open();
   const [holder, client] = [await world.client(), await world.client()];

@@ -24,7 +24,7 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-// operations.md: Shutdown
+// operations.md: shutdown
 it('the program of docs/reference/operations.md ends by itself after a SIGTERM, and gives back by delete, before its lease is revoked', async () => {
   const { header } = await conclave.store.get('any');
   const program = join(folder, 'program.mjs');

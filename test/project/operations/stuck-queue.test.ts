@@ -83,7 +83,7 @@ const symptoms: Readonly<Record<string, Symptom>> = {
   },
 };
 
-// operations.md: Runbooks
+// operations.md: runbooks
 it('a queue that does not move shows why, in each of the ways of docs/reference/operations.md', async () => {
   const rows = documentedTable('it shows');
   expect(rows.map(([shown]) => shown)).toEqual(Object.keys(symptoms));

@@ -6,7 +6,7 @@ import { judgeVersion } from '../../../src/cli/doctor/versions.js';
 import { root } from '../program.js';
 import { documentedTable } from './document.js';
 
-// operations.md: Versions
+// operations.md: versions
 it('the versions that are said to be tested are those that the tests run on', () => {
   const rows = documentedTable('server');
   const testedWith = new Map(rows.map(([what, , tested]) => [what, tested]));
@@ -19,7 +19,7 @@ it('the versions that are said to be tested are those that the tests run on', ()
   expect(`>=${oldest.get('Node') ?? ''}`).toBe(engines.node);
 });
 
-// operations.md: Versions
+// operations.md: versions
 it('the doctor knows of the same bugs as docs/reference/operations.md, and of none in what is recommended', () => {
   const bugs = documentedTable('in etcd')
     .filter(([what]) => !what?.includes('how far')) // of no interest to primitives

@@ -87,7 +87,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       expect(await valueOf('a')).toBeUndefined();
     });
 
-    // guarantees.md: Serializable
+    // guarantees.md: serializable
     it('runs again when somebody has changed what it has read', async () => {
       const interfere = once(() => store.put(at('a'), '10'));
       let runs = 0;
@@ -112,7 +112,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       expect([runs, await valueOf('a')]).toEqual([2, 'ours']);
     });
 
-    // guarantees.md: Serializable
+    // guarantees.md: serializable
     it('sees one revision, however much others write between its reads', async () => {
       await store.put(at('a'), '1');
       await store.put(at('b'), '1');

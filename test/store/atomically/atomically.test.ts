@@ -99,7 +99,7 @@ describe('atomically on a store', () => {
     expect(await count(world)).toBe(41);
   });
 
-  // guarantees.md: Never twice without a session
+  // guarantees.md: sessionless-at-most-once
   it('kills a commit on its way before it runs again, when others have changed what it has only read', async () => {
     await using world = await World.open();
     const client = await stage(world);
@@ -250,7 +250,7 @@ describe('conclave.atomically', () => {
     expect(await count(world)).toBe(1);
   });
 
-  // guarantees.md: Done once, and told
+  // guarantees.md: transaction-once
   it('does not do it again after others have removed all that it has made', async () => {
     await using world = await World.open();
     const client = await stage(world);

@@ -65,7 +65,7 @@ async function play(seed: number, run: Atomically): Promise<Outcome> {
 const seeds = Array.from({ length: 12 }, (_, i) => i + 1);
 
 describe('transactions', () => {
-  // guarantees.md: Done once, and told
+  // guarantees.md: transaction-once
   it('are done once each by conclave.atomically, whatever becomes of requests and answers', async () => {
     let done = 0;
     for (const seed of seeds) {
@@ -78,7 +78,7 @@ describe('transactions', () => {
     expect(done).toBeGreaterThan(0.9 * 15 * seeds.length);
   });
 
-  // guarantees.md: Never twice without a session
+  // guarantees.md: sessionless-at-most-once
   it('on a store are never done twice, and what is told of them is true', async () => {
     const seen = { done: 0, unknown: 0, 'not-done': 0 };
     for (const seed of seeds) {

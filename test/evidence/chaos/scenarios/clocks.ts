@@ -15,7 +15,7 @@ import type { Scenario, Stand } from './scenario.js';
 import { expectJudged, expectStruck, lossesIn, playUnderFaults } from './under-faults.js';
 import { until } from './until.js';
 
-// guarantees.md: A clock jumps
+// guarantees.md: clock-jump
 export const clocks: Scenario = {
   number: 14,
   title:
@@ -53,7 +53,7 @@ const oddities = [
 ];
 const oddityMs = 4_000;
 
-// guarantees.md: A clock jumps
+// guarantees.md: clock-jump
 export const leaderClock: Scenario = {
   number: 14,
   title:

@@ -16,7 +16,7 @@ const clients = 5;
  * The leader's disk stalls for 12 seconds with a write under way. Another leads meanwhile, and renews what it is asked to;
  * when the disk goes on, the old one revokes every lease before it learns that it leads no more. No client can know.
  */
-// guarantees.md: etcd changes its leader
+// guarantees.md: etcd-leader-change
 export const earlyRevoke: Scenario = {
   number: 11,
   title: 'Leases that a stalled leader revokes although they were renewed: holders are told, and fenced',

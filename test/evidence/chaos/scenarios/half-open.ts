@@ -8,7 +8,7 @@ import { until } from './until.js';
 const ttlMs = 5_000;
 
 /** The network swallows all between a client and the member that carries its streams; no connection is closed. */
-// guarantees.md: The network splits
+// guarantees.md: network-partition
 export const halfOpen: Scenario = {
   number: 28,
   title:

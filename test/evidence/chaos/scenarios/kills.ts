@@ -42,8 +42,8 @@ async function killAndJudge(stand: Stand, repetitions: number): Promise<void> {
 const title =
   'Members and clients killed among lock traffic: no overlap, nothing acknowledged lost, all served';
 
-// guarantees.md: One holder
-// guarantees.md: A process crashes
+// guarantees.md: one-holder
+// guarantees.md: process-crash
 export const kills: Scenario = {
   number: 8,
   title,
@@ -53,8 +53,8 @@ export const kills: Scenario = {
   run: killAndJudge,
 };
 
-// guarantees.md: One holder
-// guarantees.md: A process crashes
+// guarantees.md: one-holder
+// guarantees.md: process-crash
 export const manyKills: Scenario = {
   ...kills,
   tier: 'L',

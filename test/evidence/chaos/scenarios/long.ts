@@ -17,7 +17,7 @@ import type { Scenario, Stand } from './scenario.js';
 import { judgeWakeUps } from './wake-ups.js';
 import { deathsOfMembers, expectJudged, expectStruck, lossesIn, playUnderFaults } from './under-faults.js';
 
-// guarantees.md: etcd changes its leader
+// guarantees.md: etcd-leader-change
 export const allKilled: Scenario = {
   number: 17,
   title: 'All members killed at once, and started again: nothing wrong, all served',
@@ -33,8 +33,8 @@ export const allKilled: Scenario = {
   },
 };
 
-// guarantees.md: etcd is compacted
-// guarantees.md: Workers outlast the store
+// guarantees.md: etcd-compaction
+// guarantees.md: worker-outage
 export const compactions: Scenario = {
   number: 18,
   title: 'History compacted each 200 ms, members defragmented: no wake-up is missed, nobody hangs',
@@ -74,7 +74,7 @@ interface Maintained {
   readonly evidence: Evidence;
 }
 
-// guarantees.md: etcd changes its leader
+// guarantees.md: etcd-leader-change
 export const rollingRestart: Scenario = {
   number: 20,
   title:
@@ -134,7 +134,7 @@ async function sample(signal: AbortSignal, intervalMs: number, work: () => Promi
   }
 }
 
-// guarantees.md: etcd changes its leader
+// guarantees.md: etcd-leader-change
 export const leaderless: Scenario = {
   number: 21,
   title:
@@ -200,7 +200,7 @@ export const leaderless: Scenario = {
   },
 };
 
-// guarantees.md: One holder
+// guarantees.md: one-holder
 export const soak: Scenario = {
   number: 29,
   title: 'A long run among faults: neither memory nor connections grow, and all ends in order',

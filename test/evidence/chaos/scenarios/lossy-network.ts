@@ -10,7 +10,7 @@ import { expectJudged } from './under-faults.js';
 
 const losses = [0.1, 0.3, 0.5];
 
-// guarantees.md: The network splits
+// guarantees.md: network-partition
 export const lossyNetwork: Scenario = {
   number: 16,
   title:

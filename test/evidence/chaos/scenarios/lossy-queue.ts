@@ -19,7 +19,7 @@ const queueName = 'q';
 const share = 0.05;
 const bodies = `${namespace}/queue/${queueName}/job/`;
 
-// guarantees.md: A job is put once
+// guarantees.md: enqueue-once
 export const lossyQueue: Scenario = {
   number: 23,
   title:

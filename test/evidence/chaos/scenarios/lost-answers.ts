@@ -133,7 +133,7 @@ const cases: readonly Case[] = [
   },
 ];
 
-// guarantees.md: An answer is lost
+// guarantees.md: lost-response
 export const lostAnswers: Scenario = {
   number: 13,
   title:

@@ -10,7 +10,7 @@ import { ending, guardMs, until } from './until.js';
 
 const ttlMs = 2_000;
 
-// guarantees.md: etcd is over its quota
+// guarantees.md: etcd-quota
 export const outOfSpace: Scenario = {
   number: 19,
   title: 'Out of space: holders give back, leases are renewed, waiters wait, and all goes on afterwards',

@@ -14,7 +14,7 @@ function wait(session: SessionConclave, index: number): Promise<unknown> {
     : session.election('e').campaign('waiter', { timeoutMs: guardMs });
 }
 
-// guarantees.md: Somebody takes it away
+// guarantees.md: force-release
 export const phantom: Scenario = {
   number: 12,
   title:

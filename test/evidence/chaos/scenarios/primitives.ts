@@ -19,7 +19,7 @@ const settledMs = 500;
 
 const pace = { lengthMs: [100, 2_500], pauseMs: [0, 800] } as const;
 
-// guarantees.md: Permits stay within the limit
+// guarantees.md: permit-limit
 export const permits: Scenario = {
   number: 24,
   title:
@@ -46,7 +46,7 @@ export const permits: Scenario = {
   },
 };
 
-// guarantees.md: A writer is alone
+// guarantees.md: exclusive-writer
 export const readersAndWriters: Scenario = {
   number: 25,
   title: 'Readers and a writer never overlap; among readers that never cease a writer is served',
@@ -83,7 +83,7 @@ async function serveWriters(stand: Stand, repetitions: number): Promise<void> {
   stand.spread('a writer among readers waited', times);
 }
 
-// guarantees.md: One leader
+// guarantees.md: one-leader
 export const elections: Scenario = {
   number: 26,
   title: 'Five candidates, leaders killed: one leads at a time, terms grow, and all who look on see the same',

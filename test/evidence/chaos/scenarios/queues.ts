@@ -19,8 +19,8 @@ const lastJobsMs = 600_000;
 /** Clients of a process: it has as many jobs in its hands. */
 const desks = 2;
 
-// guarantees.md: No job is lost
-// guarantees.md: A worker crashes
+// guarantees.md: no-job-lost
+// guarantees.md: worker-crash
 export const queueUnderFaults: Scenario = {
   number: 22,
   title: 'A queue whose clients and members are killed: nothing acknowledged is lost, nothing is done twice',

@@ -13,7 +13,7 @@ const parties = 8;
 /** One of them dies at the end of so many rounds. */
 const roundsPerDeath = 5;
 
-// guarantees.md: Together or not at all
+// guarantees.md: barrier-agreement
 export const rounds: Scenario = {
   number: 27,
   title: `Rounds of a double barrier of ${parties}, of whom one is killed each ${roundsPerDeath}th round: nobody passes early, and the next round is clean`,

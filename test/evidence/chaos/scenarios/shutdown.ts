@@ -8,7 +8,7 @@ import { guardMs, until } from './until.js';
 /** Nobody waits for such a lease to run out. */
 const ttlMs = 120_000;
 
-// guarantees.md: A process crashes
+// guarantees.md: process-crash
 export const shutdown: Scenario = {
   number: 30,
   title: `SIGTERM with ${manyLocks} locks held: all are given back, and the process ends by itself`,

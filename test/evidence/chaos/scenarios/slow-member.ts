@@ -9,7 +9,7 @@ import { until } from './until.js';
 
 const ttlMs = 5_000;
 
-// guarantees.md: etcd changes its leader
+// guarantees.md: etcd-leader-change
 export const slowMember: Scenario = {
   number: 31,
   title: 'A leader whose disk is slow, then one almost without a processor: no lease is lost',

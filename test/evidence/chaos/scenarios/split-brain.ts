@@ -26,7 +26,7 @@ interface Partition {
   readonly holder: string;
 }
 
-// guarantees.md: The network splits
+// guarantees.md: network-partition
 export const splitBrain: Scenario = {
   number: 15,
   title:

@@ -113,8 +113,8 @@ function lastToken({ recorder }: Stage, lock: string): number {
 
 const tokenIn = (value: string): number => (JSON.parse(value) as { token: number }).token;
 
-// guarantees.md: Guarded writes
-// guarantees.md: A process is paused
+// guarantees.md: guarded-writes
+// guarantees.md: process-pause
 export const staleWrites: Scenario = {
   number: 9,
   title: `A holder stopped past its TTL at each of ${points.length} points: the store refuses its writes`,
@@ -133,7 +133,7 @@ export const staleWrites: Scenario = {
   },
 };
 
-// guarantees.md: A process is paused
+// guarantees.md: process-pause
 export const firstLooks: Scenario = {
   number: 10,
   title: 'On SIGCONT a hold is invalid at the first look, before any event, and its loss is told at once',
