@@ -1,87 +1,82 @@
+import { existsSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import type { ViteUserConfig } from 'vitest/config';
+import { dirname, join, relative, resolve } from 'node:path';
+import type { Plugin, TestProjectInlineConfiguration, ViteUserConfig } from 'vitest/config';
 
 const seconds = 1_000;
-/** By default one core of two would stand idle. */
+/** The default would leave one of two cores idle. */
 const maxWorkers = Math.max(2, availableParallelism() - 1);
 
-/** Members are killed and stopped in these, or time is what they are about, or they take a whole core. */
-const alone = [
+/** These kill or pause etcd members, or need a whole core. */
+const serial = [
   'test/**/*{chaos,outage,faults,failures,takeover,loss,upgrade,endpoints,long-watch}.cluster.test.ts',
   'test/**/{rig,demo,git-install}.cluster.test.ts',
 ];
 const smoke = 'test/**/*.smoke.cluster.test.ts';
+const cluster = 'test/**/*.cluster.test.ts';
+const realtime = 'test/**/*.realtime.test.ts';
+const isolated = 'test/**/*.isolated.test.ts';
 const fuzz = [
   'test/**/*fuzz.test.ts',
   'test/evidence/model/*.test.ts',
   'test/evidence/workload/nothing-left.test.ts',
 ];
+const forbidRealTime = 'test/support/setup/forbid-real-time.ts';
 
-/**
- * Four kinds of test, told apart by file name; each file is of one kind.
- * - `unit`: nothing but this process: contracts on the embedded engine, virtual time, the project itself.
- * - `fuzz`: the same, but they play workloads and random schedules, which takes them minutes.
- * - `smoke`: a short pass on a real etcd, two files at a time; part of `npm test`.
- * - `cluster`: everything else that needs a real etcd. Those that can stand it run two files at a time (`etcd`).
- *
- * The others run a file at a time: a cluster starved of a core holds elections, and the test shows that instead.
- */
+/** Resolves an import of `src` to its output in `dist`, which Node loads and runs much faster than vitest's module runner. */
+const compiledLibrary: Plugin = {
+  name: 'compiled-library',
+  enforce: 'pre',
+  resolveId(specifier, importer) {
+    if (importer === undefined || !specifier.startsWith('.')) return undefined;
+    const path = relative(resolve('src'), resolve(dirname(importer), specifier));
+    const compiled = join(resolve('dist'), path);
+    return !path.startsWith('..') && existsSync(compiled) ? compiled : undefined;
+  },
+};
+
+type Options = NonNullable<TestProjectInlineConfiguration['test']>;
+
+function project(name: string, groupOrder: number, options: Options): TestProjectInlineConfiguration {
+  return {
+    plugins: [compiledLibrary],
+    test: {
+      name,
+      maxWorkers,
+      sequence: { groupOrder },
+      server: { deps: { external: [/\/dist\//] } },
+      // Timeouts only end a test that hangs: they leave room for a busy machine.
+      testTimeout: 60 * seconds,
+      hookTimeout: 60 * seconds,
+      expect: { poll: { timeout: 15 * seconds } },
+      ...options,
+    },
+  };
+}
+
+/** A file's name decides its project: test/README.md has the table. */
 const config: ViteUserConfig = {
   test: {
-    dangerouslyIgnoreUnhandledErrors: false,
-    passWithNoTests: false,
+    globalSetup: 'test/support/setup/build.ts',
     projects: [
-      {
-        test: {
-          name: 'unit',
-          include: ['test/**/*.test.ts'],
-          exclude: ['test/**/*.cluster.test.ts', ...fuzz],
-          testTimeout: 10 * seconds,
-          maxWorkers,
-          sequence: { groupOrder: 0 },
-        },
-      },
-      {
-        test: {
-          name: 'fuzz',
-          include: fuzz,
-          testTimeout: 30 * seconds,
-          maxWorkers,
-          sequence: { groupOrder: 0 },
-        },
-      },
-      {
-        test: {
-          name: 'smoke',
-          include: [smoke],
-          testTimeout: 30 * seconds,
-          hookTimeout: 30 * seconds,
-          maxWorkers: 2,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        test: {
-          name: 'etcd',
-          include: ['test/**/*.cluster.test.ts'],
-          exclude: [smoke, ...alone],
-          expect: { poll: { timeout: 15 * seconds } },
-          testTimeout: 120 * seconds,
-          hookTimeout: 60 * seconds,
-          maxWorkers: 2,
-          sequence: { groupOrder: 2 },
-        },
-      },
-      {
-        test: {
-          name: 'cluster',
-          include: alone,
-          testTimeout: 120 * seconds,
-          hookTimeout: 60 * seconds,
-          fileParallelism: false,
-          sequence: { groupOrder: 3 },
-        },
-      },
+      project('unit', 0, {
+        include: ['test/**/*.test.ts'],
+        exclude: [cluster, realtime, isolated, ...fuzz],
+        setupFiles: forbidRealTime,
+        isolate: false,
+      }),
+      // vi.mock and vi.resetModules only reach modules that vitest loads itself.
+      { ...project('isolated', 1, { include: [isolated], setupFiles: forbidRealTime }), plugins: [] },
+      project('fuzz', 1, { include: fuzz }),
+      project('realtime', 1, { include: [realtime] }),
+      project('smoke', 2, { include: [smoke], maxWorkers: 2 }),
+      project('etcd', 3, {
+        include: [cluster],
+        exclude: [smoke, ...serial],
+        testTimeout: 120 * seconds,
+        maxWorkers: 2,
+      }),
+      project('serial', 4, { include: serial, testTimeout: 120 * seconds, fileParallelism: false }),
     ],
   },
 };

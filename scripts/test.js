@@ -9,10 +9,10 @@ import { add, isExcused, lastLine, objection, readReport, skips, tally } from '.
  * @type {Record<string, { projects: string[], budgetMinutes: number }>}
  */
 const suites = {
-  unit: { projects: ['unit'], budgetMinutes: 4 },
-  test: { projects: ['unit', 'smoke'], budgetMinutes: 6 },
+  unit: { projects: ['unit', 'isolated', 'realtime'], budgetMinutes: 4 },
+  test: { projects: ['unit', 'isolated', 'realtime', 'smoke'], budgetMinutes: 6 },
   fuzz: { projects: ['fuzz'], budgetMinutes: 2 },
-  cluster: { projects: ['smoke', 'etcd', 'cluster'], budgetMinutes: 25 },
+  cluster: { projects: ['etcd', 'serial'], budgetMinutes: 25 },
 };
 
 /** @typedef {{ exitedWell: boolean, hung: boolean, minutes: number }} Ending */

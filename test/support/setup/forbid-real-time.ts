@@ -1,0 +1,52 @@
+/**
+ * Fails a unit test that starts a real timer, polls in real time, opens a socket, or starts a process or a thread: its
+ * result would depend on the load of the machine.
+ */
+import { ChildProcess } from 'node:child_process';
+import { syncBuiltinESMExports } from 'node:module';
+import { Server, Socket } from 'node:net';
+import timers from 'node:timers/promises';
+import threads from 'node:worker_threads';
+import { afterAll, afterEach, expect, vi } from 'vitest';
+
+const violations: Error[] = [];
+const restorers: (() => void)[] = [];
+
+for (const name of ['setTimeout', 'setInterval']) forbid(globalThis, name, `a real ${name}`);
+for (const name of ['setTimeout', 'setInterval']) forbid(timers, name, `${name} of timers/promises`);
+forbid(AbortSignal, 'timeout', 'AbortSignal.timeout');
+for (const name of ['waitFor', 'waitUntil']) forbid(vi, name, `vi.${name}`);
+forbid(expect, 'poll', 'expect.poll');
+forbid(Socket.prototype, 'connect', 'a socket');
+forbid(Server.prototype, 'listen', 'a socket');
+forbid(ChildProcess.prototype, 'spawn', 'a child process');
+forbid(threads, 'Worker', 'a worker thread');
+syncBuiltinESMExports();
+
+afterEach(reportViolation);
+afterAll(() => {
+  // Files share a process, and this module runs again for each of them.
+  for (const restore of restorers) restore();
+  syncBuiltinESMExports();
+  reportViolation();
+});
+
+/** The call is recorded and then carried out: an exception could be swallowed by the code under test. */
+function forbid(owner: object, name: string, what: string): void {
+  const original = Reflect.get(owner, name) as new (...args: unknown[]) => object;
+  const record = (): void => {
+    const advice = 'Use a World or useVirtualClock(), or move the test to a *.realtime.test.ts file';
+    violations.push(new Error(`a unit test uses ${what}. ${advice}`));
+  };
+  const guarded = new Proxy(original, {
+    apply: (target, self, args): unknown => (record(), Reflect.apply(target, self, args)),
+    construct: (target, args, newTarget) => (record(), Reflect.construct(target, args, newTarget) as object),
+  });
+  Reflect.set(owner, name, guarded);
+  restorers.push(() => Reflect.set(owner, name, original));
+}
+
+function reportViolation(): void {
+  const [first] = violations.splice(0);
+  if (first) throw first;
+}
