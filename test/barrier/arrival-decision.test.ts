@@ -77,7 +77,7 @@ describe.each(fates)('coming to a barrier, by a request %s', (_, strike) => {
 });
 
 describe.each(fates)('a proposal %s', (_, strike) => {
-  it('trips the round once, and no later one', async () => {
+  it('trips the round once, and no later one #barrier-1', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const first = a.wait();
@@ -114,7 +114,7 @@ describe.each(fates)('a proposal %s', (_, strike) => {
 });
 
 describe.each(fates)('a withdrawal %s', (_, strike) => {
-  it('breaks nothing, and hits no later ticket', async () => {
+  it('breaks nothing, and hits no later ticket #barrier-2', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const waiting = watched(world, b.barrier.wait());
@@ -142,7 +142,7 @@ describe.each(fates)('a withdrawal %s', (_, strike) => {
 
 describe('a round', () => {
   // guarantees.md: member-crash
-  it('is broken by a party that dies, for all, and the next one is clean', async () => {
+  it('is broken by a party that dies, for all, and the next one is clean #barrier-3', async () => {
     await using world = await World.open();
     world.allowKeys(cyclicAt('b'));
     const [a, b, c] = await three(world, 4);
@@ -166,7 +166,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: barrier-agreement
-  it('trips although the last one dies before it could say so', async () => {
+  it('trips although the last one dies before it could say so #barrier-4', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const first = a.wait();
@@ -183,7 +183,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: barrier-agreement
-  it('that has tripped is so also for one who gives up meanwhile', async () => {
+  it('that has tripped is so also for one who gives up meanwhile #barrier-5', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const stop = new AbortController();
@@ -202,7 +202,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: barrier-agreement
-  it('does not trip if one gives up while the proposal is on its way', async () => {
+  it('does not trip if one gives up while the proposal is on its way #barrier-6', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world, 2);
     const stop = new AbortController();
@@ -223,7 +223,7 @@ describe('a round', () => {
     await expectClean(world, [b, c]);
   });
 
-  it('is not misled by a view that is older than an answer', async () => {
+  it('is not misled by a view that is older than an answer #barrier-7', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const stop = new AbortController();
@@ -265,7 +265,7 @@ describe('a round', () => {
     ['one has died', 1, 'BROKEN_BARRIER'],
     ['one has left', 0, undefined],
   ])(
-    'of which a party has slept through everything is judged by what is left: %s',
+    'of which a party has slept through everything is judged by what is left: %s #barrier-8',
     async (_, dying, code) => {
       await using world = await World.open();
       const [a, b, c] = await three(world, 4);
@@ -316,7 +316,7 @@ describe('a round', () => {
     await expectClean(world, [a, b]);
   });
 
-  it('in which several parties are of one process goes on without the one that gives up', async () => {
+  it('in which several parties are of one process goes on without the one that gives up #barrier-9', async () => {
     await using world = await World.open();
     const [a, b] = await two(world, 3);
     const stop = new AbortController();
@@ -340,7 +340,7 @@ describe('a round', () => {
     await expectClean(world, [b, c]);
   });
 
-  it('whose party closes its Conclave while its request is on its way goes on waiting', async () => {
+  it('whose party closes its Conclave while its request is on its way goes on waiting #barrier-10', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const first = watched(world, c.barrier.wait());
@@ -421,7 +421,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: party-crash
-  it('leaves no more than a few keys however many rounds follow each other', async () => {
+  it('leaves no more than a few keys however many rounds follow each other #barrier-11', async () => {
     await using world = await World.open();
     const members = await three(world);
     let most = 0;

@@ -115,7 +115,7 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
       expect(await outcome(Promise.all([waiting, other.wait()]))).toHaveLength(2);
     });
 
-    it('rejects who names another number of parties, and goes on', async () => {
+    it('rejects who names another number of parties, and goes on #barrier-12', async () => {
       const place = newPlace();
       const { one, other, untilIn, untilGone } = at(2, place);
       const waiting = one.wait();

@@ -63,7 +63,7 @@ describe.each(fates)('leaving by a request %s', (_, strike) => {
 
 describe('a round that is inside', () => {
   // guarantees.md: round-closed
-  it('hears when it leaves of a death that nobody saw, and of nobody else', async () => {
+  it('hears when it leaves of a death that nobody saw, and of nobody else #barrier-13', async () => {
     await using world = await World.open();
     const all = await inside(world, 4);
     const [a, b, c, d] = all as [(typeof all)[0], (typeof all)[0], (typeof all)[0], (typeof all)[0]];
@@ -158,7 +158,7 @@ describe('a round that is inside', () => {
   });
 
   // guarantees.md: round-closed
-  it('is told to stop when its Conclave closes, which waits for the callback', async () => {
+  it('is told to stop when its Conclave closes, which waits for the callback #barrier-14', async () => {
     await using world = await World.open();
     const [a, b] = await members(world, 2);
     let finish = (): void => {};
@@ -186,7 +186,7 @@ describe('a round that is inside', () => {
     expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
   });
 
-  it('that has tripped while its party closed does not keep it', async () => {
+  it('that has tripped while its party closed does not keep it #barrier-15', async () => {
     await using world = await World.open();
     const [a, b] = await members(world, 2);
     const entering = outcome(a!.barrier.enter());
@@ -211,7 +211,7 @@ describe('a round that is inside', () => {
     await expectClean(world, all);
   });
 
-  it('is left while the store is full, as by one that has died', async () => {
+  it('is left while the store is full, as by one that has died #barrier-16', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);
     const [a, b] = all as [(typeof all)[0], (typeof all)[0]];
@@ -227,7 +227,7 @@ describe('a round that is inside', () => {
     await expectClean(world, all);
   });
 
-  it('of which all have come turns away one more, before it has tripped', async () => {
+  it('of which all have come turns away one more, before it has tripped #barrier-17', async () => {
     await using world = await World.open();
     const all = await members(world, 2);
     const [a, b] = all as [Member, Member];
@@ -247,7 +247,7 @@ describe('a round that is inside', () => {
   });
 
   // guarantees.md: round-closed
-  it('cannot be joined, and an attempt does it no harm', async () => {
+  it('cannot be joined, and an attempt does it no harm #barrier-18', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);
     const [a, b] = all as [(typeof all)[0], (typeof all)[0]];

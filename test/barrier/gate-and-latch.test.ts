@@ -34,7 +34,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     expect(await keysBelow(world, gateKey)).toEqual([]);
   });
 
-  it.each(['g', { path: 'conclave/gate/g' }])('opens the gate at %j, and no later closure', async (place) => {
+  it.each(['g', { path: 'conclave/gate/g' }])('opens the gate at %j, and no later closure #barrier-19', async (place) => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     await b.gate(place).close();
@@ -70,7 +70,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     await latch.reset();
   });
 
-  it('resets a latch, and no later one', async () => {
+  it('resets a latch, and no later one #barrier-20', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const latch = b.latch('l', { count: 3 });
@@ -91,7 +91,7 @@ describe.each(fates)('a request %s', (_, strike) => {
 
 describe('who waits at a gate', () => {
   // guarantees.md: gate-open
-  it('passes although it was closed again before that was seen', async () => {
+  it('passes although it was closed again before that was seen #barrier-21', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     await a.gate('g').close();
@@ -124,7 +124,7 @@ describe('who waits at a gate', () => {
     await world.run(waiting.promise);
   });
 
-  it('needs no session, survives one, and leaves no watch behind', async () => {
+  it('needs no session, survives one, and leaves no watch behind #barrier-22', async () => {
     await using world = await World.open();
     const [a, b, c] = [await opened(world), await world.client(), await opened(world)];
     await a.gate('g').close();
@@ -198,7 +198,7 @@ describe('who waits at a gate', () => {
 });
 
 describe('a gate', () => {
-  it('whose key is the prefix of an election has nothing to do with it', async () => {
+  it('whose key is the prefix of an election has nothing to do with it #barrier-23', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     await a.gate({ path: 'conclave/x/' }).close();
@@ -229,7 +229,7 @@ describe('a gate', () => {
     }
   });
 
-  it('by path keeps the lease of its closure while it is being opened', async () => {
+  it('by path keeps the lease of its closure while it is being opened #barrier-24', async () => {
     await using world = await World.open();
     const [a, c] = [await opened(world), await opened(world)];
     await a.gate({ path: gateKey }).close({ whileAlive: true });
@@ -279,7 +279,7 @@ describe('a latch', () => {
   });
 
   // guarantees.md: latch-counts-once
-  it('does not count for the next latch what a crashed process had sent for this one', async () => {
+  it('does not count for the next latch what a crashed process had sent for this one #barrier-25', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const latch = b.latch('l', { count: 2 });
@@ -295,7 +295,7 @@ describe('a latch', () => {
     await latch.reset();
   });
 
-  it('turns away who waits when it is reset, also if the next one is there already', async () => {
+  it('turns away who waits when it is reset, also if the next one is there already #barrier-26', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     const latch = a.latch('l', { count: 2 });

@@ -96,7 +96,7 @@ export function gateContract(start: () => Promise<Backend>): void {
     });
   });
 
-  it('opened by path is put once more, then deleted: clients of Go before 3.6 wait for both', async () => {
+  it('opened by path is put once more, then deleted: clients of Go before 3.6 wait for both #barrier-27', async () => {
     const path = `/go/${Math.floor(performance.now())}`;
     const gate = stage.one.gate({ path });
     await gate.close();

@@ -41,7 +41,7 @@ export function latchContract(start: () => Promise<Backend>): void {
       await one.reset();
     });
 
-    it('counts an id once, from wherever it arrives', async () => {
+    it('counts an id once, from wherever it arrives #barrier-28', async () => {
       const { one, other } = at(2);
       expect(await one.arrive('a/b')).toBe(true);
       expect(await one.arrive('a/b')).toBe(false);

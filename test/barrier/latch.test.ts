@@ -1,5 +1,8 @@
 import { describe } from 'vitest';
 import { memoryBackend } from '../store/backends.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
 import { latchContract } from './latch.contract.js';
+
+useVirtualClock();
 
 describe('a latch on the embedded engine', () => latchContract(memoryBackend));

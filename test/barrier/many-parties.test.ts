@@ -61,7 +61,7 @@ describe('parties that are all of one process', () => {
           Array.from({ length: parties }, () => client.doubleBarrier('b', { parties }).run(() => {})),
         ),
     ],
-  ])('cost each the same at %s, however many they are', async (_, meet) => {
+  ])('cost each the same at %s, however many they are #barrier-29', async (_, meet) => {
     const few = await costOf(10, meet);
     const many = await costOf(80, meet);
 
@@ -71,7 +71,7 @@ describe('parties that are all of one process', () => {
     expect(many.decoded).toBeLessThanOrEqual(8 * few.decoded);
   });
 
-  it('do not all say at once that the round is complete while the last one waits for an answer', async () => {
+  it('do not all say at once that the round is complete while the last one waits for an answer #barrier-30', async () => {
     await using world = await World.open();
     const client = await world.client();
     const parties = 50;

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { Conclave } from '../../src/conclave.js';
 import type { Method } from '../../src/store/transport.js';
-import { patience } from '../support/rig/patience.js';
+import { eventually } from '../support/eventually.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 import type { Backend } from '../store/contract.js';
 
@@ -38,14 +38,14 @@ export function roundTrips(start: () => Promise<Backend>): void {
     work: () => Promise<T>,
   ): Promise<{ promise: Promise<T>; asked: () => Method[] }> => {
     // What is cleaned up in the background makes revisions: one between the request and the watch has to be read.
-    await vi.waitFor(() => expect(one.transport.unanswered + other.transport.unanswered).toBe(0), patience);
+    await eventually(() => expect(one.transport.unanswered + other.transport.unanswered).toBe(0));
     const before = client.transport.calls.length;
     const watches = created(client);
     const promise = work();
-    await vi.waitFor(() => {
+    await eventually(() => {
       expect(created(client)).toBe(watches + 1);
       expect(client.transport.watchesCreated).toBe(watches + 1);
-    }, patience);
+    });
     return { promise, asked: () => client.transport.calls.slice(before) };
   };
 
@@ -102,10 +102,10 @@ export function roundTrips(start: () => Promise<Backend>): void {
     const before = other.transport.calls.length;
     await other.conclave.cyclicBarrier(name, { parties: 2 }).wait();
     await first.promise;
-    await vi.waitFor(() => expect(first.asked()).toEqual(['txn', 'txn']), patience);
-    await vi.waitFor(() => {
+    await eventually(() => expect(first.asked()).toEqual(['txn', 'txn']));
+    await eventually(() => {
       expect(other.transport.calls.slice(before)).toEqual(['txn', 'txn', 'txn']);
-    }, patience);
+    });
     expect(created(other)).toBe(watches);
   });
 
@@ -123,7 +123,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     const asked = await requests(other, async () => pass?.leave());
     expect(asked.slice(0, 2)).toEqual(['txn', 'txn']);
     await leaving.promise;
-    await vi.waitFor(() => expect(leaving.asked()).toEqual(['txn', 'txn']), patience);
+    await eventually(() => expect(leaving.asked()).toEqual(['txn', 'txn']));
     expect(created(other)).toBe(watches);
   });
 }

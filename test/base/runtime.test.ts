@@ -62,7 +62,7 @@ it('a limit can be lifted until it is over', async () => {
   expect(told).toEqual([]);
 });
 
-it('after a long turn of the event loop a hundred go on in each, first come, first served', async () => {
+it('after a long turn of the event loop a hundred go on in each, first come, first served #base-1', async () => {
   const untilLoopTurns = (): Promise<void> | undefined => systemRuntime.untilLoopTurns?.();
   await untilLoopTurns();
   standStill(50);

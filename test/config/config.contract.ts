@@ -1,10 +1,10 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { type LiveValue, type Place, put } from '../../src/index.js';
 import { configKey } from '../../src/base/keys.js';
 import { places, Stage } from '../lock/stage.js';
 import { outcome } from '../lock/observe.js';
-import { patience } from '../support/rig/patience.js';
 import type { Backend } from '../store/contract.js';
+import { eventually } from '../support/eventually.js';
 import { type Limits, limits, limitsLater, type LimitsInput } from './limits.js';
 import { Reader } from './reader.js';
 
@@ -15,7 +15,7 @@ const fast = { rate: 100, burst: 1 };
 export function configContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
   const untilEqual = (read: () => unknown, wanted: unknown): Promise<void> =>
-    vi.waitFor(() => expect(read()).toEqual(wanted), patience);
+    eventually(() => expect(read()).toEqual(wanted));
 
   describe.each(places)('a live value %s', (_, newPlace) => {
     const at = (
@@ -67,7 +67,7 @@ export function configContract(start: () => Promise<Backend>): void {
       expect(one.current).toEqual({ rate: 8, burst: 1 }); // one reads what it has written
     });
 
-    it('reports a bad value to all who want to know, and keeps the last good one', async () => {
+    it('reports a bad value to all who want to know, and keeps the last good one #config-1', async () => {
       const { one, key, raw } = at();
       await one.set({ rate: 100 });
       await one.ready();
@@ -119,13 +119,13 @@ export function configContract(start: () => Promise<Backend>): void {
 
       await raw('{"rate":100}');
 
-      await vi.waitFor(() => other.ready(), patience);
+      await eventually(() => other.ready());
       expect(other.current).toEqual(fast);
       await problems.stop();
     });
 
     // guarantees.md: no-lost-update
-    it('is not overwritten by who has not seen the latest', async () => {
+    it('is not overwritten by who has not seen the latest #config-2', async () => {
       const place = newPlace();
       const { one, other, raw } = at(place);
       await raw('{"rate":100}');
@@ -150,7 +150,7 @@ export function configContract(start: () => Promise<Backend>): void {
       await other.set({ rate: 5 }, { ifRevision: 0n });
     });
 
-    it('is changed by two at a time without losing a change', async () => {
+    it('is changed by two at a time without losing a change #config-3', async () => {
       const { one, other } = at();
       await one.set({ rate: 0 });
       const more = ({ rate }: Limits): LimitsInput => ({ rate: rate + 1 });

@@ -9,7 +9,7 @@ const good = (rate: number): string => JSON.stringify({ rate });
 
 describe('live settings', () => {
   // guarantees.md: last-good-value
-  it('keep the last good value of one that went bad, but not of one that was deleted and put again', async () => {
+  it('keep the last good value of one that went bad, but not of one that was deleted and put again #config-4', async () => {
     await using world = await World.open();
     const client = await world.client();
     const settings = client.settings('s', { schema: limits });
@@ -43,7 +43,7 @@ describe('live settings', () => {
   });
 
   // guarantees.md: last-good-value
-  it('tell of each bad value once, also over compactions, and of nothing that has not changed', async () => {
+  it('tell of each bad value once, also over compactions, and of nothing that has not changed #config-5', async () => {
     await using world = await World.open();
     const client = await world.client();
     const settings = client.settings('s', { schema: limits });

@@ -44,7 +44,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: config-outage
-  it('stays as it is while the store is away, and says for how long it may be out of date', async () => {
+  it('stays as it is while the store is away, and says for how long it may be out of date #config-6', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = numbers(client);
@@ -97,7 +97,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: value-order
-  it('skips what was compacted away, ends at the latest, and repeats neither value nor problem', async () => {
+  it('skips what was compacted away, ends at the latest, and repeats neither value nor problem #config-7', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = client.config('c', { schema: limits });
@@ -130,7 +130,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: value-order
-  it('is told to a slow reader as it was, but no more than 64 changes of it, the latest always', async () => {
+  it('is told to a slow reader as it was, but no more than 64 changes of it, the latest always #config-8', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = client.config<number>('c', { fallback: 0 });
@@ -151,7 +151,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: value-order
-  it('is not told twice to a reader that has been spared what was between', async () => {
+  it('is not told twice to a reader that has been spared what was between #config-9', async () => {
     await using world = await World.open();
     const value = (await world.client()).config<number>('c', { fallback: 0 });
     const slow = value.changes();
@@ -166,7 +166,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: config-outage
-  it('says that it may not be read any more, keeps the last value, and goes on when it may', async () => {
+  it('says that it may not be read any more, keeps the last value, and goes on when it may #config-10', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = numbers(client);

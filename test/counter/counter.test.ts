@@ -63,7 +63,7 @@ describe('a counter', () => {
     expect(await cost(world, client, adds)).toBeLessThanOrEqual(2);
   });
 
-  it('takes one round trip more if another process has changed it, and no time', async () => {
+  it('takes one round trip more if another process has changed it, and no time #counter-1', async () => {
     await using world = await World.open();
     const [one, other] = [await stage(world), await stage(world)];
     const [mine, theirs] = [one.counter('c'), other.counter('c')];
@@ -156,7 +156,7 @@ describe('a counter', () => {
     expect(values).toEqual([4n, 5n, 0n]);
   });
 
-  it('counts exactly where numbers would not, and refuses what does not fit into 64 bits, alone', async () => {
+  it('counts exactly where numbers would not, and refuses what does not fit into 64 bits, alone #counter-2', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const counter = client.counter('c');

@@ -39,7 +39,7 @@ describe('ids', () => {
     expect(await take(ids, 30)).toEqual(upTo(30, 28));
   });
 
-  it('take one transaction per block, and the next block is there before it is needed', async () => {
+  it('take one transaction per block, and the next block is there before it is needed #counter-3', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const ids = client.ids('i', { block: 10 });
@@ -50,7 +50,7 @@ describe('ids', () => {
     expect(await take(ids, 15)).toEqual(upTo(15, 6));
   });
 
-  it('of several processes are all different, and those of each grow', async () => {
+  it('of several processes are all different, and those of each grow #counter-4', async () => {
     await using world = await World.open();
     const clients = [await stage(world), await stage(world), await stage(world)];
     const takes = clients.map((client) => take(client.ids('i', { block: 7 }), 50));

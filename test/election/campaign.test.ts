@@ -94,7 +94,7 @@ describe('a candidate', () => {
     expect(await waiting).toMatchObject({ code: 'SESSION_LOST', reason: 'stalled' });
   });
 
-  it('whose session is suspect is crowned only once a renewal was answered', async () => {
+  it('whose session is suspect is crowned only once a renewal was answered #election-1', async () => {
     await using world = await World.open();
     const [leader, other] = [await world.client(), await world.client()];
     const leadership = await leader.election('e').campaign('a');

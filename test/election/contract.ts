@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import { systemRuntime } from '../../src/base/runtime.js';
 import { Conclave } from '../../src/conclave.js';
 import type { Election, Leadership } from '../../src/index.js';
 import type { Method } from '../../src/store/transport.js';
-import { patience } from '../support/rig/patience.js';
+import { eventually } from '../support/eventually.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 import type { Backend } from '../store/contract.js';
 import { lineUp, outcome } from './fixture.js';
@@ -42,10 +42,10 @@ export function elections(start: () => Promise<Backend>): void {
     return count() - before;
   };
   const untilLine = (election: Election, values: readonly string[]): Promise<void> =>
-    vi.waitFor(async () => expect(await lineUp(election)).toEqual(values), patience);
+    eventually(async () => expect(await lineUp(election)).toEqual(values));
   /** Resolves when the watch that a wait needs is there: events need no read after that. */
   const untilWatching = (client: Counted, created: number): Promise<void> =>
-    vi.waitFor(() => expect(client.transport.watchesCreated).toBeGreaterThan(created), patience);
+    eventually(() => expect(client.transport.watchesCreated).toBeGreaterThan(created));
 
   beforeAll(async () => {
     backend = await start();
@@ -131,9 +131,9 @@ export function elections(start: () => Promise<Backend>): void {
       let high: Promise<Leadership> | undefined;
       const asked = await requests(one, async () => {
         high = other.conclave.election(name).campaign('high', { priority: 1 });
-        await vi.waitFor(async () => {
+        await eventually(async () => {
           expect(await lineUp(other.conclave.election(name))).toEqual(['a', 'high', 'low']);
-        }, patience);
+        });
       });
       expect(asked).toEqual(['txn']);
       await leadership.resign();
@@ -246,7 +246,7 @@ export function elections(start: () => Promise<Backend>): void {
     expect(leadership.isHeld()).toBe(true);
   });
 
-  it('by path it stores the value alone, and whoever writes it there leads', async () => {
+  it('by path it stores the value alone, and whoever writes it there leads #election-2', async () => {
     const path = `go/${randomUUID()}`;
     const election = one.conclave.election({ path });
     const leadership = await election.campaign('{"v":2}'); // any text, also what looks like a newer ticket
@@ -290,7 +290,7 @@ export function elections(start: () => Promise<Backend>): void {
     expect(await election.leader()).toBeUndefined();
   });
 
-  it('refused before any request: bad arguments, aborted signals, a closed Conclave', async () => {
+  it('refused before any request: bad arguments, aborted signals, a closed Conclave #election-3', async () => {
     const { conclave, transport } = open();
     for (const place of ['', { path: '' }, '\ud800', null, 5])
       expect(() => conclave.election(place as string)).toThrow(TypeError);

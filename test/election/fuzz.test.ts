@@ -232,7 +232,7 @@ async function fuzz(seed: number): Promise<readonly string[]> {
 }
 
 it(
-  `an election keeps its promises under all faults at once, from seed ${from} on, ${seeds} times`,
+  `an election keeps its promises under all faults at once, from seed ${from} on, ${seeds} times #election-4`,
   { timeout: 30_000 + seeds * 5_000 },
   async () => {
     const failures: string[] = [];

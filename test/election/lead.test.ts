@@ -91,7 +91,7 @@ describe('lead', () => {
     expect(work.most).toBe(1);
   });
 
-  it('stays out for the pause when its callback returns at once, every time', async () => {
+  it('stays out for the pause when its callback returns at once, every time #election-5', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -120,7 +120,7 @@ describe('lead', () => {
   });
 
   // guarantees.md: one-leader-callback
-  it('tells its callback to stop with the reason of its signal, while it still leads, then waits for it', async () => {
+  it('tells its callback to stop with the reason of its signal, while it still leads, then waits for it #election-6', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -165,7 +165,7 @@ describe('lead', () => {
   });
 
   // guarantees.md: one-leader-callback
-  it('resolves after drainTimeoutMs, and leaves the key to a callback that still runs until it ends', async () => {
+  it('resolves after drainTimeoutMs, and leaves the key to a callback that still runs until it ends #election-7', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -189,7 +189,7 @@ describe('lead', () => {
     await (await next).resign();
   });
 
-  it('resolves without sending anything if its signal has aborted before', async () => {
+  it('resolves without sending anything if its signal has aborted before #election-8', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -237,7 +237,7 @@ describe('lead', () => {
     await trying;
   });
 
-  it('resolves when the abort comes with the loss of its session: what was asked for counts', async () => {
+  it('resolves when the abort comes with the loss of its session: what was asked for counts #election-9', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -286,7 +286,7 @@ describe('lead', () => {
     expect(await leading).toBe(error);
   });
 
-  it('tells onError instead, and campaigns again after pauses that double, up to a minute', async () => {
+  it('tells onError instead, and campaigns again after pauses that double, up to a minute #election-10', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -315,7 +315,7 @@ describe('lead', () => {
     });
   });
 
-  it('begins anew with short pauses once its callback has returned', async () => {
+  it('begins anew with short pauses once its callback has returned #election-11', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -337,7 +337,7 @@ describe('lead', () => {
     expect(pauses[4]).toBeLessThanOrEqual(1_000);
   });
 
-  it('does not make a pause shorter than it was asked for because of an error', async () => {
+  it('does not make a pause shorter than it was asked for because of an error #election-12', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -406,7 +406,7 @@ describe('lead, when the leadership is lost,', () => {
     await leading;
   });
 
-  it('comes back within moments after each loss, however many there were', async () => {
+  it('comes back within moments after each loss, however many there were #election-13', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -443,7 +443,7 @@ describe('lead, when the leadership is lost,', () => {
         { cause: (signal.reason as Error).cause },
       ),
   };
-  it.each(Object.entries(consequences))('does not report %s as an error', async (_, errorOf) => {
+  it.each(Object.entries(consequences))('does not report %s as an error #election-14', async (_, errorOf) => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -464,7 +464,7 @@ describe('lead, when the leadership is lost,', () => {
     expect(errors).toEqual([]);
   });
 
-  it('does not report a write that was refused because the ticket was gone', async () => {
+  it('does not report a write that was refused because the ticket was gone #election-15', async () => {
     await using world = await World.open();
     const client = await world.client();
     const errors: unknown[] = [];
@@ -488,7 +488,7 @@ describe('lead, when the leadership is lost,', () => {
     expect(errors).toEqual([]);
   });
 
-  it('reports a real error of its callback, as without the loss', async () => {
+  it('reports a real error of its callback, as without the loss #election-16', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -502,7 +502,7 @@ describe('lead, when the leadership is lost,', () => {
     expect(await leading).toBe(error);
   });
 
-  it('reports the loss of a lock that its callback had taken, while it leads itself', async () => {
+  it('reports the loss of a lock that its callback had taken, while it leads itself #election-17', async () => {
     await using world = await World.open();
     const client = await world.client();
     for (const Kind of [HoldLostError, FencedOutError]) {
@@ -546,7 +546,7 @@ describe('lead, when the leadership is lost,', () => {
     await observer.stop();
   });
 
-  it('of a session of its own ends with SessionLostError, once its callback has ended', async () => {
+  it('of a session of its own ends with SessionLostError, once its callback has ended #election-18', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -564,7 +564,7 @@ describe('lead, when the leadership is lost,', () => {
     expect(work.held).toHaveLength(1);
   });
 
-  it('campaigns again when somebody has removed its ticket from the line', async () => {
+  it('campaigns again when somebody has removed its ticket from the line #election-19', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     const leadership = await other.election('e').campaign('other');
@@ -585,7 +585,7 @@ describe('lead, when the leadership is lost,', () => {
     await leading;
   });
 
-  it('campaigns again when the store has space again', async () => {
+  it('campaigns again when the store has space again #election-20', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -638,7 +638,7 @@ describe('lead and close', () => {
     expect((await world.store.lease.list()).leases).toEqual([]);
   });
 
-  it('during a callback that does not end: it rejects when close has waited enough, and leaves no timer', async () => {
+  it('during a callback that does not end: it rejects when close has waited enough, and leaves no timer #election-21', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 5_000 });
     const work = new Work(world);
@@ -657,7 +657,7 @@ describe('lead and close', () => {
     work.finish();
   });
 
-  it('during a callback that has lost its leadership: close waits for it all the same', async () => {
+  it('during a callback that has lost its leadership: close waits for it all the same #election-22', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -674,7 +674,7 @@ describe('lead and close', () => {
     expect(await leading).toBeInstanceOf(ClosedError);
   });
 
-  it('in the pause: it rejects with ClosedError at once', async () => {
+  it('in the pause: it rejects with ClosedError at once #election-23', async () => {
     await using world = await World.open();
     const client = await world.client();
     const leading = outcome(client.election('e').lead(() => {}, { pauseMs: 3_600_000 }));
@@ -716,7 +716,7 @@ describe('lead and close', () => {
     }
   });
 
-  it('and an abort at any moment of a campaign: no callback begins that is not told to stop', async () => {
+  it('and an abort at any moment of a campaign: no callback begins that is not told to stop #election-24', async () => {
     for (let turns = 0; turns < 60; turns++) {
       await using world = await World.open();
       const client = await world.client();

@@ -49,7 +49,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  it('does not tell twice of the same leader with the same value: a wish to hand over is not news', async () => {
+  it('does not tell twice of the same leader with the same value: a wish to hand over is not news #election-25', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client(), await world.client()];
     const leadership = await one.election('e').campaign('a');
@@ -88,7 +88,7 @@ describe('observe', () => {
   });
 
   // guarantees.md: observers-complete
-  it('misses no change between what it reads at first and its watch', async () => {
+  it('misses no change between what it reads at first and its watch #election-26', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client(), await world.client()];
     const leadership = await one.election('e').campaign('a');
@@ -127,7 +127,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  it('begins although the store is away, and waits for it', async () => {
+  it('begins although the store is away, and waits for it #election-27', async () => {
     await using world = await World.open();
     const [one, away] = [await world.client(), await world.client()];
     await using leadership = await one.election('e').campaign('a');
@@ -144,7 +144,7 @@ describe('observe', () => {
   });
 
   // guarantees.md: election-compaction
-  it('may leave out what was compacted away, and invents nothing', async () => {
+  it('may leave out what was compacted away, and invents nothing #election-28', async () => {
     await using world = await World.open();
     const [one, away] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     const leadership = await one.election('e').campaign('a');
@@ -369,7 +369,7 @@ describe('observe', () => {
     expect(await outcome(client.election('e').observe().next())).toBeInstanceOf(ClosedError);
   });
 
-  it('of a session of its own ends when that is closed', async () => {
+  it('of a session of its own ends when that is closed #election-29', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -382,7 +382,7 @@ describe('observe', () => {
     expect(world.watches(client)).toEqual([]);
   });
 
-  it('does not take a reader that is slow for a watch that has lost something', async () => {
+  it('does not take a reader that is slow for a watch that has lost something #election-30', async () => {
     await using world = await World.open();
     const [one, slow] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     const leadership = await one.election('e').campaign('0');

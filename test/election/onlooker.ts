@@ -1,7 +1,7 @@
-import { expect, vi } from 'vitest';
+import { expect } from 'vitest';
 
 import type { Election, Observation } from '../../src/election/election.js';
-import { patience } from '../support/rig/patience.js';
+import { eventually } from '../support/eventually.js';
 
 /** Reads all that an election's observers are told, on a real etcd. */
 export class Onlooker implements AsyncDisposable {
@@ -20,13 +20,13 @@ export class Onlooker implements AsyncDisposable {
   }
 
   /** Resolves when this is the last that was told. */
-  async until(value: string | undefined, timeout: number = patience.timeout): Promise<void> {
-    await vi.waitFor(
+  async until(value: string | undefined, timeoutMs?: number): Promise<void> {
+    await eventually(
       () => {
         expect(this.seen).not.toEqual([]);
         expect(this.values.at(-1)).toBe(value);
       },
-      { ...patience, timeout },
+      timeoutMs,
     );
   }
 
@@ -46,8 +46,6 @@ export class Onlooker implements AsyncDisposable {
 
 /** Resolves when candidates stand for these values, in this order: the leader's is the first. */
 export async function untilLineUp(election: Election, ...values: readonly string[]): Promise<void> {
-  await vi.waitFor(
-    async () => expect((await election.candidates()).map(({ value }) => value)).toEqual(values),
-    patience,
-  );
+  await eventually(
+    async () => expect((await election.candidates()).map(({ value }) => value)).toEqual(values));
 }

@@ -54,7 +54,7 @@ describe('priority', () => {
     await leadership.resign();
   });
 
-  it('of the same height overtakes nobody: no ticket is written anew', async () => {
+  it('of the same height overtakes nobody: no ticket is written anew #election-31', async () => {
     await using world = await World.open();
     const { clients } = await standing(world, 5, 5, 5);
 
@@ -146,7 +146,7 @@ describe('priority', () => {
     expect(world.revision).toBe(before + 1n);
   });
 
-  it('is nothing on a path, where a value may look like anything', async () => {
+  it('is nothing on a path, where a value may look like anything #election-32', async () => {
     await using world = await World.open();
     const place = { path: 'go/e' };
     const [one, two, three] = [await world.client(), await world.client(), await world.client()];
@@ -165,7 +165,7 @@ describe('priority', () => {
   it.each([
     ['another program', 'not ours'],
     ['a newer version', '{"v":2,"transferTo":"x"}'],
-  ])('waits behind a ticket of %s like everybody else', async (_, text) => {
+  ])('waits behind a ticket of %s like everybody else #election-33', async (_, text) => {
     await using world = await World.open();
     const client = await world.client();
     world.engine.execute('put', put('conclave/election/e/0', text));
@@ -255,7 +255,7 @@ describe('a candidate that gives way', () => {
     await (await next).resign();
   });
 
-  it('and whose session was lost rejects, and is not crowned', async () => {
+  it('and whose session was lost rejects, and is not crowned #election-34', async () => {
     await using world = await World.open();
     const { clients, leadership, waiting } = await standing(world, 0);
     const low = clients[1] as Conclave;

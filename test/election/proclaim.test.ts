@@ -47,7 +47,7 @@ describe('proclaim', () => {
     await leadership.resign();
   });
 
-  it('that was applied but not answered is done, and not done twice', async () => {
+  it('that was applied but not answered is done, and not done twice #election-35', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     const fault = world.dropReply(client, rewrite);
@@ -73,7 +73,7 @@ describe('proclaim', () => {
   });
 
   // guarantees.md: proclaim-keeps-position
-  it('that lands late does not overwrite a newer one', async () => {
+  it('that lands late does not overwrite a newer one #election-36', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     const fault = world.delayRequest(client, { ...rewrite, ms: 20_000 });
@@ -105,7 +105,7 @@ describe('proclaim', () => {
   });
 
   // guarantees.md: proclaim-keeps-position
-  it('that lands late brings no resigned leader back', async () => {
+  it('that lands late brings no resigned leader back #election-37', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.delayRequest(client, { ...rewrite, ms: 20_000 });
@@ -133,7 +133,7 @@ describe('proclaim', () => {
     expect(await ticketsOf(world, 'e')).toEqual([]);
   });
 
-  it('is done in the order of the calls, whatever becomes of the answers', async () => {
+  it('is done in the order of the calls, whatever becomes of the answers #election-38', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     const observer = new Observer(client.election('e'));
@@ -152,7 +152,7 @@ describe('proclaim', () => {
   });
 
   // guarantees.md: election-quota
-  it('is refused while the store is over its quota; what lands after all is overwritten by the next', async () => {
+  it('is refused while the store is over its quota; what lands after all is overwritten by the next #election-39', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.delayRequest(client, { ...rewrite, ms: 5_000 });
@@ -183,7 +183,7 @@ describe('proclaim', () => {
     await leadership.resign();
   });
 
-  it('rejects with HoldLostError when its session is lost meanwhile, at once', async () => {
+  it('rejects with HoldLostError when its session is lost meanwhile, at once #election-40', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.partition(client);
@@ -208,7 +208,7 @@ describe('proclaim', () => {
     expect(await proclaiming).toBeInstanceOf(HoldLostError);
   });
 
-  it('finds out that somebody has removed the ticket: the leadership is lost, and says so', async () => {
+  it('finds out that somebody has removed the ticket: the leadership is lost, and says so #election-41', async () => {
     await using world = await World.open();
     const { leadership } = await leading(world);
     await world.store.remove(leadership.key);
@@ -220,7 +220,7 @@ describe('proclaim', () => {
     expect(await ticketsOf(world, 'e')).toEqual([]);
   });
 
-  it('sends nothing once it is lost, given back, or suspect', async () => {
+  it('sends nothing once it is lost, given back, or suspect #election-42', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.jumpWall(client, 3_600_000);

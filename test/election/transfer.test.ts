@@ -42,7 +42,7 @@ async function wishOf(world: World): Promise<string | undefined> {
 
 describe('transferTo', () => {
   // guarantees.md: atomic-transfer
-  it('gives the leadership to the one that is named; the others give way once and stay behind it', async () => {
+  it('gives the leadership to the one that is named; the others give way once and stay behind it #election-43', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const [b, c, d] = [await candidate(world, 'b'), await candidate(world, 'c'), await candidate(world, 'd')];
@@ -87,7 +87,7 @@ describe('transferTo', () => {
   });
 
   // guarantees.md: atomic-transfer
-  it('is not stopped by priority, of those before the one named and of those behind', async () => {
+  it('is not stopped by priority, of those before the one named and of those behind #election-44', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const high = await candidate(world, 'high', 9);
@@ -122,7 +122,7 @@ describe('transferTo', () => {
     b.stop.abort();
   });
 
-  it('to one that leaves before its turn rejects; the leader stays, and its wish is withdrawn', async () => {
+  it('to one that leaves before its turn rejects; the leader stays, and its wish is withdrawn #election-45', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -142,7 +142,7 @@ describe('transferTo', () => {
   });
 
   // guarantees.md: atomic-transfer
-  it('rejects when its time is up, or its signal aborts; the leader stays, and its wish is withdrawn', async () => {
+  it('rejects when its time is up, or its signal aborts; the leader stays, and its wish is withdrawn #election-46', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -169,7 +169,7 @@ describe('transferTo', () => {
     expect(await lineOf(world)).toEqual(['leader', 'b', 'c']);
   });
 
-  it('without time to wait succeeds for the next in line, and rejects at once for another', async () => {
+  it('without time to wait succeeds for the next in line, and rejects at once for another #election-47', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -185,7 +185,7 @@ describe('transferTo', () => {
     expect(leadership.isHeld()).toBe(false);
   });
 
-  it('rejects when the leader resigns meanwhile, since nobody gives way any more', async () => {
+  it('rejects when the leader resigns meanwhile, since nobody gives way any more #election-48', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const away = [await candidate(world, 'b'), await candidate(world, 'c')];
@@ -201,7 +201,7 @@ describe('transferTo', () => {
   });
 
   // guarantees.md: leader-crash
-  it('waits for a crashed candidate in between until its lease has ended', async () => {
+  it('waits for a crashed candidate in between until its lease has ended #election-49', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -282,7 +282,7 @@ describe('transferTo', () => {
     expect((await b.crowned).isHeld()).toBe(true);
   });
 
-  it('rejects with HoldLostError if the leadership is given back, or its ticket removed, meanwhile', async () => {
+  it('rejects with HoldLostError if the leadership is given back, or its ticket removed, meanwhile #election-50', async () => {
     for (const isRemoved of [false, true]) {
       await using world = await World.open();
       const { leadership } = await leader(world);
@@ -305,7 +305,7 @@ describe('transferTo', () => {
     }
   });
 
-  it('ends with ClosedError on close, which gives the leadership back', async () => {
+  it('ends with ClosedError on close, which gives the leadership back #election-51', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -365,7 +365,7 @@ describe('transferTo', () => {
     expect(await wishOf(world)).toBeUndefined();
   });
 
-  it('a second wish counts, and the failure of the first does not withdraw it', async () => {
+  it('a second wish counts, and the failure of the first does not withdraw it #election-52', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -440,7 +440,7 @@ describe('the note of a transfer', () => {
 describe('transferTo from within lead', () => {
   // guarantees.md: atomic-transfer
   // guarantees.md: one-leader-callback
-  it('tells the callback to stop and resolves; the leadership passes on when that has ended', async () => {
+  it('tells the callback to stop and resolves; the leadership passes on when that has ended #election-53', async () => {
     await using world = await World.open();
     const client = await world.client();
     let held: Leadership | undefined;

@@ -264,7 +264,7 @@ it('what could not be written to its end is no part of the next request', () => 
 });
 
 describe('an answer is read as what it says', () => {
-  it.each(answers)('%s', (name, responses, rpc, fromEtcd3) => {
+  it.each(answers)('%s #etcd-1', (name, responses, rpc, fromEtcd3) => {
     const type = typeOf(name);
     fc.assert(
       fc.property(responses, (response) => {

@@ -174,7 +174,7 @@ describe('an answer that is none of etcd’s is an error that says so:', () => {
         reply(stream, Buffer.alloc(0), { 'grpc-status': 5, 'grpc-message': 'nicht gef%C3%BCllt 100%' }),
       { status: 'not-found', detail: 'nicht gef%C3%BCllt 100%' },
     ],
-  ])('%s', async (_, serving, expected) => {
+  ])('%s #etcd-2', async (_, serving, expected) => {
     serve = serving;
     await using etcd = client();
     expect(await etcd.failure('get', get('k'))).toMatchObject({ ...expected, neverSent: false });
@@ -182,7 +182,7 @@ describe('an answer that is none of etcd’s is an error that says so:', () => {
 });
 
 describe('a connection', () => {
-  it('that the server wants to come to an end serves what is under way; the next request dials anew', async () => {
+  it('that the server wants to come to an end serves what is under way; the next request dials anew #etcd-3', async () => {
     const streams: ServerHttp2Stream[] = [];
     serve = (stream) => void streams.push(stream);
     await using etcd = client();
@@ -200,7 +200,7 @@ describe('a connection', () => {
     await vi.waitFor(() => expect(sessions[0]!.destroyed).toBe(true), patience);
   });
 
-  it('on which the server refuses a stream has not carried its request', async () => {
+  it('on which the server refuses a stream has not carried its request #etcd-4', async () => {
     serve = (stream) => stream.close(constants.NGHTTP2_REFUSED_STREAM);
     await using etcd = client();
     expect(await etcd.failure('put', put('k', ''))).toMatchObject({ status: 'unavailable', neverSent: true });
@@ -294,7 +294,7 @@ describe('a connection', () => {
     });
   });
 
-  it('is pinged only while something is under way: etcd takes more for an attack', async () => {
+  it('is pinged only while something is under way: etcd takes more for an attack #etcd-5', async () => {
     const streams: ServerHttp2Stream[] = [];
     serve = (stream) => void streams.push(stream);
     await using etcd = client({}, { runtime: quick });

@@ -33,7 +33,7 @@ describe('the proxy on the way to a host', () => {
     ['127.0.0.1', { grpc_proxy: proxy }, undefined],
     ['127.8.9.10', { https_proxy: proxy }, undefined],
     ['::1', { http_proxy: proxy }, undefined],
-  ])('to %s with %j is named by %s', (host, environment, variable) => {
+  ])('to %s with %j is named by %s #etcd-6', (host, environment, variable) => {
     expect(proxyFor(host, environment)?.variable).toBe(variable);
   });
 

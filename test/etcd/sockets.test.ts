@@ -102,7 +102,7 @@ describe('no connection of grpc-js is left, which administers', () => {
       ),
     );
 
-  it('when the transport is closed while the other side is silent', async () => {
+  it('when the transport is closed while the other side is silent #etcd-7', async () => {
     await using client = clientOver('http');
     const failure = status(client);
     await vi.waitFor(() => expect(open.size).toBe(1), patience);
@@ -111,7 +111,7 @@ describe('no connection of grpc-js is left, which administers', () => {
     await vi.waitFor(() => expect(open.size).toBe(0), patience);
   });
 
-  it('by a dial that failed: it would repeat it, though its connection was thrown away', async () => {
+  it('by a dial that failed: it would repeat it, though its connection was thrown away #etcd-8', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout'] });
     manner = resetting;
     await using client = clientOver('http');
@@ -125,7 +125,7 @@ describe('no connection of grpc-js is left, which administers', () => {
     expect(accepted).toBe(dialled + 1);
   });
 
-  it('when a call has failed on it, but only after the others that are under way', async () => {
+  it('when a call has failed on it, but only after the others that are under way #etcd-9', async () => {
     const streams: ServerHttp2Stream[] = [];
     manner = serving((stream) => void streams.push(stream));
     await using client = clientOver('http');
@@ -143,7 +143,7 @@ describe('no connection of grpc-js is left, which administers', () => {
   });
 });
 
-it('a call that is under way keeps its connection when another one has failed there', async () => {
+it('a call that is under way keeps its connection when another one has failed there #etcd-10', async () => {
   const streams: ServerHttp2Stream[] = [];
   manner = serving((stream) => void streams.push(stream));
   await using client = clientOver('http');

@@ -131,7 +131,7 @@ describe('a transaction that the network doubles', () => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('is done once, though somebody undoes it before its copy comes', async () => {
+  it('is done once, though somebody undoes it before its copy comes #hold-1', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     await commitExactlyOnceAcrossSessions(at.connection, { if: [], then: [put('other', 'x')] }, never); // leaves a receipt in the slot
@@ -148,7 +148,7 @@ describe('a transaction that the network doubles', () => {
     expect(await times(world)).toBe(0);
   });
 
-  it('is done, though the answer is that of its copy', async () => {
+  it('is done, though the answer is that of its copy #hold-2', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     const { engine } = world;
@@ -174,7 +174,7 @@ const ends: readonly (readonly [string, (world: World, at: Stage) => Promise<unk
 ];
 
 describe.each(ends)('a transaction whose session %s while its outcome is open', (_, end) => {
-  it('is known to be done if it was', async () => {
+  it('is known to be done if it was #hold-3', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
@@ -213,7 +213,7 @@ describe.each(ends)('a transaction whose session %s while its outcome is open', 
     await expectOnce(world);
   });
 
-  it('is known to be done if its receipt is in the oldest revision still there', async () => {
+  it('is known to be done if its receipt is in the oldest revision still there #hold-4', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
@@ -228,7 +228,7 @@ describe.each(ends)('a transaction whose session %s while its outcome is open', 
     await expectOnce(world);
   });
 
-  it('stays unknown if the last revision of the session has been compacted away', async () => {
+  it('stays unknown if the last revision of the session has been compacted away #hold-5', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
@@ -247,7 +247,7 @@ describe.each(ends)('a transaction whose session %s while its outcome is open', 
 
 describe('a transaction whose session is lost by the clock while its outcome is open', () => {
   // guarantees.md: resize-once
-  it('is not done again when it arrives after that, while the lease still lives', async () => {
+  it('is not done again when it arrives after that, while the lease still lives #hold-6', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     world.delayRequest(at.peer, { method: 'txn', where: isWork, isSilent: true, ms: 10_000 });
@@ -321,7 +321,7 @@ describe('a transaction during which the connection is closed', () => {
   it.each([
     ['is known to be done if it was', 'dropReply', { isDone: true, responses: undefined }],
     ['is refused if it was not done', 'dropRequest', { code: 'CLOSED' }],
-  ] as const)('%s', async (_, fate, expected) => {
+  ] as const)('%s #hold-7', async (_, fate, expected) => {
     await using world = await World.open();
     await using at = await stage(world);
     world[fate](at.peer, { method: 'txn', where: isWork, isSilent: true });
@@ -361,7 +361,7 @@ describe('a transaction of a connection for one session, which ends,', () => {
 });
 
 describe('a transaction that is given up', () => {
-  it('stays unknown if the store does not answer for the time of another request', async () => {
+  it('stays unknown if the store does not answer for the time of another request #hold-8', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     const caller = new AbortController();
@@ -408,7 +408,7 @@ describe('a transaction that is given up', () => {
     expect(await times(world)).toBe(0);
   });
 
-  it('keeps its receipt: a late copy of it does not overwrite that of another', async () => {
+  it('keeps its receipt: a late copy of it does not overwrite that of another #hold-9', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     const dropBump = { method: 'txn', where: isBump, isSilent: true } as const;

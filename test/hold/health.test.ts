@@ -94,7 +94,7 @@ it('after close sends nothing, and is not connected', async () => {
   expect(world.calls(client).length).toBe(before);
 });
 
-it('of a bound session that was closed sends nothing, although others use the store', async () => {
+it('of a bound session that was closed sends nothing, although others use the store #hold-10', async () => {
   await using world = await World.open();
   const client = await world.client();
   const bound = await client.withSession();

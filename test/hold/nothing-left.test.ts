@@ -34,7 +34,7 @@ it('nothing is left of tasks that have given up, while another one of the proces
   await Promise.all(holds.map((hold) => hold.release()));
 });
 
-it('nothing is left of calls that have ended while the store was away', async () => {
+it('nothing is left of calls that have ended while the store was away #hold-11', async () => {
   await using world = await World.open({ trace: false });
   const client = await world.client();
   world.partition(client);

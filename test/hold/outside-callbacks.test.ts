@@ -56,7 +56,7 @@ const signals: readonly (readonly [string, (own: SessionConclave) => Promise<Abo
 ];
 
 describe.each(signals)('a listener to the signal of %s', (_, signalOf, end) => {
-  it('is under no callback, though one is the cause', async () => {
+  it('is under no callback, though one is the cause #hold-12', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     const lock = client.mutex('x', { reentrant: true });

@@ -51,7 +51,7 @@ describe.each(Object.keys(ends))('a session that ends because %s: its holds are 
   });
 });
 
-it('a step is kept although the store was away, as long as the job is held', async () => {
+it('a step is kept although the store was away, as long as the job is held #hold-26', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 30_000 });
   const queue = client.queue('q');

@@ -7,7 +7,7 @@ const count = 300;
 const numbers = Array.from({ length: count }, (_, i) => i);
 
 it.each(['mutex', 'rwLock'] as const)(
-  'who waits for hundreds of them looks at all together: %s',
+  'who waits for hundreds of them looks at all together: %s #line-1',
   async (kind) => {
     await using world = await World.open({ trace: false });
     const [holder, waiter] = [await opened(world, 60_000), await opened(world, 60_000)];

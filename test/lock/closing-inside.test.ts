@@ -25,7 +25,7 @@ const callbacks: Readonly<Record<string, (client: Conclave, work: () => Promise<
   };
 
 describe.each(Object.entries(callbacks))('%s', (_, runs) => {
-  it('may await close, and does not wait for itself', async () => {
+  it('may await close, and does not wait for itself #lock-1', async () => {
     await using world = await World.open();
     const client = await world.client();
     const startedAt = world.now();
@@ -83,7 +83,7 @@ describe('close inside a callback', () => {
     expect(seen).toEqual([true, [], []]);
   });
 
-  it('gives back what no callback holds before it resolves', async () => {
+  it('gives back what no callback holds before it resolves #lock-2', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.mutex('without').acquire();
@@ -101,7 +101,7 @@ describe('close inside a callback', () => {
     expect(waitedMs).toBeGreaterThanOrEqual(300);
   });
 
-  it('does not wait for others that await it, too', async () => {
+  it('does not wait for others that await it, too #lock-3', async () => {
     await using world = await World.open();
     const client = await world.client();
     const startedAt = world.now();
@@ -159,7 +159,7 @@ describe('close inside a callback', () => {
     await other;
   });
 
-  it('of another Conclave is waited for in full', async () => {
+  it('of another Conclave is waited for in full #lock-4', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();

@@ -41,7 +41,7 @@ const beginnings: Readonly<Record<string, Beginning>> = {
 };
 
 describe.each(Object.entries(beginnings))('close at any moment of %s', (_, begin) => {
-  it('leaves no hold that was not told to stop, and no key', async () => {
+  it('leaves no hold that was not told to stop, and no key #lock-5', async () => {
     for (let turns = 0, grants = 0; grants < enoughGrants; turns++) {
       expect(turns).toBeLessThan(200);
       await using world = await World.open();
@@ -93,7 +93,7 @@ describe('close', () => {
     expect((await world.store.lease.list()).leases).toEqual([]);
   });
 
-  it('does not cut short the margin of a callback whose session was lost while it was waited for', async () => {
+  it('does not cut short the margin of a callback whose session was lost while it was waited for #lock-6', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 10_000 });
     const other = await world.client();

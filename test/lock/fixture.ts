@@ -1,11 +1,12 @@
 import { once } from 'node:events';
-import { expect, vi } from 'vitest';
+import { expect } from 'vitest';
 
 import { systemRuntime } from '../../src/base/runtime.js';
 import { Conclave } from '../../src/conclave.js';
 import type { ConclaveOptions } from '../../src/conclave.js';
 import { EtcdTransport } from '../../src/etcd/transport.js';
 import type { Mutex, MutexState } from '../../src/lock/mutex.js';
+import { eventually } from '../support/eventually.js';
 import { guardMs } from '../support/rig/patience.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 
@@ -28,13 +29,13 @@ export function recorded(endpoints: readonly string[], options: ConclaveOptions 
 
 /** Resolves with the line once `waiters` stand behind the holder. */
 export async function untilWaiting(mutex: Mutex, waiters: number): Promise<MutexState> {
-  return vi.waitFor(
+  return eventually(
     async () => {
       const state = await mutex.inspect();
       expect(state.waiters).toHaveLength(waiters);
       return state;
     },
-    { timeout: guardMs, interval: 20 },
+    guardMs,
   );
 }
 

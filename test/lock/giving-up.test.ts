@@ -12,7 +12,7 @@ function turns(): { readonly order: string[]; take: (client: Conclave, name: str
 // A process has one place in line for all of its tasks.
 describe('a task that gives up', () => {
   // guarantees.md: lock-fifo
-  it('leaves the place of its process to the next one', async () => {
+  it('leaves the place of its process to the next one #lock-7', async () => {
     await using world = await World.open();
     const [holder, client, other] = [await world.client(), await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
@@ -83,7 +83,7 @@ describe('a task that gives up', () => {
     }
   });
 
-  it('leaves no place that somebody has taken away: the next one gets another', async () => {
+  it('leaves no place that somebody has taken away: the next one gets another #lock-8', async () => {
     await using world = await World.open();
     const [holder, client] = [await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
@@ -101,7 +101,7 @@ describe('a task that gives up', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('and is the last one leaves the line; who comes meanwhile gets another place', async () => {
+  it('and is the last one leaves the line; who comes meanwhile gets another place #lock-9', async () => {
     await using world = await World.open();
     const [holder, client] = [await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();

@@ -14,7 +14,7 @@ const waits = [
 
 /** Guards that no other test would miss; the mutants in `test/evidence/mutants` take them away. */
 describe.each(waits)('a waiter %s', (_, lockOf, line) => {
-  it('stands behind an older ticket, whatever their keys are', async () => {
+  it('stands behind an older ticket, whatever their keys are #lock-10', async () => {
     await using world = await World.open();
     const [low, high] = [
       await world.client({ sessionTtlMs: 60_000 }),
@@ -36,7 +36,7 @@ describe.each(waits)('a waiter %s', (_, lockOf, line) => {
     await (await waiting).release();
   });
 
-  it('sees what happened between its ticket and its watch', async () => {
+  it('sees what happened between its ticket and its watch #lock-11', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await world.client(), await world.client()];
     const hold = await lockOf(holder).acquire();
@@ -50,7 +50,7 @@ describe.each(waits)('a waiter %s', (_, lockOf, line) => {
     await outcome(hold.release());
   });
 
-  it('does not take what its watch says for the whole before that gap is closed', async () => {
+  it('does not take what its watch says for the whole before that gap is closed #lock-12', async () => {
     await using world = await World.open();
     const [holder, between, last] = [await world.client(), await world.client(), await world.client()];
     const hold = await lockOf(holder).acquire();
@@ -76,7 +76,7 @@ describe.each(waits)('a waiter %s', (_, lockOf, line) => {
 });
 
 describe('a take', () => {
-  it('finds the ticket that an earlier copy of the same request has put', async () => {
+  it('finds the ticket that an earlier copy of the same request has put #lock-13', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const { engine } = world;
@@ -97,7 +97,7 @@ describe('a take', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('goes on after a late copy of a bump has moved the epoch', async () => {
+  it('goes on after a late copy of a bump has moved the epoch #lock-14', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     await (await client.mutex('warm-up').acquire()).release();
@@ -118,7 +118,7 @@ describe('a hand-over within a process', () => {
   const isRequeue = ({ then }: RequestTo<'txn'>): boolean =>
     then.some(({ kind }) => kind === 'remove') && then.some(({ kind }) => kind === 'put');
 
-  it('whose copy lands late leaves no ticket', async () => {
+  it('whose copy lands late leaves no ticket #lock-15', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -133,7 +133,7 @@ describe('a hand-over within a process', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('of a ticket that somebody removed is a loss, and the next one waits in line', async () => {
+  it('of a ticket that somebody removed is a loss, and the next one waits in line #lock-16', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -164,7 +164,7 @@ describe('a hand-over within a process', () => {
     expect(await next).toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
   });
 
-  it('goes on when the lock is lost and never released', async () => {
+  it('goes on when the lock is lost and never released #lock-17', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
     const hold = await client.mutex('m').acquire();
@@ -180,7 +180,7 @@ describe('a hand-over within a process', () => {
 });
 
 describe('a hold', () => {
-  it('whose commit is refused knows that it is lost', async () => {
+  it('whose commit is refused knows that it is lost #lock-18', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -192,7 +192,7 @@ describe('a hold', () => {
     expect((await world.store.get('data')).kvs).toEqual([]);
   });
 
-  it('commits although the epoch of its session has moved on', async () => {
+  it('commits although the epoch of its session has moved on #lock-19', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     await using hold = await client.mutex('m').acquire();
@@ -208,7 +208,7 @@ describe('a hold', () => {
     world.allowKeys('data');
   });
 
-  it('is not held from the moment its release begins', async () => {
+  it('is not held from the moment its release begins #lock-20', async () => {
     await using world = await World.open();
     const hold = await (await world.client()).mutex('m').acquire();
 
@@ -219,7 +219,7 @@ describe('a hold', () => {
     await released;
   });
 
-  it('learns of a revoked lease from its watch after a compaction, too', async () => {
+  it('learns of a revoked lease from its watch after a compaction, too #lock-21', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -233,7 +233,7 @@ describe('a hold', () => {
 });
 
 describe('a lost session', () => {
-  it('is removed when its time is over, not before, though a leader change has prolonged it', async () => {
+  it('is removed when its time is over, not before, though a leader change has prolonged it #lock-22', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 5_000 });
     const hold = await client.mutex('m').acquire();
@@ -250,7 +250,7 @@ describe('a lost session', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('that is still being opened when the client closes is closed with it', async () => {
+  it('that is still being opened when the client closes is closed with it #lock-23', async () => {
     await using world = await World.open();
     const client = await world.client();
     world.delayReply(client, { method: 'leaseGrant', ms: 400 });
@@ -265,7 +265,7 @@ describe('a lost session', () => {
 });
 
 describe('inspect', () => {
-  it('refuses tickets of a newer version, and shows those of other programs without a holder', async () => {
+  it('refuses tickets of a newer version, and shows those of other programs without a holder #lock-24', async () => {
     await using world = await World.open();
     const client = await world.client();
     await world.store.put('conclave/lock/m/1-1', '');

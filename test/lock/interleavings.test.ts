@@ -41,7 +41,7 @@ describe('a waiter', () => {
       (client: Conclave) => client.rwLock('m').write,
       (client: Conclave) => client.rwLock('m').read,
     ],
-  ])('whose ticket somebody removed is not granted %s when the holder leaves', async (_, held, wanted) => {
+  ])('whose ticket somebody removed is not granted %s when the holder leaves #lock-25', async (_, held, wanted) => {
     await using world = await World.open();
     const holder = await world.client();
     const other = await world.client();
@@ -76,7 +76,7 @@ describe('a waiter', () => {
   });
 
   // guarantees.md: network-partition
-  it('rejects at its own deadline when the store is out of reach', async () => {
+  it('rejects at its own deadline when the store is out of reach #lock-26', async () => {
     await using world = await World.open();
     const holder = await world.client({ sessionTtlMs: 60_000 });
     const away = await world.client({ sessionTtlMs: 3_000 });
@@ -92,7 +92,7 @@ describe('a waiter', () => {
   });
 
   // guarantees.md: etcd-compaction
-  it('is served although its watch was compacted away while it waited', async () => {
+  it('is served although its watch was compacted away while it waited #lock-27', async () => {
     await using world = await World.open();
     const holder = await world.client({ sessionTtlMs: 60_000 });
     const waiter = await world.client({ sessionTtlMs: 60_000 });
@@ -157,7 +157,7 @@ describe('a take', () => {
   });
 
   // guarantees.md: lost-response
-  it('that lands after the release of what followed it leaves nothing', async () => {
+  it('that lands after the release of what followed it leaves nothing #lock-28', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -170,7 +170,7 @@ describe('a take', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('that lands after the wait was given up leaves nothing', async () => {
+  it('that lands after the wait was given up leaves nothing #lock-29', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -184,7 +184,7 @@ describe('a take', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('that is cancelled on its way leaves no ticket', async () => {
+  it('that is cancelled on its way leaves no ticket #lock-30', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -241,7 +241,7 @@ describe('tryAcquire', () => {
 
 describe('a release', () => {
   // guarantees.md: lost-response
-  it('whose answer was lost is a release, not a loss', async () => {
+  it('whose answer was lost is a release, not a loss #lock-31', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -253,7 +253,7 @@ describe('a release', () => {
   });
 
   // guarantees.md: lost-response
-  it('that lands late deletes no newer ticket', async () => {
+  it('that lands late deletes no newer ticket #lock-32', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -267,7 +267,7 @@ describe('a release', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('does not let a local successor in before the store has answered', async () => {
+  it('does not let a local successor in before the store has answered #lock-33', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -287,7 +287,7 @@ describe('a release', () => {
     expect(following.fencingToken).toBeGreaterThan(hold.fencingToken);
   });
 
-  it('whose exchange was applied while the store became full leaves no ticket that nobody owns', async () => {
+  it('whose exchange was applied while the store became full leaves no ticket that nobody owns #lock-34', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -305,7 +305,7 @@ describe('a release', () => {
     world.engine.noSpace = false;
   });
 
-  it('while the store is full goes without a new ticket, and the follower is told', async () => {
+  it('while the store is full goes without a new ticket, and the follower is told #lock-35', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -322,7 +322,7 @@ describe('a release', () => {
   });
 
   // guarantees.md: force-release
-  it('of a ticket that somebody removed is reported as a loss', async () => {
+  it('of a ticket that somebody removed is reported as a loss #lock-36', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -349,7 +349,7 @@ describe('a release', () => {
 describe('a holder', () => {
   // guarantees.md: process-pause
   // operations.md: ttl
-  it('that was stopped past its deadline finds out at the first look, before any answer is read', async () => {
+  it('that was stopped past its deadline finds out at the first look, before any answer is read #lock-37', async () => {
     await using world = await World.open();
     const stopped = await world.client({ sessionTtlMs: 3_000 });
     const other = await world.client();
@@ -373,7 +373,7 @@ describe('a holder', () => {
 
   // guarantees.md: process-crash
   // guarantees.md: network-partition
-  it('hears of the loss before the store can give the lock away', async () => {
+  it('hears of the loss before the store can give the lock away #lock-38', async () => {
     await using world = await World.open();
     const crashed = await world.client({ sessionTtlMs: 3_000 });
     const hold = await crashed.mutex('m').acquire();
@@ -395,7 +395,7 @@ describe('a holder', () => {
   });
 
   // guarantees.md: process-pause
-  it('does not count its deadline from an answer that came late', async () => {
+  it('does not count its deadline from an answer that came late #lock-39', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 10_000 });
     const hold = await client.mutex('m').acquire();
@@ -412,7 +412,7 @@ describe('a holder', () => {
   });
 
   // guarantees.md: network-partition
-  it('is not kept alive by a member with an old raft term', async () => {
+  it('is not kept alive by a member with an old raft term #lock-40', async () => {
     await using world = await World.open({ members: 3 });
     const client = await world.client({ sessionTtlMs: 3_000 });
     const hold = await client.mutex('m').acquire();
@@ -429,7 +429,7 @@ describe('a holder', () => {
   // guarantees.md: clock-jump
   // operations.md: ttl
   // operations.md: runbooks
-  it('keeps quiet but is not held while the wall clock says that the machine slept, until a renewal tells', async () => {
+  it('keeps quiet but is not held while the wall clock says that the machine slept, until a renewal tells #lock-41', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 9_000 });
     await using hold = await client.mutex('m').acquire();
@@ -447,7 +447,7 @@ describe('a holder', () => {
   });
 
   // guarantees.md: clock-jump
-  it('with a slow clock, on a machine that slept for a moment, loses its lock before the store gives it away', async () => {
+  it('with a slow clock, on a machine that slept for a moment, loses its lock before the store gives it away #lock-42', async () => {
     await using world = await World.open();
     const other = await world.client({ sessionTtlMs: 60_000 });
     await (await other.mutex('warm-up').acquire()).release();
@@ -471,7 +471,7 @@ describe('a holder', () => {
   });
 
   // guarantees.md: clock-jump
-  it('is not granted anything while its session is suspect', async () => {
+  it('is not granted anything while its session is suspect #lock-43', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 9_000 });
     await (await client.mutex('warm-up').acquire()).release();
@@ -494,7 +494,7 @@ describe('a holder', () => {
   // guarantees.md: etcd-leader-change
   // guarantees.md: force-release
   // operations.md: versions
-  it('learns of a revoked lease from its watch although keep-alives go on being answered', async () => {
+  it('learns of a revoked lease from its watch although keep-alives go on being answered #lock-44', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -507,7 +507,7 @@ describe('a holder', () => {
 
   // guarantees.md: force-release
   // operations.md: versions
-  it('learns by the slow look that its ticket was removed', async () => {
+  it('learns by the slow look that its ticket was removed #lock-45', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
     const hold = await client.mutex('m').acquire();
@@ -534,7 +534,7 @@ describe('a holder', () => {
 });
 
 describe('a session', () => {
-  it('is opened once by many first calls', async () => {
+  it('is opened once by many first calls #lock-46', async () => {
     await using world = await World.open();
     const client = await world.client();
 
@@ -548,7 +548,7 @@ describe('a session', () => {
     await Promise.all(holds.map((hold) => hold.release()));
   });
 
-  it('is the same when the answer to its grant was lost', async () => {
+  it('is the same when the answer to its grant was lost #lock-47', async () => {
     await using world = await World.open();
     const client = await world.client();
     world.dropReply(client, { method: 'leaseGrant', nth: 1 });
@@ -559,7 +559,7 @@ describe('a session', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('counts its first deadline from the first send of the grant', async () => {
+  it('counts its first deadline from the first send of the grant #lock-48', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 10_000 });
     const t0 = world.now();
@@ -574,7 +574,7 @@ describe('a session', () => {
     await world.advance(10_000);
   });
 
-  it('that was lost is never used again: new work opens a new one', async () => {
+  it('that was lost is never used again: new work opens a new one #lock-49', async () => {
     await using world = await World.open();
     const client = await world.client();
     const before = await client.mutex('m').acquire();
@@ -589,7 +589,7 @@ describe('a session', () => {
   });
 
   // guarantees.md: one-holder
-  it('of one task is not the lock of another', async () => {
+  it('of one task is not the lock of another #lock-50', async () => {
     await using world = await World.open();
     const client = await world.client();
     await using hold = await client.mutex('m').acquire();
@@ -599,7 +599,7 @@ describe('a session', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('is renewed no more once it is closed', async () => {
+  it('is renewed no more once it is closed #lock-51', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession({ ttlMs: 3_000 });
@@ -616,7 +616,7 @@ describe('a session', () => {
 });
 
 describe('run', () => {
-  it('rejects with the error of the body, not with that of the release', async () => {
+  it('rejects with the error of the body, not with that of the release #lock-52', async () => {
     await using world = await World.open();
     const client = await world.client();
     const failing = client.mutex('m').run(async (hold) => {

@@ -88,7 +88,7 @@ describe('a wait', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('in the local queue ends at once, and passes its turn on', async () => {
+  it('in the local queue ends at once, and passes its turn on #lock-53', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -122,7 +122,7 @@ describe('a wait', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('that ends while its ticket is being handed over leaves the line to others', async () => {
+  it('that ends while its ticket is being handed over leaves the line to others #lock-54', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -199,7 +199,7 @@ describe('without patience', () => {
 });
 
 describe('close', () => {
-  it('rejects waiters and new calls', async () => {
+  it('rejects waiters and new calls #lock-55', async () => {
     await using world = await World.open();
     await using hold = await (await world.client()).mutex('m').acquire();
     const client = await world.client();
@@ -216,7 +216,7 @@ describe('close', () => {
   });
 
   // guarantees.md: process-crash
-  it('releases by delete, before the lease is revoked', async () => {
+  it('releases by delete, before the lease is revoked #lock-56', async () => {
     await using world = await World.open();
     const client = await world.client();
     const names = ['a', 'b', 'c'];
@@ -233,7 +233,7 @@ describe('close', () => {
     expect(sent).toEqual(['txn', 'txn', 'leaseRevoke']);
   });
 
-  it('tells a running callback to stop while its key stands, and waits for it', async () => {
+  it('tells a running callback to stop while its key stands, and waits for it #lock-57', async () => {
     await using world = await World.open();
     const client = await world.client();
     const seen: unknown[] = [];
@@ -251,7 +251,7 @@ describe('close', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('leaves the key to a callback that does not stop, until its lease ends', async () => {
+  it('leaves the key to a callback that does not stop, until its lease ends #lock-58', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 5_000 });
     let held: Hold | undefined;
@@ -331,7 +331,7 @@ describe('close', () => {
 });
 
 describe('a session of its own', () => {
-  it('stands and falls alone', async () => {
+  it('stands and falls alone #lock-59', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession({ ttlMs: 3_000 });

@@ -60,7 +60,7 @@ describe('a lock delay', () => {
     await (await impatient.promise).release();
   });
 
-  it('makes who comes after a crash wait, counted from then', async () => {
+  it('makes who comes after a crash wait, counted from then #lock-60', async () => {
     await using world = await World.open();
     await crashed(world);
     await world.advance(60_000);
@@ -77,7 +77,7 @@ describe('a lock delay', () => {
   it.each([
     ['another process', false],
     ['another task of this process', true],
-  ])('does not make %s wait after a release', async (_, isLocal) => {
+  ])('does not make %s wait after a release #lock-61', async (_, isLocal) => {
     await using world = await World.open();
     const client = await opened(world);
     const other = isLocal ? client : await opened(world);
@@ -117,7 +117,7 @@ describe('a lock delay', () => {
     await (await next.promise).release();
   });
 
-  it('is no matter of who crashes before it was granted anything', async () => {
+  it('is no matter of who crashes before it was granted anything #lock-62', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await opened(world), await opened(world)];
     const hold = await holder.mutex('m').acquire(); // leaves no trace
@@ -168,7 +168,7 @@ describe('a lock delay', () => {
     await (await third.promise).release();
   });
 
-  it('is honoured by those alone who name it, and they alone remove its traces', async () => {
+  it('is honoured by those alone who name it, and they alone remove its traces #lock-63', async () => {
     await using world = await World.open();
     const { key } = await crashed(world);
     const client = await opened(world);
@@ -203,7 +203,7 @@ describe('a lock delay', () => {
   });
 
   it.each(['a signal', 'close', 'the end of the session', 'a removal of the ticket'])(
-    'is ended by %s, and nothing stays but the trace of the crash',
+    'is ended by %s, and nothing stays but the trace of the crash #lock-64',
     async (cause) => {
       await using world = await World.open();
       world.allowKeys(delayOf('m'));
@@ -227,7 +227,7 @@ describe('a lock delay', () => {
     },
   );
 
-  it('grants nothing while the session is suspect', async () => {
+  it('grants nothing while the session is suspect #lock-65', async () => {
     await using world = await World.open();
     await crashed(world);
     const client = await opened(world, 9_000);
@@ -246,7 +246,7 @@ describe('a lock delay', () => {
     await (await next.promise).release();
   });
 
-  it('leaves no trace of a take that a full store has done all the same', async () => {
+  it('leaves no trace of a take that a full store has done all the same #lock-66', async () => {
     await using world = await World.open();
     const client = await opened(world);
     fullAfter(world, isTake);
@@ -259,7 +259,7 @@ describe('a lock delay', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('that cannot be marked because the store is full ends the wait, and lets those behind go on', async () => {
+  it('that cannot be marked because the store is full ends the wait, and lets those behind go on #lock-67', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const hold = await mutex(other).acquire();
@@ -355,7 +355,7 @@ describe.each(fates)('a mark %s', (_, strike) => {
     expect(await marker(world)).toBe(next.key);
   });
 
-  it('that is given up leaves nothing, also when it comes late', async () => {
+  it('that is given up leaves nothing, also when it comes late #lock-68', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const hold = await mutex(other).acquire();

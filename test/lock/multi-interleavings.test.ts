@@ -94,7 +94,7 @@ describe.each(fates)('a take of many %s', (_, strike) => {
 });
 
 describe('a take of many', () => {
-  it('of which somebody removed a ticket before it was heard of is not granted, and leaves nothing', async () => {
+  it('of which somebody removed a ticket before it was heard of is not granted, and leaves nothing #lock-69', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     world.repeatRequest(client, { method: 'txn', where: isTake, isSilent: true, ms: 20_000 });
@@ -214,7 +214,7 @@ describe('a waiter for many', () => {
 
 describe('a hold on many', () => {
   // guarantees.md: multi-lock-atomic
-  it('learns by the slow look that any of its tickets was removed, and gives back the others', async () => {
+  it('learns by the slow look that any of its tickets was removed, and gives back the others #lock-70', async () => {
     for (const name of ['a', 'b', 'c']) {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 3_000 });

@@ -132,7 +132,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       for (const place of [a, b, c]) await untilStanding(place, 0); // the others are given back
     });
 
-    it('guards with all of its tickets', async () => {
+    it('guards with all of its tickets #lock-71', async () => {
       const [a, b] = [newPlace(), newPlace()];
       await using hold = await stage.one.multiLock([a, b]).acquire();
       expect(hold.guard()).toEqual(
@@ -140,7 +140,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       );
     });
 
-    it('gives back what is left of it, and says that it had been lost', async () => {
+    it('gives back what is left of it, and says that it had been lost #lock-72', async () => {
       const [a, b, c] = [newPlace(), newPlace(), newPlace()];
       const hold = await stage.one.multiLock([a, b, c]).acquire();
       await stage.other.store.remove(hold.keys[0]!);
@@ -189,7 +189,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
     it.each([
       [60, {}],
       [30, { lockDelayMs: 20 }],
-    ])('takes %i at a time with the options %j, and no more', async (most, options) => {
+    ])('takes %i at a time with the options %j, and no more #lock-73', async (most, options) => {
       const many = Array.from({ length: most }, newPlace);
       const all = stage.one.multiLock(many, options);
       const blocker = await stage.other.mutex(many[most - 1]!).acquire();
@@ -211,7 +211,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
     });
   });
 
-  it('refuses what is no list of different things', () => {
+  it('refuses what is no list of different things #lock-74', () => {
     const of = (names: unknown) => (): unknown => stage.one.multiLock(names as Place[]);
     for (const bad of [[], 'a', null, undefined, 5, [''], [null], [{ path: '' }], ['a', '\ud800']])
       expect(of(bad)).toThrow(TypeError);

@@ -58,7 +58,7 @@ describe('the names of tickets', () => {
     expect(names.size).toBe(2);
   });
 
-  it('do not come back as long as a request that names them may come', async () => {
+  it('do not come back as long as a request that names them may come #lock-75', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const first = await client.mutex('m').acquire();
@@ -81,7 +81,7 @@ describe('the names of tickets', () => {
 });
 
 describe('a ticket with the name of another', () => {
-  it('is not hit by what was said about the one before, however late that comes', async () => {
+  it('is not hit by what was said about the one before, however late that comes #lock-76', async () => {
     await using world = await World.open();
     const [client, asker] = [await opened(world), await opened(world)];
     const first = await client.mutex('m').acquire();

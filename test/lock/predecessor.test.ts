@@ -6,7 +6,7 @@ import { outcome } from './observe.js';
 
 /** Who waits for a mutex follows the ticket right before its own, and nobody else. */
 describe('the end of the one before', () => {
-  it('is not its turn if that one gives up while others hold', async () => {
+  it('is not its turn if that one gives up while others hold #lock-77', async () => {
     await using world = await World.open();
     const [holder, between, last] = [await opened(world), await opened(world), await opened(world)];
     await using hold = await holder.mutex('m').acquire();
@@ -26,7 +26,7 @@ describe('the end of the one before', () => {
     await (await third.promise).release();
   });
 
-  it('may have gone before it was watched', async () => {
+  it('may have gone before it was watched #lock-78', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await opened(world), await opened(world)];
     const hold = await holder.mutex('m').acquire();
@@ -118,7 +118,7 @@ it('a key at the very prefix of a line is none of its tickets', async () => {
 });
 
 describe('a multi-lock', () => {
-  it('that has lost one of its places is not granted the others', async () => {
+  it('that has lost one of its places is not granted the others #lock-79', async () => {
     await using world = await World.open();
     const [holder, client] = [await opened(world), await opened(world)];
     const hold = await holder.mutex('a').acquire();

@@ -23,7 +23,7 @@ const tickets = async (world: World): Promise<string[]> =>
   ).flatMap((line) => line.map(({ key }) => key));
 
 describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
-  it('and acquires it again is told at once, and leaves no second ticket', async () => {
+  it('and acquires it again is told at once, and leaves no second ticket #lock-80', async () => {
     await using world = await World.open();
     const client = await world.client();
     await lockOf(client).run(async (hold) => {
@@ -42,7 +42,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     expect(await tickets(world)).toEqual([]);
   });
 
-  it('is known also deep inside, after other callbacks and waits', async () => {
+  it('is known also deep inside, after other callbacks and waits #lock-81', async () => {
     await using world = await World.open();
     const client = await world.client();
     await lockOf(client).run(async () => {
@@ -64,7 +64,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     await own.close();
   });
 
-  it('is no business of another process', async () => {
+  it('is no business of another process #lock-82', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     await client.mutex('elsewhere').run(async () => {
@@ -78,7 +78,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     });
   });
 
-  it('waits as anybody does once it has released it', async () => {
+  it('waits as anybody does once it has released it #lock-83', async () => {
     await using world = await World.open();
     const client = await world.client();
     await lockOf(client).run(async (hold) => {
@@ -168,7 +168,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     });
 
     // guarantees.md: reentrancy
-    it('gives it back when the last of them is released, whichever that is', async () => {
+    it('gives it back when the last of them is released, whichever that is #lock-84', async () => {
       await using world = await World.open();
       const client = await world.client();
       const lock = lockOf(client, true);
@@ -187,7 +187,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       expect(await tickets(world)).toEqual([]);
     });
 
-    it('ends with the inner hold what was sent under it', async () => {
+    it('ends with the inner hold what was sent under it #lock-85', async () => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 60_000 });
       const lock = lockOf(client, true);
@@ -267,7 +267,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       expect(await running).toMatchObject({ code: 'HOLD_LOST' });
     });
 
-    it('grants nothing while its session is suspect', async () => {
+    it('grants nothing while its session is suspect #lock-86', async () => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 9_000 });
       const lock = lockOf(client, true);
@@ -293,7 +293,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       expect(again?.isIn).toBe(true);
     });
 
-    it('that ends while it waits for a suspect session leaves nothing', async () => {
+    it('that ends while it waits for a suspect session leaves nothing #lock-87', async () => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 9_000 });
       const lock = lockOf(client, true);
@@ -323,7 +323,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
 });
 
 describe('what stands in the same line', () => {
-  it('a mutex within a multi-lock that contains it', async () => {
+  it('a mutex within a multi-lock that contains it #lock-88', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.multiLock(['a', 'b']).run(async () => {
@@ -348,7 +348,7 @@ describe('what stands in the same line', () => {
     expect(await standing(world, mutexLine('a'))).toEqual([]);
   });
 
-  it('a multi-lock within one that shares a part of it', async () => {
+  it('a multi-lock within one that shares a part of it #lock-89', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.multiLock(['a', 'b']).run(async () => {
@@ -376,7 +376,7 @@ describe('what stands in the same line', () => {
   });
 
   it.each(['read', 'write'] as const)(
-    'a reader within a writer, and the reverse: %s first',
+    'a reader within a writer, and the reverse: %s first #lock-90',
     async (first) => {
       await using world = await World.open();
       const client = await world.client();
@@ -432,7 +432,7 @@ describe('what stands in the same line', () => {
 });
 
 describe('a hold that has changed within its callback', () => {
-  it('is known in its new mode, and in no other', async () => {
+  it('is known in its new mode, and in no other #lock-91', async () => {
     await using world = await World.open();
     const client = await world.client();
     const lock = client.rwLock('l', { reentrant: true });
@@ -450,7 +450,7 @@ describe('a hold that has changed within its callback', () => {
     expect(await standing(world, rwLine('l'))).toEqual([]);
   });
 
-  it('does not change while others count on what it is', async () => {
+  it('does not change while others count on what it is #lock-92', async () => {
     await using world = await World.open();
     const client = await world.client();
     const lock = client.rwLock('l', { reentrant: true });
@@ -466,7 +466,7 @@ describe('a hold that has changed within its callback', () => {
     });
   });
 
-  it('is not shared while it changes', async () => {
+  it('is not shared while it changes #lock-93', async () => {
     await using world = await World.open();
     const client = await world.client();
     const lock = client.rwLock('l', { reentrant: true });

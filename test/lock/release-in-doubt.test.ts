@@ -28,7 +28,7 @@ describe.each<[string, Locks]>([
     await following.release();
   });
 
-  it('is a loss if the lease is revoked before the request arrives', async () => {
+  it('is a loss if the lease is revoked before the request arrives #lock-94', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await lock(client).acquire();
@@ -54,7 +54,7 @@ describe.each<[string, Locks]>([
     expect(await world.run(running)).toMatchObject({ code: 'HOLD_LOST' });
   });
 
-  it('is a loss if the machine slept, and the store cannot be asked any more how that went', async () => {
+  it('is a loss if the machine slept, and the store cannot be asked any more how that went #lock-95', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await lock(client).acquire();

@@ -1,6 +1,9 @@
 import { describe } from 'vitest';
 
 import { memoryBackend } from '../store/backends.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
 import { roundTrips } from './round-trips.js';
+
+useVirtualClock();
 
 describe('round trips of locks on the embedded engine', () => roundTrips(memoryBackend));

@@ -1,14 +1,14 @@
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import { systemRuntime } from '../../src/base/runtime.js';
 import { Conclave } from '../../src/conclave.js';
 import type { Mutex } from '../../src/lock/mutex.js';
 import type { Hold } from '../../src/hold/hold.js';
 import type { Method } from '../../src/store/transport.js';
+import { eventually } from '../support/eventually.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 import type { Backend } from '../store/contract.js';
-import { patience } from '../support/rig/patience.js';
 
 interface Counted {
   readonly conclave: Conclave;
@@ -53,10 +53,10 @@ export function roundTrips(start: () => Promise<Backend>): void {
     await untilBehind();
     // The ticket may stand before its owner has heard of that. The watch is open once its creation is answered; a release
     // before that would be seen by a read.
-    await vi.waitFor(() => {
+    await eventually(() => {
       expect(created()).toBeGreaterThan(createdBefore);
       expect(one.transport.watchesCreated).toBe(created());
-    }, patience);
+    });
     await hold.release();
     const granted = await next;
     return {
@@ -67,12 +67,12 @@ export function roundTrips(start: () => Promise<Backend>): void {
   };
   const created = (): number => one.transport.watchCommands.filter((kind) => kind === 'create').length;
   const untilLine = (mutex: Mutex, length: number): Promise<void> =>
-    vi.waitFor(
+    eventually(
       async () => {
         const { holder, waiters } = await mutex.inspect();
         expect((holder ? 1 : 0) + waiters.length).toBe(length);
       },
-      { timeout: 30_000, interval: 5 },
+      
     );
 
   beforeAll(async () => {
@@ -142,7 +142,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       await hold?.release();
     });
 
-    it('when it does not, and it leaves no trace', async () => {
+    it('when it does not, and it leaves no trace #lock-96', async () => {
       const name = randomUUID();
       await using hold = await other.conclave.mutex(name).acquire();
       const before = await revision();
@@ -201,10 +201,10 @@ export function roundTrips(start: () => Promise<Backend>): void {
     inspect: () => Promise<{ holders: readonly unknown[]; waiters: readonly unknown[] }>,
     count: number,
   ): Promise<void> =>
-    vi.waitFor(async () => {
+    eventually(async () => {
       const { holders, waiters } = await inspect();
       expect(holders.length + waiters.length).toBe(count);
-    }, patience);
+    });
 
   describe('a read/write lock', () => {
     it.each(['read', 'write'] as const)('to %s, free: 1; release: 1; inspect: 1', async (mode) => {
@@ -228,7 +228,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       expect(tried?.isHeld() && hold.isHeld()).toBe(true);
     });
 
-    it('tried and not free: 1, and no trace', async () => {
+    it('tried and not free: 1, and no trace #lock-97', async () => {
       const name = randomUUID();
       await using hold = await other.conclave.rwLock(name).read.acquire();
       const before = await revision();
@@ -309,7 +309,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       const before = one.transport.calls.length;
       const second = one.conclave.semaphore(name).acquire();
       await untilStanding(() => other.conclave.semaphore(name).inspect(), 2);
-      await vi.waitFor(() => expect(one.transport.watchesCreated).toBe(created()), patience);
+      await eventually(() => expect(one.transport.watchesCreated).toBe(created()));
       expect(await requests(other, () => other.conclave.semaphore(name).resize(2))).toEqual(['get', 'txn']);
       await (await second).release();
       expect(one.transport.calls.slice(before)).toEqual(['txn', 'txn']); // the take, and the release
@@ -358,7 +358,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
   describe('with a lock delay', () => {
     const lockDelayMs = 60_000; // nothing here may wait for it
 
-    it('free: 1, release: 1, also by tryAcquire', async () => {
+    it('free: 1, release: 1, also by tryAcquire #lock-98', async () => {
       const mutex = one.conclave.mutex(randomUUID(), { lockDelayMs });
       let hold: Hold | undefined;
       await once(one, async () => (hold = await mutex.acquire()));

@@ -50,7 +50,7 @@ describe.each(fates)('a downgrade %s', (_, strike) => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('ends the guard of the writer, and not that of the reader', async () => {
+  it('ends the guard of the writer, and not that of the reader #lock-99', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     const writer = await client.rwLock('l').write.acquire();
@@ -133,7 +133,7 @@ describe('a downgrade', () => {
     await (await next).release();
   });
 
-  it('that close ends is told so', async () => {
+  it('that close ends is told so #lock-100', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const writer = await client.rwLock('l').write.acquire();
@@ -168,7 +168,7 @@ describe('a downgrade', () => {
     }
   });
 
-  it('in a store that is full gives the lock back', async () => {
+  it('in a store that is full gives the lock back #lock-101', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const writer = await client.rwLock('l').write.acquire();
@@ -197,7 +197,7 @@ describe('a downgrade', () => {
     expect(await modes(world)).toEqual([]);
   });
 
-  it('is seen by a reader whose watch lags, and by one whose watch was compacted away', async () => {
+  it('is seen by a reader whose watch lags, and by one whose watch was compacted away #lock-102', async () => {
     await using world = await World.open();
     const [client, lagging, broken] = [await opened(world), await opened(world), await opened(world)];
     const writer = await client.rwLock('l').write.acquire();
@@ -232,7 +232,7 @@ describe('a downgrade', () => {
 });
 
 describe('a ticket that was downgraded', () => {
-  it('still ends with its session', async () => {
+  it('still ends with its session #lock-103', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const reader = await (await client.rwLock('l').write.acquire()).downgrade();
@@ -322,7 +322,7 @@ describe('an upgrade', () => {
     await reader.release();
   });
 
-  it('goes on after a late copy of a bump has moved the epoch', async () => {
+  it('goes on after a late copy of a bump has moved the epoch #lock-104', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     world.dropRequest(client, { method: 'txn', where: isTake });
@@ -335,7 +335,7 @@ describe('an upgrade', () => {
     expect(writer?.isHeld()).toBe(true);
   });
 
-  it('that a full store has done all the same is a loss, and known to be', async () => {
+  it('that a full store has done all the same is a loss, and known to be #lock-105', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const reader = await client.rwLock('l').read.acquire();
@@ -360,7 +360,7 @@ describe('an upgrade', () => {
     expect(await modes(world)).toEqual(['read', 'read']);
   });
 
-  it('asked for twice at once is done once', async () => {
+  it('asked for twice at once is done once #lock-106', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const reader = await client.rwLock('l').read.acquire();
@@ -372,7 +372,7 @@ describe('an upgrade', () => {
     await writer?.release();
   });
 
-  it('is no loss to a look at the tickets that finds the old one gone', async () => {
+  it('is no loss to a look at the tickets that finds the old one gone #lock-107', async () => {
     await using world = await World.open();
     const client = await opened(world, 3_000);
     const reader = await client.rwLock('l').read.acquire();
@@ -388,7 +388,7 @@ describe('an upgrade', () => {
     await writer?.release();
   });
 
-  it('of a ticket that somebody removed is a loss', async () => {
+  it('of a ticket that somebody removed is a loss #lock-108', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const reader = await client.rwLock('l').read.acquire();
@@ -400,7 +400,7 @@ describe('an upgrade', () => {
     expect(await modes(world)).toEqual([]);
   });
 
-  it('during which the session ends is a loss, and leaves nothing', async () => {
+  it('during which the session ends is a loss, and leaves nothing #lock-109', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const reader = await client.rwLock('l').read.acquire();
@@ -456,7 +456,7 @@ describe('a release during an upgrade', () => {
   it.each([
     ['that is done', false],
     ['that is refused', true],
-  ])('%s gives back what there is, is no loss, and ends the upgrade', async (_, isShared) => {
+  ])('%s gives back what there is, is no loss, and ends the upgrade #lock-110', async (_, isShared) => {
     for (let atMs = 0; atMs <= 250; atMs += stepMs) {
       await using world = await World.open();
       const [client, other] = [await opened(world), await opened(world)];
@@ -527,7 +527,7 @@ describe.each(Object.entries(changes))('close at any moment of %s', (name, begin
     }
   });
 
-  it('in a callback waits for the callback, which is told to stop and keeps its key until it has', async () => {
+  it('in a callback waits for the callback, which is told to stop and keeps its key until it has #lock-111', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const seen: unknown[] = [];
@@ -548,7 +548,7 @@ describe.each(Object.entries(changes))('close at any moment of %s', (name, begin
 });
 
 describe('a callback that is told to stop', () => {
-  it('while its hold is being exchanged hears of it by the new one, too', async () => {
+  it('while its hold is being exchanged hears of it by the new one, too #lock-112', async () => {
     await using world = await World.open();
     const client = await opened(world);
     world.latency(client, { requestMs: 50, replyMs: 50 });

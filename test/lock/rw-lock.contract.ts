@@ -35,7 +35,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       waiters: waiters.map(({ mode }) => mode),
     });
 
-    it('is shared by readers, and a writer waits for all of them', async () => {
+    it('is shared by readers, and a writer waits for all of them #lock-113', async () => {
       const { one, other, untilStanding } = at();
       const mine = await one.read.acquire();
       const alsoMine = await one.read.acquire();
@@ -57,7 +57,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       await writer.release();
     });
 
-    it('lets no reader overtake a writer that waits', async () => {
+    it('lets no reader overtake a writer that waits #lock-114', async () => {
       const { one, other, untilStanding } = at();
       const reader = await one.read.acquire();
       const order = new Order();
@@ -137,7 +137,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(order.seen).toEqual(['reader', 'writer', 'last']);
     });
 
-    it('a reader that is alone becomes a writer, with a larger token and a key of its own', async () => {
+    it('a reader that is alone becomes a writer, with a larger token and a key of its own #lock-115', async () => {
       const { one, other, untilStanding } = at();
       const reader = await one.read.acquire();
 
@@ -168,7 +168,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(modes(await one.inspect())).toEqual({ holders: ['read', 'read'], waiters: [] });
     });
 
-    it('a reader stays one while a writer waits behind it', async () => {
+    it('a reader stays one while a writer waits behind it #lock-116', async () => {
       const { one, other, untilStanding } = at();
       // In the order of keys the writer comes first in one of them, last in the other.
       for (const [its, others] of [
@@ -199,7 +199,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(writer?.isHeld()).toBe(true);
     });
 
-    it('run gives back what its hold has become', async () => {
+    it('run gives back what its hold has become #lock-117', async () => {
       const { one, other, untilStanding } = at();
       await one.write.run(async (writer) => {
         const reader = await writer.downgrade();
@@ -231,7 +231,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
     });
 
     it.each(['downgrade', 'tryUpgrade'] as const)(
-      'the signal of a hold speaks for what it has become by %s',
+      'the signal of a hold speaks for what it has become by %s #lock-118',
       async (change) => {
         const { one } = at();
         const first = change === 'downgrade' ? await one.write.acquire() : await one.read.acquire();

@@ -73,7 +73,7 @@ describe.each(fates)('a take of permits %s', (_, strike) => {
 const patientTtlMs = 12_000;
 
 describe.each(fates)('a resize %s', (_, strike) => {
-  it('is done when it says so, and is not done again when another has come since', async () => {
+  it('is done when it says so, and is not done again when another has come since #lock-119', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, patientTtlMs), await opened(world, patientTtlMs)];
     await client.semaphore('s').resize(4); // leaves a receipt in the slot that the next one uses
@@ -206,7 +206,7 @@ describe('a resize', () => {
     expect(await stored(world, 'limit')).toBe('2');
   });
 
-  it('goes by what is taken when it is done, not when it looked', async () => {
+  it('goes by what is taken when it is done, not when it looked #lock-120', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const semaphore = other.semaphore('s');
@@ -256,7 +256,7 @@ describe('a resize', () => {
     expect(await outcome(client.semaphore('s').resize(6))).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('by many at once does each of them once', async () => {
+  it('by many at once does each of them once #lock-121', async () => {
     await using world = await World.open();
     const clients = [await opened(world), await opened(world), await opened(world)];
     await Promise.all(
@@ -341,7 +341,7 @@ describe('a waiter for permits', () => {
     expect(hold.isHeld() && next.isHeld()).toBe(true);
   });
 
-  it('counts the ticket of a program that does not say what it takes as all permits', async () => {
+  it('counts the ticket of a program that does not say what it takes as all permits #lock-122', async () => {
     await using world = await World.open();
     const client = await opened(world);
     await client.semaphore('s').resize(5);
@@ -380,7 +380,7 @@ describe('a waiter for permits', () => {
 });
 
 describe('permits of a store that is full', () => {
-  it.each([{ limit: 2 }, {}])('are not to be had (%j), and nothing of that stays', async (options) => {
+  it.each([{ limit: 2 }, {}])('are not to be had (%j), and nothing of that stays #lock-123', async (options) => {
     await using world = await World.open();
     const client = await opened(world);
     await client.semaphore('s').resize(2);
@@ -457,7 +457,7 @@ describe('tryAcquire of permits', () => {
   });
 
   // guarantees.md: permit-limit
-  it('does not overtake a resize that it has not seen', async () => {
+  it('does not overtake a resize that it has not seen #lock-124', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     await using hold = await other.semaphore('s', { limit: 2 }).acquire();

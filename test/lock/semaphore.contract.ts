@@ -40,7 +40,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       waiters: waiters.map((each) => each.permits),
     });
 
-    it('gives as many permits as its limit says, and no more', async () => {
+    it('gives as many permits as its limit says, and no more #lock-125', async () => {
       const { one, other, untilStanding } = at({ limit: 3 });
       const held = [await one.acquire(), await other.acquire(), await one.acquire()];
       expect(await one.tryAcquire()).toBeUndefined();
@@ -63,7 +63,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       await untilStanding(0);
     });
 
-    it('gives several at a time, all or none', async () => {
+    it('gives several at a time, all or none #lock-126', async () => {
       const { one, other } = at({ limit: 5 });
       await using three = await one.acquire({ permits: 3 });
       expect(await other.tryAcquire({ permits: 3 })).toBeUndefined();
@@ -108,7 +108,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       for (const hold of await Promise.all(waiting)) await hold.release();
     });
 
-    it('stores the limit, which holds for those who name none, also when nobody holds', async () => {
+    it('stores the limit, which holds for those who name none, also when nobody holds #lock-127', async () => {
       const place = newPlace();
       await (await stage.one.semaphore(place, { limit: 2 }).acquire()).release();
       const { one, other } = at({}, place);
@@ -119,7 +119,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
     });
 
     it.each(['acquire', 'tryAcquire'] as const)(
-      '%s refuses who names another limit, and nothing of that stays',
+      '%s refuses who names another limit, and nothing of that stays #lock-128',
       async (method) => {
         const place = newPlace();
         await using hold = await stage.one.semaphore(place, { limit: 2 }).acquire();
@@ -136,7 +136,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       },
     );
 
-    it('tryAcquire refuses who names another limit also while nothing is free', async () => {
+    it('tryAcquire refuses who names another limit also while nothing is free #lock-129', async () => {
       const place = newPlace();
       await using hold = await stage.one.semaphore(place, { limit: 1 }).acquire();
 
@@ -179,7 +179,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       expect(await one.inspect()).toMatchObject({ limit: 2, used: 2, isOverLimit: false });
     });
 
-    it('made smaller takes nothing back, says so, and grants nothing until enough were given back', async () => {
+    it('made smaller takes nothing back, says so, and grants nothing until enough were given back #lock-130', async () => {
       const place = newPlace();
       const owner = stage.one.semaphore(place, { limit: 3 });
       const held = [await owner.acquire(), await owner.acquire(), await owner.acquire()];
@@ -204,7 +204,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       await (await waiting).release();
     });
 
-    it('made smaller turns away who waits for more than that, and the line goes on', async () => {
+    it('made smaller turns away who waits for more than that, and the line goes on #lock-131', async () => {
       const place = newPlace();
       const hold = await stage.one.semaphore(place, { limit: 3 }).acquire();
       const { one, other, untilStanding } = at({}, place);

@@ -1,5 +1,8 @@
 import { describe } from 'vitest';
 import { memoryBackend } from '../store/backends.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
 import { semaphoreContract } from './semaphore.contract.js';
+
+useVirtualClock();
 
 describe('a semaphore on the embedded engine', () => semaphoreContract(memoryBackend));

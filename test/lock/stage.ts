@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, expect, vi } from 'vitest';
+import { afterAll, beforeAll, expect } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { Conclave } from '../../src/conclave.js';
 import type { Place } from '../../src/index.js';
 import { prefix } from '../../src/store/operations.js';
 import type { Backend } from '../store/contract.js';
-import { patience } from '../support/rig/patience.js';
+import { eventually } from '../support/eventually.js';
 
 /** So long that none of them ends within a test. */
 const sessionTtlMs = 60_000;
@@ -68,7 +68,7 @@ export const places: readonly (readonly [string, () => Place])[] = [
 
 /** Resolves once `count` says so. */
 export async function until(count: () => Promise<number>, wanted: number): Promise<void> {
-  await vi.waitFor(async () => expect(await count()).toBe(wanted), patience);
+  await eventually(async () => expect(await count()).toBe(wanted));
 }
 
 /** Notes in which order promises resolve. */

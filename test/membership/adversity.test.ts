@@ -32,7 +32,7 @@ const valueIn = async (group: string): Promise<string | undefined> =>
   (await other.group(group).members()).members[0]?.value;
 
 describe('a member', () => {
-  it('has the value of an update that ended while a registration with the one before was on its way', async () => {
+  it('has the value of an update that ended while a registration with the one before was on its way #membership-1', async () => {
     const member = await one.group('g').join('old', { id: 'a' });
     world.delayReply(one, { method: 'txn', where: isTake, ms: 1_000 });
     await world.expireSession(one);
@@ -46,7 +46,7 @@ describe('a member', () => {
     expect(await valueIn('g')).toBe('new');
   });
 
-  it('has the value of the latest call, however long the schema thinks about an earlier one', async () => {
+  it('has the value of the latest call, however long the schema thinks about an earlier one #membership-2', async () => {
     const slow = new Map<string, () => void>();
     const schema: StandardSchema<string> = {
       '~standard': {
@@ -86,7 +86,7 @@ describe('a watch of a group', () => {
     expect(told).toMatchObject({ code: what === 'signal' ? 'STOPPED' : 'CLOSED' });
   });
 
-  it('tells of each value once, however many updates were under way', async () => {
+  it('tells of each value once, however many updates were under way #membership-3', async () => {
     const member = await one.group('g').join('0', { id: 'a' });
     const watcher = new Watcher(other.group('g'));
     await world.settle();
@@ -99,7 +99,7 @@ describe('a watch of a group', () => {
     await watcher.stop();
   });
 
-  it('after a compaction in its absence tells of no update of those who have stayed as they were', async () => {
+  it('after a compaction in its absence tells of no update of those who have stayed as they were #membership-4', async () => {
     await one.group('g').join('1', { id: 'a' });
     const b = await one.group('g').join('2', { id: 'b' });
     const c = await one.group('g').join('3', { id: 'c' });
@@ -118,7 +118,7 @@ describe('a watch of a group', () => {
 
 describe('shards', () => {
   // guarantees.md: one-shard-owner
-  it('that are free are taken, however many others are waited for', async () => {
+  it('that are free are taken, however many others are waited for #membership-5', async () => {
     const holds = await Promise.all(
       Array.from({ length: 70 }, (_, shard) => other.mutex(`g/shards/${shard}`).acquire()),
     );
@@ -132,7 +132,7 @@ describe('shards', () => {
   });
 
   // guarantees.md: one-shard-owner
-  it('are not taken by a run that has ended, whenever that was told in the turn in which they fell to it', async () => {
+  it('are not taken by a run that has ended, whenever that was told in the turn in which they fell to it #membership-6', async () => {
     for (let turns = 0; turns < 30; turns++) {
       const name = `late${turns}`;
       const client = await world.client();
@@ -166,7 +166,7 @@ describe('shards', () => {
     }
   });
 
-  it('refuse nobody who agrees, because somebody who does not is just being refused', async () => {
+  it('refuse nobody who agrees, because somebody who does not is just being refused #membership-7', async () => {
     const eldest = new Worker(one);
     await world.advance(1_000);
     // Its ticket stands for a while: it learns late who is there.
@@ -185,7 +185,7 @@ describe('shards', () => {
     await Promise.all([eldest.stop(), right.stop()]);
   });
 
-  it('wanted again while their work was still ending are taken again', async () => {
+  it('wanted again while their work was still ending are taken again #membership-8', async () => {
     const eldest = new Worker(one);
     await world.advance(1_000);
     eldest.obeys = false;
@@ -200,7 +200,7 @@ describe('shards', () => {
     await eldest.stop();
   });
 
-  it('are planned by nobody who leads no more', async () => {
+  it('are planned by nobody who leads no more #membership-9', async () => {
     const eldest = new Worker(one);
     await world.advance(1_000);
     // Its plan for two is on its way for longer than its lease lives.
@@ -219,7 +219,7 @@ describe('shards', () => {
     await Promise.all([eldest.stop(), second.stop()]);
   });
 
-  it('are planned again if somebody else has planned meanwhile', async () => {
+  it('are planned again if somebody else has planned meanwhile #membership-10', async () => {
     const eldest = new Worker(one);
     await world.advance(1_000);
     world.delayRequest(one, { method: 'txn', where: isPlan, ms: 100, isSilent: true });
@@ -263,7 +263,7 @@ describe('shards', () => {
     await fewer.stop();
   });
 
-  it('of a plan for another number of them are of nobody', async () => {
+  it('of a plan for another number of them are of nobody #membership-11', async () => {
     const member = await one.group('g').join('', { id: 'a' });
     const more = new Worker(one, { shards: 12, member });
     await world.advance(1_000);
@@ -279,7 +279,7 @@ describe('shards', () => {
     await member.leave();
   });
 
-  it('planned by a newer version are refused', async () => {
+  it('planned by a newer version are refused #membership-12', async () => {
     const stored = { v: 2, members: ['x'], owners: [0, 0, 0, 0, 0, 0, 0, 0] };
     await world.store.put('conclave/shards/g', JSON.stringify(stored));
     const worker = new Worker(one);

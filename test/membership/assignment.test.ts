@@ -29,7 +29,7 @@ describe('an assignment', () => {
     expect(assign(4, ['a', 'a', 'a', 'a'], ['a', 'b'])).toEqual(['a', 'a', 'b', 'b']);
   });
 
-  it('leaves nobody without, because others could keep what they have', () => {
+  it('leaves nobody without, because others could keep what they have #membership-13', () => {
     expect(assign(6, ['a', 'b', 'c', 'a', 'b', 'c'], ['a', 'b', 'c', 'd'])).toEqual([
       'a',
       'b',
@@ -41,7 +41,7 @@ describe('an assignment', () => {
   });
 
   // guarantees.md: minimal-rebalance
-  it('moves only what is too much, and what belonged to who has gone, through any comings and goings', () => {
+  it('moves only what is too much, and what belonged to who has gone, through any comings and goings #membership-14', () => {
     const change = fc.record({ joins: fc.boolean(), who: fc.nat(30) });
     fc.assert(
       fc.property(

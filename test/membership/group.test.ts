@@ -20,7 +20,7 @@ afterEach(() => world[Symbol.asyncDispose]());
 const ids = async (group: Group): Promise<string[]> => (await group.members()).members.map(({ id }) => id);
 
 describe('a member', () => {
-  it('is seen by the others from join to leave, with its value and who it is', async () => {
+  it('is seen by the others from join to leave, with its value and who it is #membership-15', async () => {
     const group = one.group('workers');
     const member = await group.join('10.0.0.1:80', { id: 'a' });
     expect(member.isRegistered()).toBe(true);
@@ -51,7 +51,7 @@ describe('a member', () => {
   });
 
   // guarantees.md: unique-member-id
-  it('waits for its id until the one before has gone', async () => {
+  it('waits for its id until the one before has gone #membership-16', async () => {
     const first = await one.group('workers').join('old', { id: 'a' });
     const joining = other.group('workers').join('new', { id: 'a' });
     expect(await outcome(other.group('workers').join('new', { id: 'a', timeoutMs: 0 }))).toMatchObject({
@@ -74,7 +74,7 @@ describe('a member', () => {
   });
 
   // guarantees.md: unique-member-id
-  it('registers again by itself under the next session, with its latest value', async () => {
+  it('registers again by itself under the next session, with its latest value #membership-17', async () => {
     const member = await one.group('workers').join('old', { id: 'a' });
     const token = member.fencingToken ?? 0n;
     await world.expireSession(one);
@@ -193,7 +193,7 @@ describe('the value of a member', () => {
 
 describe('a watch of a group', () => {
   // guarantees.md: counter-atomic
-  it('tells the present members first, then each change', async () => {
+  it('tells the present members first, then each change #membership-18', async () => {
     const a = await one.group('workers').join('1', { id: 'a' });
     const watcher = new Watcher(other.group('workers'));
     await world.settle();
@@ -207,7 +207,7 @@ describe('a watch of a group', () => {
     expect(await watcher.stop()).toBe('enough');
   });
 
-  it('shows one that was replaced under its id as left and joined', async () => {
+  it('shows one that was replaced under its id as left and joined #membership-19', async () => {
     const watcher = new Watcher(other.group('workers'));
     const a = await one.group('workers').join('1', { id: 'a' });
     const next = other.group('workers').join('2', { id: 'a' });

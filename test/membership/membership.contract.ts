@@ -1,17 +1,17 @@
 import { randomUUID } from 'node:crypto';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Conclave, type Hold, prefix } from '../../src/index.js';
 import { outcome } from '../lock/observe.js';
 import { Stage } from '../lock/stage.js';
-import { patience } from '../support/rig/patience.js';
 import type { Backend } from '../store/contract.js';
+import { eventually } from '../support/eventually.js';
 import { Watcher } from './watcher.js';
 
 /** What groups and shards promise, whatever they run on. */
 export function membershipContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
-  const until = (check: () => unknown): Promise<unknown> => vi.waitFor(check, patience);
+  const until = (check: () => unknown): Promise<unknown> => eventually(check);
 
   describe('a group', () => {
     it('has whoever joins, until they leave', async () => {

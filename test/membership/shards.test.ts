@@ -15,7 +15,7 @@ const all = (...workers: Worker[]): number[] => workers.flatMap(({ owned }) => o
 const eight = [0, 1, 2, 3, 4, 5, 6, 7];
 
 describe('shards', () => {
-  it('all fall to one who is alone, and to nobody when that one stops', async () => {
+  it('all fall to one who is alone, and to nobody when that one stops #membership-20', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     expect(one.owned).toEqual(eight);
@@ -27,7 +27,7 @@ describe('shards', () => {
     expect((await one.client.group('g').members()).members).toEqual([]);
   });
 
-  it('are divided again when somebody comes: only what is too much moves', async () => {
+  it('are divided again when somebody comes: only what is too much moves #membership-21', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     const tokens = new Map([...one.held].map(([shard, { fencingToken }]) => [shard, fencingToken]));
@@ -53,7 +53,7 @@ describe('shards', () => {
   });
 
   // guarantees.md: one-shard-owner
-  it('are handed over only when the work on them has ended, however long that takes', async () => {
+  it('are handed over only when the work on them has ended, however long that takes #membership-22', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     one.obeys = false;
@@ -124,7 +124,7 @@ describe('shards', () => {
     await one.stop();
   });
 
-  it('are numbered alike by all who take part, or one of them is refused', async () => {
+  it('are numbered alike by all who take part, or one of them is refused #membership-23', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     const two = await Worker.start(world, { shards: 16 });
@@ -178,7 +178,7 @@ describe('shards', () => {
     await running;
   });
 
-  it('of a given membership end with it', async () => {
+  it('of a given membership end with it #membership-24', async () => {
     const client = await world.client();
     const member = await client.group('g').join('here', { id: 'a' });
     const one = new Worker(client, { member });

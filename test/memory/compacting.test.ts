@@ -37,7 +37,7 @@ function keysIn(engine: Engine): number {
 }
 
 describe('an engine that keeps so many revisions', () => {
-  it('has no more keys and revisions after 50,000 uses of a lock, and a use looks at none of the past', () => {
+  it('has no more keys and revisions after 50,000 uses of a lock, and a use looks at none of the past #memory-1', () => {
     const { engine } = open();
     engine.execute('put', put('config', 'stays'));
     for (let i = 0; i < 50_000; i++) use(engine, ticket(i));
@@ -62,7 +62,7 @@ describe('an engine that keeps so many revisions', () => {
     }
   });
 
-  it('forgets many keys that were deleted at a time little by little', () => {
+  it('forgets many keys that were deleted at a time little by little #memory-2', () => {
     const { engine } = open();
     for (let i = 0; i < 5_000; i++) engine.execute('put', put(`job/${i}`, ''));
     engine.execute('remove', remove(prefix('job/')));

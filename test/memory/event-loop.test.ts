@@ -27,7 +27,7 @@ it('timers run beside a loop of locks, and beside one of reads', async () => {
   expect(await ticksDuring(reading)).toBeGreaterThan(5);
 });
 
-it('timers run beside a loop of attempts that are refused in this process', async () => {
+it('timers run beside a loop of attempts that are refused in this process #memory-3', async () => {
   await using conclave = await connect('memory:');
   const mutex = conclave.mutex('m');
   const hold = await mutex.acquire();

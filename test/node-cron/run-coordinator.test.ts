@@ -19,7 +19,7 @@ async function replica(world: World, name: string) {
 }
 
 // guarantees.md: cron-at-most-once
-it('gives an instant to one of all who ask at a time, and says to whom', async () => {
+it('gives an instant to one of all who ask at a time, and says to whom #node-cron-1', async () => {
   await using world = await World.open();
   const all = await Promise.all(['a', 'b', 'c'].map((name) => replica(world, name)));
   const answers = await world.run(Promise.all([...all, ...all].map((each) => each.shouldRun(key(0)))));
@@ -44,7 +44,7 @@ it('goes on after a claim by a clock that is years ahead', async () => {
   expect((await a.runs('report')).map((run) => run.instant)).toEqual([1e8, 1, 0].map(instant));
 });
 
-it('keeps 100 keys, and refuses what it has forgotten', async () => {
+it('keeps 100 keys, and refuses what it has forgotten #node-cron-2', async () => {
   await using world = await World.open();
   const a = await replica(world, 'a');
   for (let second = 0; second < 105; second++) await a.shouldRun(key(second));
@@ -53,7 +53,7 @@ it('keeps 100 keys, and refuses what it has forgotten', async () => {
   await expect(a.shouldRun(key(4))).rejects.toThrow(/100 later instants .* conclave\/cron\/report\//);
 });
 
-it('refuses a claim that arrives when its instant has run and is forgotten', async () => {
+it('refuses a claim that arrives when its instant has run and is forgotten #node-cron-3', async () => {
   await using world = await World.open();
   const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
   const fault = world.delayRequest(a.client, { ...claim, ms: 100, isSilent: true });

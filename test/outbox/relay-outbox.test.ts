@@ -22,7 +22,7 @@ describe('each row once', () => {
     expect([shop.rows, shop.errors]).toEqual([[], []]);
   });
 
-  it('removes what a crashed leader has enqueued, long after the queue has forgotten it', async () => {
+  it('removes what a crashed leader has enqueued, long after the queue has forgotten it #outbox-1', async () => {
     await using shop = await Shop.open();
     const { world } = shop;
     shop.rows = [
@@ -64,7 +64,7 @@ describe('each row once', () => {
     },
   );
 
-  it('takes no request of a leader that has gone', async () => {
+  it('takes no request of a leader that has gone #outbox-2', async () => {
     await using shop = await Shop.open();
     const fault = shop.world.delayRequest(await shop.relay(), { ...commit, ms: 2_000 });
     shop.insert(1);
@@ -74,7 +74,7 @@ describe('each row once', () => {
     expect([fault.hasFired, shop.rows.length]).toEqual([true, 1]);
   });
 
-  it('takes no copy of a request, although its sender still leads', async () => {
+  it('takes no copy of a request, although its sender still leads #outbox-3', async () => {
     await using shop = await Shop.open();
     shop.insert(1);
     const leader = await shop.relay();
@@ -153,7 +153,7 @@ describe('the database', () => {
     expect([shop.rows, shop.errors]).toEqual([[], [expect.stringContaining(message)]]);
   });
 
-  it('does not flood the queue if remove removes nothing', async () => {
+  it('does not flood the queue if remove removes nothing #outbox-4', async () => {
     await using shop = await Shop.open();
     shop.insert(1);
     await shop.relay((client) => ({ remove: (_, signal) => shop.world.sleep(client, 100, { signal }) }));
@@ -161,7 +161,7 @@ describe('the database', () => {
     expect(shop.errors[0]).toContain('read shows row 1 after remove has resolved');
   });
 
-  it('is only read while there is nothing to do, and etcd is left alone', async () => {
+  it('is only read while there is nothing to do, and etcd is left alone #outbox-5', async () => {
     await using shop = await Shop.open();
     shop.insert(1);
     shop.world.crash(await shop.relay());
@@ -175,7 +175,7 @@ describe('the database', () => {
 
 // guarantees.md: outbox-keeps-row
 describe('rows that the queue does not take', () => {
-  it('are told once, hold up no others, and go when they are corrected', async () => {
+  it('are told once, hold up no others, and go when they are corrected #outbox-6', async () => {
     await using shop = await Shop.open();
     shop.rows = [
       ...upTo(50).map((id) => ({ id, value: 'no number' })),
@@ -199,7 +199,7 @@ describe('rows that the queue does not take', () => {
     expect(shop.errors.at(-1)).toContain('the first 1040 rows cannot be enqueued');
   });
 
-  it('wait while the queue is full, also if another has just filled it', async () => {
+  it('wait while the queue is full, also if another has just filled it #outbox-7', async () => {
     await using shop = await Shop.open();
     const { world } = shop;
     shop.insert(1);

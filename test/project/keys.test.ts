@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import {
   checkNamespace,
   counterKey,
@@ -26,6 +26,7 @@ import { itemName, itemPrefix, nextItemName, priorityKeys } from '../../src/queu
 import { lineOf } from '../../src/line/line-kinds.js';
 import { encodeMessage } from '../../src/session/release-message.js';
 import { encodeTicket } from '../../src/line/ticket-value.js';
+import { eventually } from '../support/eventually.js';
 import { root } from './program.js';
 
 // Golden: clients of different versions, and programs in other languages, share these keys. Whoever changes a line here
@@ -289,7 +290,7 @@ it('barriers, gates and latches put what docs/reference/keys.md says, and leave 
   await second;
   const leaving = pass?.leave();
   // It may go with the next commit.
-  await vi.waitFor(
+  await eventually(
     async () => expect(Object.keys(await stored(conclave)).join()).toContain('/leave/'),
     5_000,
   );
@@ -317,7 +318,7 @@ it('barriers, gates and latches put what docs/reference/keys.md says, and leave 
   await first;
   await conclave.gate('g').open();
   await latch.reset();
-  const rest = await vi.waitFor(async () => {
+  const rest = await eventually(async () => {
     const keys = Object.keys(await stored(conclave));
     expect(keys.filter((key) => key.includes('barrier'))).toEqual([]);
     return keys;

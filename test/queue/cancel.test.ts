@@ -29,7 +29,7 @@ describe('a job that is cancelled while it waits', () => {
     expect(await queue.enqueue('third', { id: 'job' })).toMatchObject({ created: false });
   });
 
-  it('is forgotten with the next one of its id', async () => {
+  it('is forgotten with the next one of its id #queue-1', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.queue('q').enqueue('x', { id: 'job' });
@@ -40,7 +40,7 @@ describe('a job that is cancelled while it waits', () => {
     await expect(queue.waitFor('job')).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  it('costs no lease of its own, also if each call makes its own queue', async () => {
+  it('costs no lease of its own, also if each call makes its own queue #queue-2', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.queue('q').enqueue('x', { id: 'first' });

@@ -52,7 +52,7 @@ describe('a group without jobs', () => {
     expect((await keysOf(world)).filter((key) => key.includes('group/'))).toEqual([]);
   });
 
-  it.each(['delayed', 'waiting'])('is not forgotten if one is %s just before', async (how) => {
+  it.each(['delayed', 'waiting'])('is not forgotten if one is %s just before #queue-3', async (how) => {
     await using world = await World.open();
     const keeper = await keeperOf(world);
     const queue = (await world.client()).queue('q');

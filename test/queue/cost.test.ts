@@ -231,7 +231,7 @@ describe('what an operation of a queue costs', () => {
     for (const delivery of await Promise.all(receiving)) await delivery?.ack();
   });
 
-  it('a search walks over twice as many jobs as it wants, once it knows how close they lie', async () => {
+  it('a search walks over twice as many jobs as it wants, once it knows how close they lie #queue-4', async () => {
     await using world = await World.open();
     const client = await world.client();
     for (let i = 0; i < 200; i++) await client.queue('q').enqueue(i);

@@ -139,7 +139,7 @@ export function deliveryContract(stage: Stage): void {
     expect(delivery.isHeld()).toBe(true);
   });
 
-  it('that finds its claim gone when it tells how far it is tells its worker to stop', async () => {
+  it('that finds its claim gone when it tells how far it is tells its worker to stop #queue-5', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueue('x');
     const lost = await other.receive();

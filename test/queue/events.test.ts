@@ -260,7 +260,7 @@ describe('queue events', () => {
     expect(events.last('missed')).toEqual({ kind: 'missed', revision });
   });
 
-  it('say nothing of a past that was compacted away while nothing happened to the queue', async () => {
+  it('say nothing of a past that was compacted away while nothing happened to the queue #queue-6', async () => {
     await using world = await World.open();
     const [client, onlooker] = [await world.client(), await world.client()];
     await using events = new Reader(onlooker);

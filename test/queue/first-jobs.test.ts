@@ -28,7 +28,7 @@ describe('the first jobs, as far as they are known', () => {
     expect(jobs.isTruncated).toBe(false);
   });
 
-  it('have no gap: behind what a search has found others may stand, so what comes there is left out', () => {
+  it('have no gap: behind what a search has found others may stand, so what comes there is left out #queue-8', () => {
     const jobs = new FirstJobs();
     jobs.reset([job(2), job(5)], 2);
 

@@ -5,7 +5,7 @@ import { isCancelled } from './requests.js';
 import { take } from './pair.js';
 
 // guarantees.md: queue-quota
-it('is emptied by what only deletes, and its workers go on when there is space', async () => {
+it('is emptied by what only deletes, and its workers go on when there is space #queue-9', async () => {
   await using world = await World.open();
   const [producer, worker] = [await world.client(), await world.client()];
   const queue = producer.queue('q');

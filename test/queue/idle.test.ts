@@ -82,7 +82,7 @@ it(
   },
 );
 
-it('who waits for a job asks no more once others have had the first one', async () => {
+it('who waits for a job asks no more once others have had the first one #queue-10', async () => {
   await using world = await World.open({ trace: false });
   const [first, second] = [await world.client(), await world.client()];
   const queues = Array.from({ length: 20 }, (_, i) => `q/${i}`);

@@ -9,7 +9,7 @@ async function clients(world: World, count: number): Promise<Conclave[]> {
 }
 
 describe('a job of a lost worker', () => {
-  it('is not given to another if it is cancelled just before', async () => {
+  it('is not given to another if it is cancelled just before #queue-11', async () => {
     await using world = await World.open();
     const [worker, other, third] = await clients(world, 3);
     await other!.queue('q').enqueue('x', { id: 'one' });
@@ -74,7 +74,7 @@ describe('a job of a lost worker', () => {
 });
 
 describe('a group', () => {
-  it('has one job at a time, in their order, though each came alone', async () => {
+  it('has one job at a time, in their order, though each came alone #queue-12', async () => {
     await using world = await World.open();
     const [worker, producer] = await clients(world, 2);
     const queue = worker!.queue('q');

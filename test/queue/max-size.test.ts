@@ -6,7 +6,7 @@ import { outcome } from '../lock/observe.js';
 const isDone = (result: unknown): boolean =>
   typeof result === 'object' && result !== null && 'created' in result;
 
-it('never holds more than `maxSize` of those who mind it, and is filled to the last place', async () => {
+it('never holds more than `maxSize` of those who mind it, and is filled to the last place #queue-13', async () => {
   await using world = await World.open({ trace: false });
   const clients = await Promise.all(Array.from({ length: 8 }, () => world.client()));
   clients.forEach((client, i) => world.latency(client, { requestMs: 1 + (i % 7) }));

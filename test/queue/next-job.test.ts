@@ -72,7 +72,7 @@ describe('a job that follows another one', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0, running: [] });
   });
 
-  it('is not lost while the store has no space: the job before it is not done until there is', async () => {
+  it('is not lost while the store has no space: the job before it is not done until there is #queue-14', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');

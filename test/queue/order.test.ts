@@ -59,7 +59,7 @@ describe('the order of a lane', () => {
   );
 });
 
-it('holds for a process that has heard nothing of the store for long, at one request more', async () => {
+it('holds for a process that has heard nothing of the store for long, at one request more #queue-15', async () => {
   await using world = await World.open();
   const [one, other] = [await world.client(), await world.client()];
   await one.queue('q').enqueue(0);
@@ -98,7 +98,7 @@ describe('a job that is given back', () => {
     ]);
   });
 
-  it('is the next one also if the floor has passed its place', async () => {
+  it('is the next one also if the floor has passed its place #queue-16', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');

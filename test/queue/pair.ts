@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto';
-import { expect, vi } from 'vitest';
+import { expect } from 'vitest';
 import type { Delivery, Queue, QueueEvent, QueueOptions, QueueState } from '../../src/index.js';
 import type { Stage } from '../lock/stage.js';
 import { until } from '../lock/stage.js';
 import { outcome } from '../lock/observe.js';
-import { patience } from '../support/rig/patience.js';
+import { eventually } from '../support/eventually.js';
 
 /** A queue that nobody has used, as two processes see it. */
 export interface Pair {
@@ -43,7 +43,7 @@ export async function untilState(
   queue: Queue,
   wanted: { readonly [Key in keyof QueueState]?: unknown },
 ): Promise<void> {
-  await vi.waitFor(async () => expect(await queue.inspect()).toMatchObject(wanted), patience);
+  await eventually(async () => expect(await queue.inspect()).toMatchObject(wanted));
 }
 
 export async function untilAborted(signal: AbortSignal): Promise<void> {

@@ -48,7 +48,7 @@ describe.each([
 });
 
 // guarantees.md: clock-skew
-it('jobs of a process whose clock is behind wait as long as they say, also if they come one after the other', async () => {
+it('jobs of a process whose clock is behind wait as long as they say, also if they come one after the other #queue-17', async () => {
   await using world = await World.open();
   const [keeper, producer] = [await world.client(), await world.client()];
   await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // looks after the queue
@@ -65,7 +65,7 @@ it('jobs of a process whose clock is behind wait as long as they say, also if th
   expect(await queue.inspect()).toMatchObject({ ready: 0, delayed: 10 });
 });
 
-it('a late copy of what makes a delayed job ready does nothing', async () => {
+it('a late copy of what makes a delayed job ready does nothing #queue-18', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');

@@ -1,5 +1,8 @@
 import { describe } from 'vitest';
 import { memoryBackend } from '../store/backends.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
 import { queueContract } from './queue.contract.js';
+
+useVirtualClock();
 
 describe('a queue of jobs on the embedded engine', () => queueContract(memoryBackend));

@@ -39,7 +39,7 @@ describe('a receive', () => {
     await delivery.ack();
   });
 
-  it('of timeoutMs 0 does not wait, also while others of its process do', async () => {
+  it('of timeoutMs 0 does not wait, also while others of its process do #queue-19', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -321,7 +321,7 @@ describe('jobs that are put at once', () => {
   it.each([
     ['', {}],
     [', also if only so many may run', { maxRunning: 20 }],
-  ])('are spread over the processes that are idle%s', async (_, options) => {
+  ])('are spread over the processes that are idle%s #queue-20', async (_, options) => {
     await using world = await World.open();
     const { got } = await crew(world, 5, options);
     const producer = await world.client();
@@ -337,7 +337,7 @@ describe('jobs that are put at once', () => {
   });
 
   it.each([0, 1, 2, 5])(
-    'leave permits to others: who has done all waits with one (%i ms away)',
+    'leave permits to others: who has done all waits with one (%i ms away) #queue-21',
     async (replyMs) => {
       await using world = await World.open({ trace: false });
       const client = await world.client();
@@ -357,7 +357,7 @@ describe('jobs that are put at once', () => {
   );
 
   // operations.md: versions
-  it('are found within 15 s if the store loses the event of the first one', async () => {
+  it('are found within 15 s if the store loses the event of the first one #queue-22', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const waiting = worker.queue('q').receive();
@@ -370,7 +370,7 @@ describe('jobs that are put at once', () => {
     await delivery.ack();
   });
 
-  it('leave no job of a backlog to one that has let a job lie', async () => {
+  it('leave no job of a backlog to one that has let a job lie #queue-23', async () => {
     await using world = await World.open();
     const [stuck] = (await crew(world, 1)).clients;
     world.pause(stuck!);

@@ -66,7 +66,7 @@ describe.each(kinds)('%s', (_, of) => {
       expect(await one.keysBelow('q/')).toEqual([]);
     });
 
-    it('what is taken is taken once, and is not lost', async () => {
+    it('what is taken is taken once, and is not lost #queue-24', async () => {
       await using world = await World.open();
       await using one = await player(world, 60_000);
       await using other = await player(world, 60_000);
@@ -160,7 +160,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('who waits goes on after what it watched was compacted away', async () => {
+  it('who waits goes on after what it watched was compacted away #queue-25', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await using other = await player(world, 60_000);
@@ -225,7 +225,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await waiting).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('who waits finds what its watch has not told of', async () => {
+  it('who waits finds what its watch has not told of #queue-26', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await using other = await player(world, 60_000);
@@ -239,7 +239,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(world.now() - before).toBeLessThanOrEqual(15_000);
   });
 
-  it('what is put between a look and the watch that follows it is not overlooked', async () => {
+  it('what is put between a look and the watch that follows it is not overlooked #queue-27', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await using other = await player(world, 60_000);
@@ -299,7 +299,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await taken).toBe('a');
   });
 
-  it('close rejects who waits, and who comes later', async () => {
+  it('close rejects who waits, and who comes later #queue-28', async () => {
     await using world = await World.open();
     await using one = await player(world);
     const waiting = [outcome(of(one).dequeue()), outcome(of(one).dequeue())];
@@ -311,7 +311,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('however many wait, a process reads and tries once for each item', async () => {
+  it('however many wait, a process reads and tries once for each item #queue-29', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await using other = await player(world, 60_000);
@@ -348,7 +348,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await world.run(taken)).toBe('b');
   });
 
-  it('an item that somebody wrote again meanwhile is taken as it is then', async () => {
+  it('an item that somebody wrote again meanwhile is taken as it is then #queue-30', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await of(one).enqueue('a');
@@ -364,7 +364,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   describe('in a store that is full', () => {
-    it('can be emptied', async () => {
+    it('can be emptied #queue-31', async () => {
       await using world = await World.open();
       await using one = await player(world, 60_000);
       await of(one).enqueue('a');
@@ -386,7 +386,7 @@ describe.each(kinds)('%s', (_, of) => {
       expect(toText(await of(one).dequeue())).toBe('a');
     });
 
-    it('reports an item that goes from the full store while it is to be taken', async () => {
+    it('reports an item that goes from the full store while it is to be taken #queue-32', async () => {
       await using world = await World.open();
       await using one = await player(world, 60_000);
       await of(one).enqueue('a');
@@ -416,7 +416,7 @@ describe.each(kinds)('%s', (_, of) => {
 });
 
 describe('two names that are the same', () => {
-  it('are two items', async () => {
+  it('are two items #queue-33', async () => {
     await using world = await World.open();
     await using one = await player(world);
     let calls = 0;
@@ -431,7 +431,7 @@ describe('two names that are the same', () => {
 
 describe('a priority queue', () => {
   // guarantees.md: recipe-queue-once
-  it('gives no number twice while its items are taken', async () => {
+  it('gives no number twice while its items are taken #queue-34', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await using other = await player(world, 60_000);
@@ -452,7 +452,7 @@ describe('a priority queue', () => {
     expect(taken).toEqual(['a', 'c', 'late']);
   });
 
-  it('does not overwrite what was put without its guard', async () => {
+  it('does not overwrite what was put without its guard #queue-35', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     world.latency(one.peer, { requestMs: 20, replyMs: 20 });
@@ -498,7 +498,7 @@ describe('before anything is sent', () => {
   });
 });
 
-it('a session of its own that is lost ends the waits on it', async () => {
+it('a session of its own that is lost ends the waits on it #queue-36', async () => {
   await using world = await World.open();
   await using one = await player(world);
   const { connection, session } = await one.connection.withSession(3_000);

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { toText } from '../../src/base/bytes.js';
 import { put } from '../../src/store/operations.js';
-import { patience } from '../support/rig/patience.js';
+import { eventually } from '../support/eventually.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 import type { Backend } from '../store/contract.js';
 import { Program, text } from './recipe-fixture.js';
@@ -31,7 +31,7 @@ export function recipes(start: () => Promise<Backend>): void {
 
   /** Resolves once the program waits for an item: `count` watches were created since. */
   const untilWatching = async (before: number, count = 1): Promise<void> => {
-    await vi.waitFor(() => expect(recording.watchesCreated).toBe(before + count), patience);
+    await eventually(() => expect(recording.watchesCreated).toBe(before + count));
   };
 
   describe('a queue', () => {
@@ -100,7 +100,7 @@ export function recipes(start: () => Promise<Backend>): void {
       expect(await one.keysBelow(path)).toEqual([]);
     });
 
-    it('that is long is emptied in order by two, with two requests for an item, whatever is put and taken away', async () => {
+    it('that is long is emptied in order by two, with two requests for an item, whatever is put and taken away #queue-37', async () => {
       const put60 = Array.from({ length: 60 }, (_, i) => put(`${path}/${99 - i}`, String(i)));
       for (const each of put60) await one.store.do(each);
       const [queue, others] = [one.queue(path), other.queue(path)];
@@ -208,7 +208,7 @@ export function recipes(start: () => Promise<Backend>): void {
       });
     });
 
-    it('that gives up leaves nothing, and takes nothing', async () => {
+    it('that gives up leaves nothing, and takes nothing #queue-38', async () => {
       const caller = new AbortController();
       const reason = new Error('enough');
       const before = recording.watchesCreated;

@@ -58,7 +58,7 @@ async function expectDone(world: World, worker: Conclave, done: readonly string[
 
 // guarantees.md: job-dependencies
 it(
-  'jobs that wait for others begin, whenever who looks after the queue crashes',
+  'jobs that wait for others begin, whenever who looks after the queue crashes #queue-39',
   { timeout: 60_000 },
   async () => {
     let steps = 0;
@@ -86,7 +86,7 @@ describe.each([
   ['the note that a job has ended', isNote],
   ['the release of jobs', isRelease],
 ])('%s', (_, where) => {
-  it.each(fates)('%s', async (_fate, strike) => {
+  it.each(fates)('%s #queue-40', async (_fate, strike) => {
     for (const nth of [1, 2, 3]) {
       await using world = await World.open({ seed: nth });
       const { keeper, worker } = await opened(world);
@@ -221,7 +221,7 @@ it('what another program has written over a waiting job, or a newer version, hol
   expect(await queue.inspect()).toMatchObject({ held: 1, ready: 0 });
 });
 
-it('waits no longer for one whose end is forgotten before the others end', async () => {
+it('waits no longer for one whose end is forgotten before the others end #queue-41', async () => {
   await using world = await World.open();
   const { keeper, worker } = await opened(world);
   const queue = worker.queue('q', { keepMs: 10_000 });
@@ -241,7 +241,7 @@ it('waits no longer for one whose end is forgotten before the others end', async
   expect((await world.run(queue.receive(), limit)).value).toBe('c');
 });
 
-it('notes of a job that was cancelled count for no later one of its id', async () => {
+it('notes of a job that was cancelled count for no later one of its id #queue-42', async () => {
   await using world = await World.open();
   const { keeper, worker } = await opened(world);
   const queue = worker.queue('q');

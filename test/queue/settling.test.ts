@@ -27,7 +27,7 @@ async function stage(world: World, options: { id?: string } = {}): Promise<Stage
 }
 
 describe('an ack', () => {
-  it('that was lost, with the session, is unknown: not done because the claim is gone', async () => {
+  it('that was lost, with the session, is unknown: not done because the claim is gone #queue-43', async () => {
     await using world = await World.open();
     const { worker, other, delivery } = await stage(world);
     world.lagWatches(worker, 5_000); // it does not hear of the end of its session

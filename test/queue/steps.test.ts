@@ -3,7 +3,7 @@ import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
 
 describe('a step of a job', () => {
-  it('is done once, though later attempts come to it again, in other processes', async () => {
+  it('is done once, though later attempts come to it again, in other processes #queue-44', async () => {
     await using world = await World.open();
     const [one, other] = [await world.client(), await world.client()];
     const queue = one.queue('q', { backoff: { minMs: 1_000, maxMs: 1_000 } });
@@ -67,7 +67,7 @@ describe('a step of a job', () => {
     await second.ack();
   });
 
-  it('is not kept by who has lost the job', async () => {
+  it('is not kept by who has lost the job #queue-45', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     await client.queue('q').enqueue('x', { id: 'job' });

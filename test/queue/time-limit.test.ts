@@ -49,7 +49,7 @@ describe('a job with a time limit', () => {
     },
   );
 
-  it('does not cost its worker for ever: it goes on without a handler that does not stop', async () => {
+  it('does not cost its worker for ever: it goes on without a handler that does not stop #queue-46', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { attempts: 1, timeoutMs: 1_000 });
     const stop = new AbortController();
@@ -95,7 +95,7 @@ describe('a job with a time limit', () => {
 });
 
 describe('a job that is cancelled', () => {
-  it('ends, and its group goes on, though its handler never does', async () => {
+  it('ends, and its group goes on, though its handler never does #queue-47', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const stop = new AbortController();
@@ -118,7 +118,7 @@ describe('a job that is cancelled', () => {
 });
 
 describe('a job that is taken away by force', () => {
-  it('goes to another worker, and does not cost its worker for ever, though its handler never ends', async () => {
+  it('goes to another worker, and does not cost its worker for ever, though its handler never ends #queue-48', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const stop = new AbortController();

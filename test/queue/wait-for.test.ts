@@ -114,7 +114,7 @@ describe('waitFor', () => {
     await expect(queue.waitFor('')).rejects.toThrow(TypeError);
   });
 
-  it('remembers an end for as long as the queue says, and the id with it', async () => {
+  it('remembers an end for as long as the queue says, and the id with it #queue-49', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepMs: 60_000 });
     await queue.enqueue('x', job);
@@ -222,7 +222,7 @@ describe('waitFor', () => {
     expect(await world.run(waiting)).toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  it('does not take it for an end that another program has deleted the body of a job that runs', async () => {
+  it('does not take it for an end that another program has deleted the body of a job that runs #queue-50', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', job);
@@ -327,7 +327,7 @@ describe('waitFor', () => {
   });
 
   // guarantees.md: proven-job-outcome
-  it('finds in the past what the store has not told of, also if nothing is kept', async () => {
+  it('finds in the past what the store has not told of, also if nothing is kept #queue-51', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const queue = worker.queue('q', { keepMs: 0 });

@@ -56,7 +56,7 @@ describe('a handler that returns', () => {
     ]);
   });
 
-  it('what it goes on changing has the result that it returned', async () => {
+  it('what it goes on changing has the result that it returned #queue-52', async () => {
     await using world = await World.open();
     const result: { count: unknown } = { count: 1 };
     const { end } = await workOn(world, () => {

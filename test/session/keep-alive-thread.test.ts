@@ -38,7 +38,7 @@ function expectLoss(cause: object): void {
 
 // guarantees.md: thread-keeps-lock
 describe('a process that computes', () => {
-  it.each([500, 60_000])('keeps its lock for a minute, looking every %i ms', async (stepMs) => {
+  it.each([500, 60_000])('keeps its lock for a minute, looking every %i ms #session-4', async (stepMs) => {
     for (let ms = 0; ms < 60_000; ms += stepMs) {
       await compute(stepMs);
       expect(hold.isHeld()).toBe(true);
@@ -49,7 +49,7 @@ describe('a process that computes', () => {
     await hold.release();
   });
 
-  it('keeps it through any number of stalls just below the limit', async () => {
+  it('keeps it through any number of stalls just below the limit #session-5', async () => {
     for (let i = 0; i < 3; i++) {
       await world.advance(990);
       await compute(89_990);
@@ -66,14 +66,14 @@ describe('a process that computes', () => {
     expect([hold, ...holds].map((each) => each.isHeld())).toEqual([true, true, true]);
   });
 
-  it('keeps it under a new leader', async () => {
+  it('keeps it under a new leader #session-6', async () => {
     await compute(5_000);
     world.leaderChange();
     await compute(5_000);
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('leaves a deposed leader that only its main thread knew to be one', async () => {
+  it('leaves a deposed leader that only its main thread knew to be one #session-7', async () => {
     await world.advance(1_100);
     world.leaderChange();
     for (const { method, endpoint } of world.calls(client))
@@ -126,7 +126,7 @@ describe('a request that is answered only after a stall', () => {
     hold = await client.mutex('m').acquire();
   });
 
-  it.each([4_990, 8_000])('of %i ms succeeds', async (stallMs) => {
+  it.each([4_990, 8_000])('of %i ms succeeds #session-8', async (stallMs) => {
     const write = (key: string): Promise<unknown> => hold.commit([put(key, '')]);
     await across(stallMs, () => Promise.all([write('k'), client.store.get('k')]));
     expect((await world.store.get('k')).kvs).toHaveLength(1);
@@ -165,7 +165,7 @@ describe('a request that is answered only after a stall', () => {
 });
 
 // guarantees.md: thread-stall-limit
-it('a process that hangs loses its lock after maxStallMs, however often it looks, before another one gets it', async () => {
+it('a process that hangs loses its lock after maxStallMs, however often it looks, before another one gets it #session-9', async () => {
   const next = rival.mutex('m').acquire();
   while (hold.isHeld() && world.now() < 100_000) await compute(250);
   expect(world.now()).toBe(91_000);
@@ -184,14 +184,14 @@ it('a process that hangs loses its lock after maxStallMs, however often it looks
 describe('in the middle of a computation a holder', () => {
   beforeEach(() => compute(10_000));
 
-  it('that is cut off, and looks only at its deadline, knows before the lease ends', async () => {
+  it('that is cut off, and looks only at its deadline, knows before the lease ends #session-10', async () => {
     world.partition(client);
     await compute(2_400);
     expectLoss({ reason: 'expired' });
     expect(await stands(hold)).toBe(true);
   });
 
-  it('that is stopped past its deadline has lost, although the thread saves the lease', async () => {
+  it('that is stopped past its deadline has lost, although the thread saves the lease #session-11', async () => {
     world.pause(client);
     await world.advance(2_800);
     world.resume(client);
@@ -211,7 +211,7 @@ describe('in the middle of a computation a holder', () => {
     expectLoss({ reason: 'revoked' });
   });
 
-  it('whose wall clock jumps is in doubt for one round trip', async () => {
+  it('whose wall clock jumps is in doubt for one round trip #session-12', async () => {
     world.jumpWall(client, 60_000);
     expect([hold.isHeld(), hold.signal.aborted]).toEqual([false, false]);
     await compute(1);
@@ -229,12 +229,12 @@ describe('in the middle of a computation a holder', () => {
     expect(await stands(hold)).toBe(true);
   });
 
-  it('knows at once that its lease is revoked', async () => {
+  it('knows at once that its lease is revoked #session-13', async () => {
     await world.expireSession(client);
     expectLoss({ reason: 'revoked' });
   });
 
-  it('knows at once of a request to release, and of a forced release', async () => {
+  it('knows at once of a request to release, and of a forced release #session-14', async () => {
     await rival.requestRelease('mutex', 'm');
     await world.settle();
     expect([hold.isHeld(), hold.releaseRequested.aborted]).toEqual([true, true]);
@@ -243,7 +243,7 @@ describe('in the middle of a computation a holder', () => {
     expectLoss({ reason: 'stuck' });
   });
 
-  it('knows within 10 s that its ticket was deleted by hand', async () => {
+  it('knows within 10 s that its ticket was deleted by hand #session-15', async () => {
     await world.store.remove(hold.key);
     await compute(10_000);
     expectLoss({ message: expect.stringContaining('removed by somebody else') as string });
@@ -259,7 +259,7 @@ describe('in the middle of a computation a holder', () => {
 
 describe('the thread', () => {
   // guarantees.md: thread-restart
-  it('is replaced when it dies, by one that knows sessions and tickets', async () => {
+  it('is replaced when it dies, by one that knows sessions and tickets #session-16', async () => {
     world.killThread(client);
     await world.advance(200);
     await compute(10_000);
@@ -282,7 +282,7 @@ describe('the thread', () => {
   });
 
   it.each(['thread', 'main thread'])(
-    'keeps new sessions in another store, which the %s has noticed',
+    'keeps new sessions in another store, which the %s has noticed #session-17',
     async (who) => {
       world.leaderChange();
       await world.advance(1_100);
@@ -296,7 +296,7 @@ describe('the thread', () => {
     },
   );
 
-  it('renews nothing for a callback that outlasts close', async () => {
+  it('renews nothing for a callback that outlasts close #session-18', async () => {
     const own = await client.withSession();
     const running = own.mutex('n').run(() => world.sleep(client, 10_000));
     const failed = expect(running).rejects.toMatchObject({ code: 'HOLD_LOST' });
@@ -332,7 +332,7 @@ describe('renewals, in the orders in which two threads may hear of a new term,',
     return { peer, session, say, renew, term: world.engine.raftTerm, [Symbol.asyncDispose]: close };
   }
 
-  it('carry the session up to the news, and no further', async () => {
+  it('carry the session up to the news, and no further #session-19', async () => {
     await using script = await scripted();
     const { peer, session, renew, term } = script;
     world.stall(peer);
@@ -346,7 +346,7 @@ describe('renewals, in the orders in which two threads may hear of a new term,',
     expect([session.isValid(), session.signal.aborted]).toEqual([false, true]);
   });
 
-  it('of the main thread do not end a doubt that lay unread', async () => {
+  it('of the main thread do not end a doubt that lay unread #session-20', async () => {
     await using script = await scripted();
     world.latency(script.peer, { replyMs: 100 });
     await world.advance(1_050);
@@ -355,7 +355,7 @@ describe('renewals, in the orders in which two threads may hear of a new term,',
     expect(script.session.isValid()).toBe(false);
   });
 
-  it('that were overtaken do not vouch for a later one of the old term', async () => {
+  it('that were overtaken do not vouch for a later one of the old term #session-21', async () => {
     await using script = await scripted();
     await world.advance(1_100);
     script.renew(script.term + 1n, 500);

@@ -27,7 +27,7 @@ afterEach(async () => {
   engine.close();
 });
 
-it('a session whose grant was answered late is renewed at once, before its time is up', async () => {
+it('a session whose grant was answered late is renewed at once, before its time is up #session-23', async () => {
   transport.onAnswer = (method) => {
     if (method === 'leaseGrant') runtime.advance(2_000);
   };

@@ -5,7 +5,7 @@ import { MemoryTransport } from '../../src/memory/transport.js';
 import { Cluster } from '../support/rig/cluster.js';
 import type { Backend } from './contract.js';
 
-/** The embedded engine, in real time. */
+/** The embedded engine on the system clock, which a unit test replaces with `useVirtualClock`. */
 export async function memoryBackend(): Promise<Backend> {
   const engine = new Engine({ runtime: systemRuntime });
   return {

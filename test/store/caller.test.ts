@@ -88,7 +88,7 @@ describe('a read', () => {
     },
   );
 
-  it('leaves a silent endpoint after 1.5 s', async () => {
+  it('leaves a silent endpoint after 1.5 s #store-10', async () => {
     const answer = caller.call('get', get('k'));
     await runtime.advance(1_499);
     expect(asked()).toEqual(['a']);
@@ -124,7 +124,7 @@ describe('a read', () => {
 });
 
 describe('a mutation', () => {
-  it.each(mutations)('(%s) is repeated only while it surely was not done', async (_, method, request) => {
+  it.each(mutations)('(%s) is repeated only while it surely was not done #store-11', async (_, method, request) => {
     const answer = caller.call(method, request);
     last().fail(neverSent());
     await runtime.advance(0);
@@ -289,7 +289,7 @@ describe('the signal of a call', () => {
     expect(asked()).toEqual([]);
   });
 
-  it('that aborts as the pause ends keeps a mutation from being sent again', async () => {
+  it('that aborts as the pause ends keeps a mutation from being sent again #store-12', async () => {
     runtime.chance = 0.5;
     const abort = new AbortController();
     const call = watched(caller.call('put', put('k', 'v'), { signal: abort.signal }));
@@ -367,7 +367,7 @@ describe('an answer from before what was known', () => {
   const doubts = (): number => transport.calls.filter(({ method }) => method === 'txn').length;
   const known = (revision: bigint, raftTerm = 1n): void => void highWater.sees(header(revision, raftTerm));
 
-  it('to a read is asked for again, elsewhere', async () => {
+  it('to a read is asked for again, elsewhere #store-13', async () => {
     known(10n);
     transport.onCall = (call) =>
       call.answer({ header: header(call.endpoint === 'a' && call.method === 'get' ? 9n : 10n) });

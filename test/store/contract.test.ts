@@ -1,6 +1,9 @@
 import { describe } from 'vitest';
 
+import { useVirtualClock } from '../support/virtual-clock.js';
 import { memoryBackend } from './backends.js';
 import { storeContract } from './contract.js';
+
+useVirtualClock();
 
 describe('the store on the embedded engine', () => storeContract(memoryBackend));

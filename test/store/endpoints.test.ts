@@ -16,7 +16,7 @@ describe('endpoints', () => {
     expect(first).toEqual(['a', 'b', 'c']);
   });
 
-  it('pass over one that failed, longer each time in a row, and return to it after a success', async () => {
+  it('pass over one that failed, longer each time in a row, and return to it after a success #store-14', async () => {
     const runtime = new ManualRuntime();
     const endpoints = new Endpoints(runtime, ['a', 'b']);
     endpoints.failed('a');
@@ -57,7 +57,7 @@ describe('endpoints', () => {
     [['a'], ['a', 'a']],
     [['a', 'b'], []],
   ])(
-    'tell of the failure of the only one, once in two seconds, whatever it answers in between: %j',
+    'tell of the failure of the only one, once in two seconds, whatever it answers in between: %j #store-15',
     async (names, told) => {
       const runtime = new ManualRuntime();
       const endpoints = new Endpoints(runtime, names);

@@ -242,7 +242,7 @@ describe('transactions in one commit', () => {
       txn({ then: [put('x', '')], else: [txn({ else: [put('k', '')] })] }),
       writing('k'),
     ],
-  ])('are never %s: they are sent one after the other', async (_, a, b) => {
+  ])('are never %s: they are sent one after the other #store-17', async (_, a, b) => {
     await gathered([a, b, writing('~')]);
     await answerFirst();
     expect(transport.calls).toHaveLength(3);
@@ -258,7 +258,7 @@ describe('transactions in one commit', () => {
     await answerAll();
   });
 
-  it('are never two that are to be apart, such as two tickets of a line', async () => {
+  it('are never two that are to be apart, such as two tickets of a line #store-18', async () => {
     await gathered([writing('line/1'), writing('line/2')], { apart: [{ range: prefix('line/') }] });
     await answerFirst();
     expect(sentTogether()).toEqual([['line/1'], ['line/2']]);

@@ -93,7 +93,7 @@ describe('a lease that is kept', () => {
     expect(kept.renewals).toEqual([{ sentAt: 2_000, sentAtWall: wall, ttlSeconds: 6 }]);
   });
 
-  it('has its answers matched to its own sends, first in first out', async () => {
+  it('has its answers matched to its own sends, first in first out #store-19', async () => {
     const [one, two] = [keep(1n), keep(2n)];
     one.lease.renewNow();
     await runtime.advance(100);
@@ -148,7 +148,7 @@ describe('a lease that is kept', () => {
     expect(other.goneCount).toBe(0);
   });
 
-  it('is not sent once it may not be renewed, and not asked again', async () => {
+  it('is not sent once it may not be renewed, and not asked again #store-20', async () => {
     const [kept, other] = [keep(1n), keep(2n)];
     kept.mayRenew = () => false;
     await runtime.advance(2_000);
@@ -224,7 +224,7 @@ describe('a stream', () => {
     [2_000, 500],
     [60_000, 10_000],
   ])(
-    'that leaves a lease of %d ms unanswered for %d ms is replaced on another endpoint, at once',
+    'that leaves a lease of %d ms unanswered for %d ms is replaced on another endpoint, at once #store-21',
     async (ttl, silence) => {
       runtime.chance = 0.999;
       transport.onReset = () => stream().end(); // as a real transport does
@@ -239,7 +239,7 @@ describe('a stream', () => {
     },
   );
 
-  it('is alive as long as anything is answered on it, however many leases wait', async () => {
+  it('is alive as long as anything is answered on it, however many leases wait #store-22', async () => {
     for (let id = 1n; id <= 100n; id++) keep(id, 3_000);
     await runtime.advance(1_000);
     for (const lease of stream().leases) {
@@ -281,7 +281,7 @@ describe('a stream', () => {
     expect(new Set(asked()), 'the member is not to blame').toEqual(new Set(['a']));
   });
 
-  it('that ends again and again since two leases are refused is opened again after pauses', async () => {
+  it('that ends again and again since two leases are refused is opened again after pauses #store-23', async () => {
     const [one, two] = [keep(1n), keep(2n)];
     const refusal = new TransportError('permission-denied', 'etcdserver: permission denied');
     await runtime.advance(ttlMs / 3);
@@ -302,7 +302,7 @@ describe('a stream', () => {
     expect(stream().leases).toEqual([1n]);
   });
 
-  it('that ended is replaced at once the first time, then after pauses, and all leases are sent again', async () => {
+  it('that ended is replaced at once the first time, then after pauses, and all leases are sent again #store-24', async () => {
     runtime.chance = 0.5;
     const kept = keep(1n);
     kept.lease.renewNow();
@@ -335,7 +335,7 @@ describe('a stream', () => {
     expect(transport.keepAliveStreams.length).toBeLessThan(260);
   });
 
-  it('that is not the current one proves nothing', async () => {
+  it('that is not the current one proves nothing #store-25', async () => {
     const kept = keep(1n);
     kept.lease.renewNow();
     const old = stream();
@@ -349,7 +349,7 @@ describe('a stream', () => {
     expect(kept.renewals).toHaveLength(1);
   });
 
-  it('does not match its answers to sends on the one before', async () => {
+  it('does not match its answers to sends on the one before #store-26', async () => {
     const kept = keep(1n);
     kept.lease.renewNow();
     await runtime.advance(100);
@@ -359,7 +359,7 @@ describe('a stream', () => {
     expect(kept.renewals.map(({ sentAt }) => sentAt)).toEqual([100]);
   });
 
-  it('answered by a member with an old raft term is left; nothing it said counts', async () => {
+  it('answered by a member with an old raft term is left; nothing it said counts #store-27', async () => {
     highWater.sees(header(0n, 5n));
     let doubts = 0;
     highWater.onDoubt = () => doubts++;
@@ -385,7 +385,7 @@ describe('a stream', () => {
 });
 
 describe('a process that stood still', () => {
-  it('reads the answers that lie in the socket before it judges the stream', async () => {
+  it('reads the answers that lie in the socket before it judges the stream #store-28', async () => {
     const kept = keep(1n);
     await runtime.advance(2_000);
     runtime.standStill(3_000);
@@ -439,7 +439,7 @@ it('keeps 1,000 leases on one stream, in time', async () => {
   expect(performance.now() - startedAt).toBeLessThan(5_000);
 });
 
-it('asks no more of an etcd that is slow than it answers, and leaves nobody out', async () => {
+it('asks no more of an etcd that is slow than it answers, and leaves nobody out #store-29', async () => {
   const all = Array.from({ length: 1_000 }, (_, i) => keep(BigInt(i + 1), 3_000));
   let answered = 0;
   await runtime.advance(1_000);

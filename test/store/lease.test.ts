@@ -74,7 +74,7 @@ describe('a grant', () => {
     expect(transport.calls).toHaveLength(1);
   });
 
-  it('stays unknown when it was sent once and the next attempt could not be', async () => {
+  it('stays unknown when it was sent once and the next attempt could not be #store-30', async () => {
     const lease = store.lease.grant({ ttlSeconds: 5 });
     const ended = expect(lease).rejects.toBeInstanceOf(OutcomeUnknownError);
     runtime.chance = 0.5;
@@ -98,7 +98,7 @@ describe('a grant', () => {
     expect(runtime.pendingTimers, 'within its limit').toBe(0);
   });
 
-  it('that has run out before it was known is not handed out', async () => {
+  it('that has run out before it was known is not handed out #store-31', async () => {
     const lease = store.lease.grant({ ttlSeconds: 1 });
     last().fail(unavailable());
     await runtime.advance(0);

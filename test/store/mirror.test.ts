@@ -71,7 +71,7 @@ async function told(
 
 describe('a mirror of a range', () => {
   // guarantees.md: election-compaction
-  it('watches again where it stands if its watch is late, and leaves out nothing', async () => {
+  it('watches again where it stands if its watch is late, and leaves out nothing #store-32', async () => {
     await using world = await World.open();
     async function* again(): AsyncGenerator<object> {
       await Promise.resolve();
@@ -97,7 +97,7 @@ describe('a mirror of a range', () => {
   });
 
   // guarantees.md: election-compaction
-  it('reads again if what it was told cannot be', async () => {
+  it('reads again if what it was told cannot be #store-33', async () => {
     await using world = await World.open();
     async function* first(_: bigint, signal: AbortSignal): AsyncGenerator<object> {
       yield putAt(10n); // and not a word of the other key, which was deleted before
@@ -111,7 +111,7 @@ describe('a mirror of a range', () => {
     expect(world.now()).toBe(30_000);
   });
 
-  it('watches from where a read has found nothing new, if others have written much since', async () => {
+  it('watches from where a read has found nothing new, if others have written much since #store-34', async () => {
     await using world = await World.open();
     const reads = [stateAt(5n, 5n), stateAt(10_004n, 5n), stateAt(10_005n, 5n)];
 
@@ -121,7 +121,7 @@ describe('a mirror of a range', () => {
   });
 
   it.each(['first', 'second'])(
-    'tells what came and went as the %s read looked, also if others have written much since',
+    'tells what came and went as the %s read looked, also if others have written much since #store-35',
     async (which) => {
       await using world = await World.open();
       const client = await world.client();

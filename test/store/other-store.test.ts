@@ -83,7 +83,7 @@ describe('after etcd was made anew', () => {
     { raftTerm: 2n, writes: 0 },
     { raftTerm: 7n, writes: 0 },
     { raftTerm: 2n, writes: 500 },
-  ])('a lock can be taken, and is kept: %o', async (anew) => {
+  ])('a lock can be taken, and is kept: %o #store-36', async (anew) => {
     const lost = await soon(conclave.mutex('m').acquire());
     await makeAnew(anew);
     await runtime.advance(sessionTtlMs / 2); // the next renewal tells
@@ -112,7 +112,7 @@ describe('after etcd was made anew', () => {
   });
 
   it.each([0, 500])(
-    'live configuration shows what is there, also if it was stored at the same revision, %i before the present',
+    'live configuration shows what is there, also if it was stored at the same revision, %i before the present #store-37',
     async (writesSince) => {
       const limit = conclave.config('limit', { fallback: 1 });
       const limits = conclave.settings('limits');
@@ -156,7 +156,7 @@ describe('after etcd was made anew', () => {
     expect(await soon(counter.add(1n))).toBe(1n);
   });
 
-  it('a number is not taken for another one of the same revision', async () => {
+  it('a number is not taken for another one of the same revision #store-38', async () => {
     const counter = conclave.counter('c');
     await soon(counter.add(1n));
     const { kvs } = await conclave.store.get(prefix(''));
@@ -167,7 +167,7 @@ describe('after etcd was made anew', () => {
     expect(await soon(counter.add(1n))).toBe(41n);
   });
 
-  it('a worker finds jobs', async () => {
+  it('a worker finds jobs #store-39', async () => {
     const queue = conclave.queue<number>('jobs');
     const done: number[] = [];
     const stop = new AbortController();
@@ -184,7 +184,7 @@ describe('after etcd was made anew', () => {
   });
 
   it.each(['below', 'at', 'above'])(
-    'one who waits in a line goes on, if etcd is %s where it was',
+    'one who waits in a line goes on, if etcd is %s where it was #store-40',
     async (where) => {
       const gate = conclave.gate('g');
       await soon(gate.close());
@@ -202,7 +202,7 @@ describe('after etcd was restored so soon that the lease of this process goes on
     for (let i = 0; i < 20; i++) await soon(conclave.store.put('k', String(i)));
   };
 
-  it('others get what it had given back since', async () => {
+  it('others get what it had given back since #store-41', async () => {
     const hold = await soon(conclave.mutex('m').acquire());
     const snapshot = [...requests];
     await soon(hold.release());
@@ -214,7 +214,7 @@ describe('after etcd was restored so soon that the lease of this process goes on
     await soon(other.close());
   });
 
-  it('it makes changes, from the first one on', async () => {
+  it('it makes changes, from the first one on #store-42', async () => {
     const counter = conclave.counter('c');
     await soon(counter.add(1n));
     const snapshot = [...requests];

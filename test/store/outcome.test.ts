@@ -154,7 +154,7 @@ const unsent: readonly Row[] = [
 
 const check = (rows: readonly Row[], neverSent: boolean): void => {
   it.each(rows)(
-    '%s "%s" means %s: a read ends as %s, a mutation as %s',
+    '%s "%s" means %s: a read ends as %s, a mutation as %s #store-43',
     (status, detail, outcome, read, write) => {
       const error = new TransportError(status, detail, { neverSent });
       expect(outcomeOf(error)).toBe(outcome);
@@ -170,8 +170,8 @@ const check = (rows: readonly Row[], neverSent: boolean): void => {
   );
 };
 
-describe('the answer of a server', () => check(sent, false));
-describe('a failure before the request was sent', () => check(unsent, true));
+describe('the answer of a server #store-44', () => check(sent, false));
+describe('a failure before the request was sent #store-45', () => check(unsent, true));
 
 describe('a certificate that is not accepted', () => {
   it.each([
@@ -194,7 +194,7 @@ describe('a certificate that is not accepted', () => {
   });
 });
 
-describe('a store over its quota', () => {
+describe('a store over its quota #store-46', () => {
   const error = new TransportError('resource-exhausted', 'etcdserver: mvcc: database space exceeded');
 
   it('leaves a mutation unknown, with the quota as its cause', () => {
@@ -206,7 +206,7 @@ describe('a store over its quota', () => {
   });
 });
 
-describe('an endpoint', () => {
+describe('an endpoint #store-47', () => {
   it.each<[TransportStatus, string, boolean]>([
     ['unavailable', 'connection lost', true],
     ['deadline-exceeded', 'no answer', true],

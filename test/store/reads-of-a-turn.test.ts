@@ -5,7 +5,7 @@ import { Store } from '../../src/store/store.js';
 import { ManualRuntime, settled } from './manual-runtime.js';
 import { ScriptedTransport } from './scripted-transport.js';
 
-it('thousands of reads are one transaction in each turn of the event loop, first come, first served', async () => {
+it('thousands of reads are one transaction in each turn of the event loop, first come, first served #store-48', async () => {
   const turns: (() => void)[] = [];
   const runtime = Object.assign(new ManualRuntime(), {
     afterArrivals: (callback: () => void) => void turns.push(callback),

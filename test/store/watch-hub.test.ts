@@ -97,7 +97,7 @@ describe('a watch', () => {
     expect(watch('k').log).toEqual([]);
   });
 
-  it('resumes after the last event, never after a header or a sign of life', async () => {
+  it('resumes after the last event, never after a header or a sign of life #store-49', async () => {
     const { log } = watch('k');
     stream().created('k', 10n);
     stream().puts('k', 12n);
@@ -112,7 +112,7 @@ describe('a watch', () => {
     expect(asked()).toEqual(['a', 'b', 'c']);
   });
 
-  it('from now resumes after the revision it was created at', async () => {
+  it('from now resumes after the revision it was created at #store-50', async () => {
     const { watch: opened } = watch('k');
     expect([startOf('k'), opened.nextRevision]).toEqual([0n, 0n]);
     await brokenAndBack();
@@ -122,7 +122,7 @@ describe('a watch', () => {
     expect([startOf('k'), opened.nextRevision]).toEqual([11n, 11n]);
   });
 
-  it('from a revision resumes there as long as nothing came, whatever the member has', async () => {
+  it('from a revision resumes there as long as nothing came, whatever the member has #store-51', async () => {
     watch('k', 5n);
     stream().created('k', 10n);
     await brokenAndBack();
@@ -149,14 +149,14 @@ describe('a watch', () => {
     expect(events).toHaveLength(200_000);
   });
 
-  it('sees several revisions of one message one by one', () => {
+  it('sees several revisions of one message one by one #store-52', () => {
     const { log } = watch('k');
     stream().created('k', 10n);
     stream().puts('k', 11n, 11n, 12n, 15n);
     expect(log).toEqual(['created 10', 11n, 12n, 15n]);
   });
 
-  it('does not see again what it has seen, nor what came before its start', async () => {
+  it('does not see again what it has seen, nor what came before its start #store-53', async () => {
     const { log } = watch('k');
     stream().created('k', 10n);
     stream().puts('k', 10n, 11n);
@@ -167,7 +167,7 @@ describe('a watch', () => {
     expect(log).toEqual(['created 10', 11n, 12n]);
   });
 
-  it('does not hear an old stream, nor an old life of itself', async () => {
+  it('does not hear an old stream, nor an old life of itself #store-54', async () => {
     const { log } = watch('k');
     const old = stream();
     old.created('k', 10n);
@@ -217,7 +217,7 @@ describe('a watch', () => {
     expect(other.log).toEqual(['ended']);
   });
 
-  it('that cancels itself at an event does not see the rest of the message, and knows where to go on', () => {
+  it('that cancels itself at an event does not see the rest of the message, and knows where to go on #store-55', () => {
     const seen = watch('k');
     stream().created('k', 10n);
     seen.onEvents = () => seen.watch.cancel();
@@ -320,7 +320,7 @@ describe('a stream', () => {
 describe('the heartbeat', () => {
   const heartbeats = (): number => stream().commands.filter(({ kind }) => kind === 'progress').length;
 
-  it('asks a quiet stream once, and replaces it after two more seconds of silence', async () => {
+  it('asks a quiet stream once, and replaces it after two more seconds of silence #store-56', async () => {
     watch('k');
     stream().created('k', 10n);
     await runtime.advance(999);
@@ -333,7 +333,7 @@ describe('the heartbeat', () => {
     expect([transport.resets, asked()]).toEqual([['a'], ['a', 'b']]);
   });
 
-  it('replaces a silent stream within 4 s of its last message, whenever that came', async () => {
+  it('replaces a silent stream within 4 s of its last message, whenever that came #store-57', async () => {
     for (const quietMs of [1, 500, 999, 1_000, 1_500]) {
       const before = asked().length;
       const { watch: opened } = watch('k');
@@ -401,7 +401,7 @@ describe('the heartbeat', () => {
     },
   );
 
-  it('of a process that stood still asks again before it judges', async () => {
+  it('of a process that stood still asks again before it judges #store-58', async () => {
     watch('k');
     stream().created('k', 10n);
     await runtime.advance(1_000);
@@ -413,7 +413,7 @@ describe('the heartbeat', () => {
     expect(transport.resets).toEqual([]);
   });
 
-  it('gives each stream twice the time of the silent one before it, and half of it after each sign of life', async () => {
+  it('gives each stream twice the time of the silent one before it, and half of it after each sign of life #store-59', async () => {
     const silentAfter = async (): Promise<number> => {
       const { length } = asked();
       stream().created('k', 10n);
@@ -440,7 +440,7 @@ describe('the heartbeat', () => {
 });
 
 describe('a creation that is refused', () => {
-  it('is tried again once on a new stream, since only the token may have expired; then AuthError for that watch alone', async () => {
+  it('is tried again once on a new stream, since only the token may have expired; then AuthError for that watch alone #store-60', async () => {
     const [bad, good] = [watch('secret'), watch('open')];
     stream().refuse('etcdserver: permission denied');
     stream().created('open', 10n);
@@ -456,7 +456,7 @@ describe('a creation that is refused', () => {
     expect(asked()).toHaveLength(2);
   });
 
-  it('belongs to the oldest one not answered, since etcd does not say to which', async () => {
+  it('belongs to the oldest one not answered, since etcd does not say to which #store-61', async () => {
     const [one, two, three] = [watch('one'), watch('two'), watch('three')];
     const four = watch('four');
     two.watch.cancel();
@@ -678,7 +678,7 @@ describe('a watch that was quiet while others wrote', () => {
     ['3.5.8', 20_001n],
     ['3.6.0', 20_001n],
   ])(
-    'begins after what it has missed, if etcd %s can be relied on to have told all',
+    'begins after what it has missed, if etcd %s can be relied on to have told all #store-62',
     async (version, start) => {
       versionIs(version);
       watch('k');
@@ -690,7 +690,7 @@ describe('a watch that was quiet while others wrote', () => {
     },
   );
 
-  it('begins where it was if etcd may have said so before it knew of the watch', async () => {
+  it('begins where it was if etcd may have said so before it knew of the watch #store-63', async () => {
     versionIs('3.6.0');
     watch('old');
     stream().created('old', 10n);

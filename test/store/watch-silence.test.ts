@@ -39,7 +39,7 @@ it.each([
   }
 });
 
-it('a member is not left because a watch waits for a revision that nobody writes', async () => {
+it('a member is not left because a watch waits for a revision that nobody writes #store-64', async () => {
   await using world = await World.open();
   const client = await world.client();
   const watch = client.store.watch('app', { startRevision: world.revision + 1n });

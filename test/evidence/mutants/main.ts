@@ -1,66 +1,85 @@
 /**
- * `npm run test:mutants`: plants one bug at a time in a copy of the sources and demands that its unit test fails.
+ * `npm run test:mutants [-- FILTER...]`: applies one mutant at a time to a copy of the library and expects its test to fail.
  *
- * With a part of a name, or of the path of a test, only those: `npm run test:mutants -- epoch`. Two run at a time;
- * CONCLAVE_MUTANTS_PARALLEL gives another number.
+ * A filter is a test id, or part of a mutant's name or source path. `--verbose` prints what killed each mutant.
  */
-import { type ChildProcess, fork } from 'node:child_process';
-import { once } from 'node:events';
-import { cp, mkdtemp, rm, symlink } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import type { Mutant } from './mutant.js';
-import { mutants } from './mutants.js';
-import type { Verdict } from './trial.js';
+import { argumentsOf } from '../../project/arguments.js';
+import { type Check, writeReport } from '../simulation/check.js';
+import { editsOf, type TestedMutant } from './mutant.js';
+import { testedMutants } from './mutants.js';
+import { Sandbox } from './sandbox.js';
+import { testFilesById, titlePattern } from './test-ids.js';
+import type { TrialResult } from './trial.js';
+import { controlFailure, type Verdict, verdictOf } from './verdict.js';
 
-/** Of the checkout; this file runs compiled, below `.evidence`. */
+/** This file runs compiled, below `.evidence`. */
 const root = fileURLToPath(new URL('../../../../', import.meta.url));
-const copied = ['src', 'test', 'scripts', 'package.json', 'tsconfig.json', 'vitest.config.ts'];
-/** A test that runs for longer has failed, too. */
-const limitMs = 60_000;
+const { values, positionals: filters } = argumentsOf({
+  options: { verbose: { type: 'boolean', default: false } },
+  allowPositionals: true,
+});
+const chosen = testedMutants.filter(
+  ({ name, file, test }) =>
+    filters.length === 0 || filters.some((each) => test === each || name.includes(each) || file.includes(each)),
+);
+if (chosen.length === 0) {
+  console.error(`no mutant matches ${filters.join(', ')}: pass a test id, or part of a name or source path`);
+  process.exit(64);
+}
 
-const wanted = process.argv[2] ?? '';
-const parallel = Number(process.env['CONCLAVE_MUTANTS_PARALLEL'] ?? 2);
-const chosen = mutants.filter(({ name, test }) => test && (name.includes(wanted) || test.includes(wanted)));
-const waiting = [...chosen];
-let survivors = 0;
-await Promise.all(Array.from({ length: parallel }, work));
-console.log(`${chosen.length - survivors} passed, ${survivors} failed`);
-process.exitCode = survivors > 0 || chosen.length === 0 ? 1 : 0;
+const filesById = testFilesById(root);
+const count = Math.min(availableParallelism(), chosen.length);
+const sandboxes = Array.from({ length: count }, () => new Sandbox(root));
+process.once('exit', () => sandboxes.forEach((sandbox) => sandbox.close()));
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
 
-async function work(): Promise<void> {
-  while (waiting.length > 0) {
-    const folder = await mkdtemp(join(tmpdir(), 'conclave-mutants-'));
-    for (const name of copied) await cp(join(root, name), join(folder, name), { recursive: true });
-    await symlink(join(root, 'node_modules'), join(folder, 'node_modules'));
-    const trial = fork(new URL('trial.js', import.meta.url), {
-      cwd: folder,
-      stdio: 'ignore',
-      detached: true,
-    });
-    await tryAll(trial);
-    // The whole group: vitest has workers.
-    if (trial.pid !== undefined) process.kill(-trial.pid, 'SIGKILL');
-    await rm(folder, { recursive: true, force: true });
+const control = await runControl();
+const checks: Check[] = [];
+const pending = [...chosen];
+await Promise.all(sandboxes.map(work));
+writeReport(`${root}test-results/mutants.json`, checks);
+const failed = checks.filter(({ state }) => state === 'failed').length;
+console.log(`${checks.length - failed} passed, ${failed} failed`);
+process.exit(failed > 0 ? 1 : 0);
+
+/** Runs the tests on the unchanged library: a test that fails anyway would kill every mutant. */
+async function runControl(): Promise<TrialResult> {
+  const ids = [...new Set(chosen.map(({ test }) => test))];
+  const all = [...new Set(ids.flatMap((id) => filesById.get(id) ?? []))];
+  const results = await Promise.all(
+    sandboxes.map(async (sandbox, index) => {
+      const files = all.filter((_, position) => position % count === index);
+      if (files.length === 0) return { tests: [], errors: [] };
+      const result = await sandbox.run({ edits: [], files, ids, testTimeoutMs: 60_000 }, 900_000);
+      return result ?? { tests: [], errors: ['a test hangs without any mutant'] };
+    }),
+  );
+  return { tests: results.flatMap(({ tests }) => tests), errors: results.flatMap(({ errors }) => errors) };
+}
+
+async function work(sandbox: Sandbox): Promise<void> {
+  for (let mutant = pending.shift(); mutant; mutant = pending.shift()) {
+    const startedAt = performance.now();
+    const { isKilled, reason } = await test(mutant, sandbox);
+    const label = `${mutant.name} (#${mutant.test}, ${Math.round(performance.now() - startedAt)} ms)`;
+    if (!isKilled) console.log(`NOT KILLED ${label}: ${reason}`);
+    else if (values.verbose) console.log(`killed ${label}: ${reason.split('\n')[0]?.slice(0, 100)}`);
+    checks.push({ name: mutant.name, state: isKilled ? 'passed' : 'failed' });
   }
 }
 
-/** Until none is left, or one goes on for ever. */
-async function tryAll(trial: ChildProcess): Promise<void> {
-  for (let mutant = waiting.shift(); mutant; mutant = waiting.shift()) {
-    const verdict = await tryOne(trial, mutant);
-    if (verdict?.objection === undefined) console.log(`killed    ${mutant.name}`);
-    else console.log(`SURVIVED  ${mutant.name} (${verdict.objection})`);
-    if (verdict?.objection !== undefined) survivors++;
-    if (verdict === undefined) return;
-  }
-}
-
-/** @returns undefined if it takes too long */
-async function tryOne(trial: ChildProcess, mutant: Mutant): Promise<Verdict | undefined> {
-  const signal = AbortSignal.timeout(limitMs);
-  trial.send(mutant);
-  const answer = once(trial, 'message', { signal }) as Promise<[Verdict]>;
-  return answer.then(([verdict]) => verdict).catch(() => undefined);
+async function test(mutant: TestedMutant, sandbox: Sandbox): Promise<Verdict> {
+  const ids = [mutant.test];
+  const pattern = titlePattern(ids);
+  const tests = control.tests.filter(({ name }) => pattern.test(name));
+  const reason = controlFailure({ tests, errors: control.errors });
+  if (reason !== undefined) return { isKilled: false, reason };
+  // Many mutants make a test wait forever, so a fixed timeout would be either slow or too short for the slowest test.
+  const durations = tests.map(({ durationMs }) => durationMs);
+  const testTimeoutMs = Math.ceil(2_000 + 5 * Math.max(...durations));
+  const limitMs = 20_000 + testTimeoutMs + 5 * durations.reduce((sum, each) => sum + each);
+  const files = filesById.get(mutant.test) ?? [];
+  return verdictOf(await sandbox.run({ edits: editsOf(mutant), files, ids, testTimeoutMs }, limitMs));
 }

@@ -6,20 +6,20 @@ export const memoryMutants: readonly Mutant[] = [
     file: 'src/memory/engine.ts',
     find: 'this.#store.forget(maxForgottenPerWrite);',
     replace: '',
-    test: 'memory/compacting > has no more keys and revisions after 50,000 uses of a lock',
+    test: 'memory-1',
   },
   {
     name: 'the embedded engine forgets everything at once',
     file: 'src/memory/engine.ts',
     find: 'this.#store.forget(maxForgottenPerWrite);',
     replace: 'this.#store.forget();',
-    test: 'memory/compacting > forgets many keys that were deleted at a time little by little',
+    test: 'memory-2',
   },
   {
     name: 'a read of the present walks the past',
     file: 'src/memory/mvcc.ts',
     find: 'return at >= this.#changedAt ? this.#present.walk(span.first, span.end) : this.#pastPairs(span, at);',
     replace: 'return this.#pastPairs(span, at);',
-    test: 'memory/compacting > has no more keys and revisions after 50,000 uses of a lock',
+    test: 'memory-1',
   },
 ];

@@ -1,38 +1,39 @@
-/** One place in the source: `find` stands once in `file`. */
+/** A change to the source: `find` must occur exactly once in `file`. */
 export interface Edit {
   readonly file: string;
   readonly find: string;
   readonly replace: string;
 }
 
-/** A bug planted in the library, and what shows it: a unit test, a seed of the simulation, or both. */
+/** A deliberate bug in the library, and what kills it: a test, a seed of the simulation, or both. */
 export interface Mutant extends Edit {
   readonly name: string;
-  /** What else is broken: of two guards that hide each other the second one. */
+  /** A second edit, where two guards cover for each other. */
   readonly also?: Edit;
-  /** The test that fails, by the path of its file, without `test/` and `.test.ts`, and by a part of its title. */
-  readonly test?: `${string} > ${string}`;
-  readonly simulation?: SeedThatShows;
+  /** The id of the test that must fail: `lock-3` is the test whose title ends in `#lock-3`. */
+  readonly test?: string;
+  readonly simulation?: KillingSeed;
 }
 
-export interface SeedThatShows {
+export interface KillingSeed {
   readonly workload: string;
   readonly size: 'micro' | 'full';
-  /** What a seed means changes with the faults and the workloads: `npm run simulate -- --hunt '' --write` finds all anew. */
+  /** Changing the faults or a workload changes what a seed does: `npm run simulate -- --hunt '' --write` finds new seeds. */
   readonly seed: number;
-  /** The rule that is broken. If another one is, the seed shows another bug. */
+  /** The invariant that must be violated. A violation of another one is a different bug. */
   readonly rule: string;
 }
 
+export type TestedMutant = Mutant & Required<Pick<Mutant, 'test'>>;
 export type SimulatedMutant = Mutant & Required<Pick<Mutant, 'simulation'>>;
 
 export function editsOf({ file, find, replace, also }: Mutant): readonly Edit[] {
   return also ? [{ file, find, replace }, also] : [{ file, find, replace }];
 }
 
-/** @throws Error if the source has changed, and what is to be broken does not stand in it once */
+/** @throws Error unless the pattern occurs exactly once */
 export function applyEdit(text: string, { file, find, replace }: Edit): string {
   const count = text.split(find).length - 1;
-  if (count !== 1) throw new Error(`what is to be broken stands ${count} times in ${file}: ${find}`);
+  if (count !== 1) throw new Error(`the pattern occurs ${count} times in ${file}, expected once: ${find}`);
   return text.replace(find, () => replace);
 }

@@ -1,24 +1,29 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import typescript from 'typescript';
 import { describe, expect, it } from 'vitest';
 import { rules } from '../history/rules.js';
 import { workloadNamed } from '../simulation/workloads.js';
 import { applyEdit, type Edit, editsOf } from './mutant.js';
-import { mutants } from './mutants.js';
+import { mutants, testedMutants } from './mutants.js';
+import { testFilesById } from './test-ids.js';
 
-describe('a planted bug', () => {
-  it('has a name of its own, and something that shows it', () => {
+describe('a mutant', () => {
+  it('has a unique name, and a test or a seed that kills it', () => {
     expect(new Set(mutants.map(({ name }) => name)).size).toBe(mutants.length);
     for (const { name, test, simulation } of mutants) {
       expect(test ?? simulation, name).toBeDefined();
-      if (test) expect(existsSync(`test/${test.split(' > ')[0]}.test.ts`), `${name}: ${test}`).toBe(true);
       if (!simulation) continue;
       expect(workloadNamed(simulation.workload).name).toBe(simulation.workload);
       expect(Object.keys(rules), name).toContain(simulation.rule.split(' ')[0]);
     }
   });
 
-  it('breaks what stands once in the source, with names that are known there', () => {
+  it('names a test that exists and needs no etcd, and every test id is used', () => {
+    const used = new Set(testedMutants.map(({ test }) => test));
+    expect([...testFilesById('.').keys()].sort()).toEqual([...used].sort());
+  });
+
+  it('has a pattern that occurs once, and a replacement that uses only names in scope', () => {
     const brokenFiles = new Map<string, string>();
     for (const mutant of mutants) {
       const texts = new Map<string, string>();
@@ -29,7 +34,7 @@ describe('a planted bug', () => {
       }
     }
     expect(unknownNames(brokenFiles)).toEqual([]);
-  }, 60_000); // a second or two, and many on a busy machine
+  });
 });
 
 const keywords =
@@ -41,7 +46,7 @@ function bringsNames({ find, replace }: Edit): boolean {
   return (replace.match(name) ?? []).some((each) => !known.has(each));
 }
 
-/** Names that a file neither declares nor imports: with them a test fails whatever it looks at. */
+/** Names that a file neither declares nor imports: they would fail a test whatever it asserts. */
 function unknownNames(files: ReadonlyMap<string, string>): string[] {
   const target = typescript.ScriptTarget.ESNext;
   const options = { target, noLib: true, noResolve: true, types: [] };

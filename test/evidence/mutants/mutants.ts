@@ -7,7 +7,7 @@ import { lineMutants } from './line.js';
 import { lockMutants } from './lock.js';
 import { membershipMutants } from './membership.js';
 import { memoryMutants } from './memory.js';
-import type { Mutant, SimulatedMutant } from './mutant.js';
+import type { Mutant, SimulatedMutant, TestedMutant } from './mutant.js';
 import { nodeCronMutants } from './node-cron.js';
 import { outboxMutants } from './outbox.js';
 import { queueMutants } from './queue.js';
@@ -15,7 +15,7 @@ import { sessionMutants } from './session.js';
 import { storeMutants } from './store.js';
 import { threadMutants } from './thread.js';
 
-/** All planted bugs. They stand in files named after the folder of `src` that they break, in the order of its lines. */
+/** Each file is named after the folder of `src` that its mutants change. */
 export const mutants: readonly Mutant[] = [
   ...memoryMutants,
   ...storeMutants,
@@ -36,4 +36,8 @@ export const mutants: readonly Mutant[] = [
 
 export const simulatedMutants: readonly SimulatedMutant[] = mutants.flatMap(({ simulation, ...mutant }) =>
   simulation ? [{ ...mutant, simulation }] : [],
+);
+
+export const testedMutants: readonly TestedMutant[] = mutants.flatMap(({ test, ...mutant }) =>
+  test === undefined ? [] : [{ ...mutant, test }],
 );

@@ -1,49 +1,80 @@
-/** A process of `npm run test:mutants` in a copy of the sources: breaks them as it is told, and runs the test. */
-import { readFile, writeFile } from 'node:fs/promises';
+/** The process of a `Sandbox`: applies edits to the copy in its working directory, runs tests, and restores the copy. */
+import { readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { transformSync } from 'esbuild';
 import { createVitest } from 'vitest/node';
-import { applyEdit, editsOf, type Mutant } from './mutant.js';
+import { applyEdit, type Edit } from './mutant.js';
+import { titlePattern } from './test-ids.js';
 
-export interface Verdict {
-  /** Why the mutant is not killed; undefined if it is. */
-  readonly objection?: string;
+export interface Trial {
+  readonly edits: readonly Edit[];
+  readonly files: readonly string[];
+  readonly ids: readonly string[];
+  readonly testTimeoutMs: number;
 }
 
-const vitest = await createVitest('test', { watch: false, project: ['unit', 'fuzz'], reporters: [{}] });
+export interface TrialResult {
+  /** The tests that ran. A trial with edits stops at the first failure. */
+  readonly tests: readonly { name: string; error: string | undefined; durationMs: number }[];
+  /** Errors outside tests, such as a pattern that does not apply or a module that does not load. */
+  readonly errors: readonly string[];
+}
 
-process.on('message', (mutant: Mutant) => void tryMutant(mutant).then((verdict) => process.send?.(verdict)));
-// Whoever wanted to know is gone.
+// The global setup would rebuild `dist`.
+const vitest = await createVitest(
+  'test',
+  { watch: false, reporters: [{}] },
+  { plugins: [{ name: 'no-build', config: (config) => void delete config.test?.globalSetup }] },
+);
+
+process.on('message', (trial: Trial) => void run(trial).then((result) => process.send?.(result)));
 process.on('disconnect', () => process.exit(1));
+process.send?.('ready');
 
-async function tryMutant(mutant: Mutant): Promise<Verdict> {
-  const [file = '', title = ''] = mutant.test?.split(' > ') ?? [];
-  const intact = new Map<string, string>();
+async function run(trial: Trial): Promise<TrialResult> {
+  const originals = new Map<string, string>();
+  const replace = (path: string, text: string): void => {
+    if (!originals.has(path)) originals.set(path, readFileSync(path, 'utf8'));
+    write(path, text);
+  };
   try {
-    for (const edit of editsOf(mutant)) {
-      const text = await readFile(edit.file, 'utf8');
-      if (!intact.has(edit.file)) intact.set(edit.file, text);
-      await write(edit.file, applyEdit(text, edit));
+    for (const edit of trial.edits) {
+      const source = applyEdit(readFileSync(edit.file, 'utf8'), edit);
+      replace(edit.file, source);
+      replace(edit.file.replace(/^src(.*)\.ts$/, 'dist$1.js'), compile(source));
     }
-    return await runTest(resolve(`test/${file}.test.ts`), title);
+    return await runTests(trial);
   } catch (error) {
-    return { objection: String(error) };
+    return { tests: [], errors: [String(error)] };
   } finally {
-    for (const [path, text] of intact) await write(path, text);
+    for (const [path, text] of originals) write(path, text);
   }
 }
 
-async function write(path: string, text: string): Promise<void> {
-  await writeFile(path, text);
+function compile(source: string): string {
+  const tsconfigRaw = { compilerOptions: { verbatimModuleSyntax: true } };
+  return transformSync(source, { loader: 'ts', target: 'es2022', tsconfigRaw }).code;
+}
+
+function write(path: string, text: string): void {
+  writeFileSync(path, text);
   vitest.invalidateFile(resolve(path));
 }
 
-async function runTest(path: string, title: string): Promise<Verdict> {
-  vitest.setGlobalTestNamePattern(title.replaceAll(/[.*+?^${}()|[\]\\]/g, '\\$&'));
-  const { testModules } = await vitest.runTestSpecifications(await vitest.globTestSpecifications([path]));
-  const module = testModules.find(({ moduleId }) => moduleId === path);
-  const tests = [...(module?.children.allTests() ?? [])].map((test) => test.result().state);
-  if (tests.includes('failed')) return {};
-  if (tests.includes('passed')) return { objection: `"${title}" passes` };
-  const [error] = module?.errors() ?? [];
-  return { objection: error?.message ?? `no test has the title "${title}"` };
+async function runTests({ edits, files, ids, testTimeoutMs }: Trial): Promise<TrialResult> {
+  const paths = files.map((file) => resolve(file));
+  const bail = edits.length > 0 ? 1 : 0;
+  for (const { config } of [vitest, ...vitest.projects])
+    Object.assign(config, { bail, testTimeout: testTimeoutMs, maxWorkers: 1 });
+  vitest.setGlobalTestNamePattern(titlePattern(ids));
+  const { testModules } = await vitest.runTestSpecifications(await vitest.globTestSpecifications(paths));
+  const modules = testModules.filter(({ moduleId }) => paths.includes(moduleId));
+  const tests = modules
+    .flatMap(({ children }) => [...children.allTests('passed'), ...children.allTests('failed')])
+    .map((test) => ({
+      name: test.fullName.replaceAll(' > ', ' '),
+      error: test.ok() ? undefined : (test.result().errors?.[0]?.message ?? 'failed'),
+      durationMs: test.diagnostic()?.duration ?? 0,
+    }));
+  return { tests, errors: modules.flatMap((module) => module.errors().map(({ message }) => message)) };
 }

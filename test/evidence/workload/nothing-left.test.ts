@@ -43,7 +43,7 @@ async function play(world: World, workload: Workload, desks: readonly Desk[]): P
 const named = workloads.map((workload) => [workload.name, workload] as const);
 
 it.each(named)(
-  '%s: nothing is left in a process of calls that have ended',
+  '%s: nothing is left in a process of calls that have ended #evidence-1',
   async (_, workload) => {
     await using world = await World.open({ trace: false });
     world.allowKeys(''); // nobody finishes

@@ -1,6 +1,9 @@
 import { describe } from 'vitest';
 
 import { memoryBackend } from '../../store/backends.js';
+import { useVirtualClock } from '../../support/virtual-clock.js';
 import { askingContract } from './contract.js';
+
+useVirtualClock();
 
 describe('asking and forcing on the embedded engine', () => askingContract(memoryBackend));

@@ -1,12 +1,12 @@
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 
 import { systemRuntime } from '../../../src/base/runtime.js';
 import { Conclave } from '../../../src/conclave.js';
 import { HoldLostError, prefix, type ReleaseRequest, UnsupportedError } from '../../../src/index.js';
 import { outcome } from '../../lock/observe.js';
-import { patience } from '../../support/rig/patience.js';
 import type { Backend } from '../../store/contract.js';
+import { eventually } from '../../support/eventually.js';
 
 /** What asking and forcing promise, on any store. */
 export function askingContract(start: () => Promise<Backend>): void {
@@ -23,7 +23,7 @@ export function askingContract(start: () => Promise<Backend>): void {
       namespace,
     });
   const aborted = (signal: AbortSignal): Promise<void> =>
-    vi.waitFor(() => expect(signal.aborted).toBe(true), patience);
+    eventually(() => expect(signal.aborted).toBe(true));
   /** What has been said to sessions, and stands there still. */
   const said = async (): Promise<number> => {
     const { kvs } = await asker.store.get(prefix(`${namespace}/session/`), { keysOnly: true });
@@ -49,7 +49,7 @@ export function askingContract(start: () => Promise<Backend>): void {
     expect(hold.isHeld()).toBe(true);
     expect(await said()).toBe(1);
     await hold.release();
-    await vi.waitFor(async () => expect(await said()).toBe(0), patience); // removed in the background
+    await eventually(async () => expect(await said()).toBe(0)); // removed in the background
     expect(await asker.requestRelease('mutex', 'm', { reason: 'deploy' })).toEqual([]);
   });
 
@@ -62,7 +62,7 @@ export function askingContract(start: () => Promise<Backend>): void {
       expect((hold.releaseRequested.reason as ReleaseRequest).reason).toBe('first');
       await hold.release();
     }
-    await vi.waitFor(async () => expect(await said()).toBe(0), patience); // removed in the background
+    await eventually(async () => expect(await said()).toBe(0)); // removed in the background
   });
 
   it('a holder on a shared path is reached; another program is not', async () => {
@@ -83,10 +83,8 @@ export function askingContract(start: () => Promise<Backend>): void {
   it('a ticket is taken away: the holder knows at once, the next one has the lock', async () => {
     const hold = await holder.mutex('m').acquire();
     const waiting = asker.mutex('m').acquire();
-    await vi.waitFor(
-      async () => expect((await holder.mutex('m').inspect()).waiters).toHaveLength(1),
-      patience,
-    );
+    await eventually(
+      async () => expect((await holder.mutex('m').inspect()).waiters).toHaveLength(1));
 
     expect((await asker.forceRelease('mutex', 'm', { reason: 'stuck' }))?.key).toBe(hold.key);
 
@@ -95,18 +93,18 @@ export function askingContract(start: () => Promise<Backend>): void {
     expect(hold.signal.reason).toBeInstanceOf(HoldLostError);
     expect((hold.signal.reason as Error).message).toMatch(/released by force by asker .*: stuck/);
     await next.release();
-    await vi.waitFor(async () => expect(await said()).toBe(0), patience);
+    await eventually(async () => expect(await said()).toBe(0));
     expect(await asker.forceRelease('mutex', 'm', { reason: 'stuck' })).toBeUndefined();
   });
 
   it('a waiter that is taken away is told by whom, and the holder goes on', async () => {
     const hold = await holder.mutex('m').acquire();
     const waiting = outcome(asker.mutex('m').acquire());
-    const ticket = await vi.waitFor(async () => {
+    const ticket = await eventually(async () => {
       const [waiter] = (await holder.mutex('m').inspect()).waiters;
       expect(waiter).toBeDefined();
       return waiter?.key ?? '';
-    }, patience);
+    });
 
     await holder.forceRelease('mutex', 'm', { reason: 'wrong place', ticket });
 
@@ -116,7 +114,7 @@ export function askingContract(start: () => Promise<Backend>): void {
     });
     expect(hold.isHeld()).toBe(true);
     await hold.release();
-    await vi.waitFor(async () => expect(await said()).toBe(0), patience); // removed in the background
+    await eventually(async () => expect(await said()).toBe(0)); // removed in the background
   });
 
   it('a multi-lock is reached, and taken away, in any of its lines', async () => {
@@ -127,7 +125,7 @@ export function askingContract(start: () => Promise<Backend>): void {
     await aborted(hold.signal);
     const next = await asker.multiLock(['b', 'a']).acquire();
     await next.release();
-    await vi.waitFor(async () => expect(await said()).toBe(0), patience); // removed in the background
+    await eventually(async () => expect(await said()).toBe(0)); // removed in the background
   });
 
   it('health tells of a store that answers, and of the session', async () => {

@@ -24,7 +24,7 @@ const named = {
 describe('a release by force', () => {
   // guarantees.md: force-release
   // operations.md: runbooks
-  it('hits the holder at once, who is told by whom and why, and the next one has the lock', async () => {
+  it('hits the holder at once, who is told by whom and why, and the next one has the lock #hold-13', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -165,7 +165,7 @@ describe('a release by force', () => {
     expect(hold.signal.reason).toMatchObject({ cause: named });
   });
 
-  it('that comes before the holder knows that it holds gives it a hold that is lost', async () => {
+  it('that comes before the holder knows that it holds gives it a hold that is lost #hold-14', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     world.delayReply(holder, { method: 'txn', ms: 500 });
@@ -414,7 +414,7 @@ describe('a release by force', () => {
     expect(await marks(world, 'forced')).toEqual([]);
   });
 
-  it('whose answer was lost is known to have hit, although what it said is removed by then', async () => {
+  it('whose answer was lost is known to have hit, although what it said is removed by then #hold-15', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();

@@ -8,7 +8,7 @@ import { marks, tells, two } from './fixture.js';
 const please = { reason: 'deploy', deadlineMs: 10_000 };
 
 describe('a holder that is asked', () => {
-  it('is told who asks, why, and by when, and goes on holding', async () => {
+  it('is told who asks, why, and by when, and goes on holding #hold-16', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -65,7 +65,7 @@ describe('a holder that is asked', () => {
     expect(await marks(world, 'ask')).toEqual([]);
   });
 
-  it('leaves no trace of the request when it gives back, with one round trip as always', async () => {
+  it('leaves no trace of the request when it gives back, with one round trip as always #hold-17', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -97,7 +97,7 @@ describe('a holder that is asked', () => {
     expect(hold.releaseRequested.aborted).toBe(false);
   });
 
-  it('leaves no trace when it hands over to another task of its own, which is not asked', async () => {
+  it('leaves no trace when it hands over to another task of its own, which is not asked #hold-18', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -113,7 +113,7 @@ describe('a holder that is asked', () => {
     expect(local.releaseRequested.aborted).toBe(false);
   });
 
-  it('leaves no trace when its ticket is removed by hand', async () => {
+  it('leaves no trace when its ticket is removed by hand #hold-19', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -124,7 +124,7 @@ describe('a holder that is asked', () => {
     expect(await marks(world, 'ask')).toEqual([]);
   });
 
-  it('hears also what was said before it knew that it holds', async () => {
+  it('hears also what was said before it knew that it holds #hold-20', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     world.delayReply(holder, { method: 'txn', ms: 500 });
@@ -154,7 +154,7 @@ describe('a holder that is asked', () => {
     expect(hold.releaseRequested.aborted).toBe(true);
   });
 
-  it('hears by the slow look what its watch did not tell', async () => {
+  it('hears by the slow look what its watch did not tell #hold-21', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -209,7 +209,7 @@ describe('a holder that is asked', () => {
     expect(reader.releaseRequested.aborted).toBe(true);
   });
 
-  it('is asked as the writer that a reader has become, and not for what was asked of the reader', async () => {
+  it('is asked as the writer that a reader has become, and not for what was asked of the reader #hold-22', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const first = await holder.rwLock('l').read.acquire();
@@ -318,7 +318,7 @@ describe('a request', () => {
     expect(world.calls(asker).map(({ method }) => method)).toEqual(['get']);
   });
 
-  it('cannot reach another program, says so, and then reaches nobody', async () => {
+  it('cannot reach another program, says so, and then reaches nobody #hold-23', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     world.allowKeys('/raw');
@@ -340,7 +340,7 @@ describe('a request', () => {
     await world.store.remove('conclave/rw/l/zz');
   });
 
-  it('that arrives after another has taken the lock reaches nobody', async () => {
+  it('that arrives after another has taken the lock reaches nobody #hold-24', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const third = await world.client();
@@ -378,7 +378,7 @@ describe('a request', () => {
     expect(hold.releaseRequested.aborted).toBe(true);
   });
 
-  it('of which a late copy comes does not take the place of a newer one, and comes back for nobody', async () => {
+  it('of which a late copy comes does not take the place of a newer one, and comes back for nobody #hold-25', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();

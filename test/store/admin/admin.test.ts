@@ -337,7 +337,7 @@ describe('sync', () => {
     expect(await empty.store.cluster.sync()).toMatchObject({ endpoints: ['http://a:1'], ignored: [] });
   });
 
-  it('takes no other cluster that answers for its own future', async () => {
+  it('takes no other cluster that answers for its own future #store-1', async () => {
     const { cluster, store } = synced([member(1n, 'http://a:1', 'http://b:1')]);
     const { answer } = cluster;
     cluster.answer = (asked) =>

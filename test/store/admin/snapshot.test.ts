@@ -3,13 +3,13 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 
 import { UnavailableError } from '../../../src/base/errors.js';
 import type { SnapshotPiece } from '../../../src/store/admin/admin-calls.js';
 import { Store } from '../../../src/store/store.js';
 import { TransportError } from '../../../src/store/transport.js';
-import { patience } from '../../support/rig/patience.js';
+import { eventually } from '../../support/eventually.js';
 import { ManualRuntime } from '../manual-runtime.js';
 import { ScriptedTransport } from '../scripted-transport.js';
 
@@ -119,7 +119,7 @@ describe('a snapshot', () => {
     let pieceCount = 0;
     const saving = storeOver(source, 'a').maintenance.snapshot(path, { onProgress: () => pieceCount++ });
     saving.catch(() => {});
-    await vi.waitFor(() => expect([pieceCount, runtime.pendingTimers]).toEqual([1, 1]), patience);
+    await eventually(() => expect([pieceCount, runtime.pendingTimers]).toEqual([1, 1]));
     await runtime.advance(30_000);
     await expect(saving).rejects.toThrow(/nothing came for 30000 ms/);
     expect(files()).toEqual([]);
@@ -136,7 +136,7 @@ describe('a snapshot', () => {
     const options = { timeoutMs: 100, onProgress: () => (pieceCount += 1) };
     const saving = storeOver(source, 'a').maintenance.snapshot(path, options);
     saving.catch(() => {});
-    await vi.waitFor(() => expect([pieceCount, runtime.pendingTimers]).toEqual([1, 2]), patience);
+    await eventually(() => expect([pieceCount, runtime.pendingTimers]).toEqual([1, 2]));
     await runtime.advance(100);
     await expect(saving).rejects.toBeInstanceOf(UnavailableError);
   });

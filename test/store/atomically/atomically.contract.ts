@@ -113,7 +113,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
     });
 
     // guarantees.md: serializable
-    it('sees one revision, however much others write between its reads', async () => {
+    it('sees one revision, however much others write between its reads #store-2', async () => {
       await store.put(at('a'), '1');
       await store.put(at('b'), '1');
       const bump = async (): Promise<void> => {
@@ -156,7 +156,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
     it.each([
       ['adds a key to it', () => store.put(at('in/b'), '1'), 2],
       ['removes a key of it', () => store.remove(at('in/a')), 0],
-    ] as const)('that has read a range runs again when somebody %s', async (_, interfere, count) => {
+    ] as const)('that has read a range runs again when somebody %s #store-3', async (_, interfere, count) => {
       await store.put(at('in/a'), '1');
       const first = once(interfere);
       let runs = 0;
@@ -183,7 +183,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       expect(value).toBe('2');
     });
 
-    it('puts under a lease, and keeps the one a key has', async () => {
+    it('puts under a lease, and keeps the one a key has #store-4', async () => {
       const { id } = await store.lease.grant({ ttlSeconds: 60 });
       await atomically(store, (txn) => txn.put(at('a'), '1', { lease: id }));
       await atomically(store, (txn) => txn.put(at('a'), '2', { ignoreLease: true }));

@@ -87,7 +87,7 @@ describe('atomically on a store', () => {
     expect(new Set(kvs.map(({ value }) => Buffer.from(value).toString()))).toEqual(new Set(['6']));
   });
 
-  it('runs again if a lost commit is surely not done, because others have written something else', async () => {
+  it('runs again if a lost commit is surely not done, because others have written something else #store-5', async () => {
     await using world = await World.open();
     const client = await stage(world);
     await world.store.put('n/count', '5');
@@ -100,7 +100,7 @@ describe('atomically on a store', () => {
   });
 
   // guarantees.md: sessionless-at-most-once
-  it('kills a commit on its way before it runs again, when others have changed what it has only read', async () => {
+  it('kills a commit on its way before it runs again, when others have changed what it has only read #store-6', async () => {
     await using world = await World.open();
     const client = await stage(world);
     await world.store.put('n/count', '5');
@@ -119,7 +119,7 @@ describe('atomically on a store', () => {
     expect(await count(world)).toBe(5);
   });
 
-  it('says that it does not know if all it writes is new, and does not send it again', async () => {
+  it('says that it does not know if all it writes is new, and does not send it again #store-7', async () => {
     await using world = await World.open();
     const client = await stage(world);
     world.dropReply(client, { method: 'txn', where: isCommit });

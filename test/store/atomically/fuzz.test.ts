@@ -66,7 +66,7 @@ const seeds = Array.from({ length: 12 }, (_, i) => i + 1);
 
 describe('transactions', () => {
   // guarantees.md: transaction-once
-  it('are done once each by conclave.atomically, whatever becomes of requests and answers', async () => {
+  it('are done once each by conclave.atomically, whatever becomes of requests and answers #store-8', async () => {
     let done = 0;
     for (const seed of seeds) {
       const { told, made } = await play(seed, (client, body) => client.atomically(body));
@@ -79,7 +79,7 @@ describe('transactions', () => {
   });
 
   // guarantees.md: sessionless-at-most-once
-  it('on a store are never done twice, and what is told of them is true', async () => {
+  it('on a store are never done twice, and what is told of them is true #store-9', async () => {
     const seen = { done: 0, unknown: 0, 'not-done': 0 };
     for (const seed of seeds) {
       const { told, made } = await play(seed, (client, body) => atomically(client.store, body));
