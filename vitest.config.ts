@@ -16,11 +16,6 @@ const smoke = 'test/**/*.smoke.cluster.test.ts';
 const cluster = 'test/**/*.cluster.test.ts';
 const realtime = 'test/**/*.realtime.test.ts';
 const isolated = 'test/**/*.isolated.test.ts';
-const fuzz = [
-  'test/**/*fuzz.test.ts',
-  'test/evidence/model/*.test.ts',
-  'test/evidence/workload/nothing-left.test.ts',
-];
 const forbidRealTime = 'test/support/setup/forbid-real-time.ts';
 
 /** Resolves an import of `src` to its output in `dist`, which Node loads and runs much faster than vitest's module runner. */
@@ -61,13 +56,12 @@ const config: ViteUserConfig = {
     projects: [
       project('unit', 0, {
         include: ['test/**/*.test.ts'],
-        exclude: [cluster, realtime, isolated, ...fuzz],
+        exclude: [cluster, realtime, isolated],
         setupFiles: forbidRealTime,
         isolate: false,
       }),
       // vi.mock and vi.resetModules only reach modules that vitest loads itself.
       { ...project('isolated', 1, { include: [isolated], setupFiles: forbidRealTime }), plugins: [] },
-      project('fuzz', 1, { include: fuzz }),
       project('realtime', 1, { include: [realtime] }),
       project('smoke', 2, { include: [smoke], maxWorkers: 2 }),
       project('etcd', 3, {

@@ -2,20 +2,23 @@
 import { spawn } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { changedFiles, testFoldersOf } from './changed-tests.js';
 import { add, isExcused, lastLine, objection, readReport, skips, tally } from './report.js';
 
+const withoutEtcd = ['unit', 'isolated', 'realtime'];
+
 /**
- * A suite is some of the projects of vitest.config.ts. It should end within its budget; at twice the budget it hangs.
- * @type {Record<string, { projects: string[], budgetMinutes: number }>}
+ * A suite is a set of projects of vitest.config.ts. A run that exceeds the limit is taken to hang, and is stopped.
+ * @type {Record<string, { projects: string[], limitMinutes: number }>}
  */
 const suites = {
-  unit: { projects: ['unit', 'isolated', 'realtime'], budgetMinutes: 4 },
-  test: { projects: ['unit', 'isolated', 'realtime', 'smoke'], budgetMinutes: 6 },
-  fuzz: { projects: ['fuzz'], budgetMinutes: 2 },
-  cluster: { projects: ['etcd', 'serial'], budgetMinutes: 25 },
+  fast: { projects: withoutEtcd, limitMinutes: 10 },
+  unit: { projects: withoutEtcd, limitMinutes: 10 },
+  test: { projects: [...withoutEtcd, 'smoke'], limitMinutes: 12 },
+  cluster: { projects: ['etcd', 'serial'], limitMinutes: 50 },
 };
 
-/** @typedef {{ exitedWell: boolean, hung: boolean, minutes: number }} Ending */
+/** @typedef {{ exitedWell: boolean, hung: boolean }} Ending */
 
 /**
  * @param {string[]} args
@@ -24,7 +27,6 @@ const suites = {
  */
 function runVitest(args, limitMinutes) {
   const vitest = 'node_modules/vitest/vitest.mjs';
-  const started = Date.now();
   let hung = false;
   const child = spawn(process.execPath, [vitest, 'run', ...args], {
     stdio: ['ignore', 'inherit', 'inherit'],
@@ -37,7 +39,7 @@ function runVitest(args, limitMinutes) {
   return new Promise((resolve) => {
     child.on('close', (code) => {
       clearTimeout(stop);
-      resolve({ exitedWell: code === 0, hung, minutes: (Date.now() - started) / 60_000 });
+      resolve({ exitedWell: code === 0, hung });
     });
   });
 }
@@ -72,15 +74,19 @@ const reportPath = `test-results/${name}.json`;
 mkdirSync('test-results', { recursive: true });
 rmSync(reportPath, { force: true });
 
-const reporters = ['--reporter=default', '--reporter=./scripts/skip-reasons.js', '--reporter=json'];
+const folders = name === 'fast' ? testFoldersOf(changedFiles()) : [];
+if (folders.length > 0) console.log(`changed: ${folders.join(' ')}`);
+
+const reporters = ['--reporter=minimal', '--reporter=./scripts/skip-reasons.js', '--reporter=json'];
 const ending = await runVitest(
   [
     ...suite.projects.flatMap((project) => ['--project', project]),
     ...reporters,
     `--outputFile.json=${reportPath}`,
+    ...folders,
     ...rest,
   ],
-  suite.budgetMinutes * 2,
+  suite.limitMinutes,
 );
 
 const report = readReport(reportPath);
@@ -93,16 +99,11 @@ if (unexcused > 0) {
   sum = add(sum, { passed: 0, failed: unexcused, skipped: -unexcused });
 }
 const why = ending.hung
-  ? `still running after ${suite.budgetMinutes * 2} minutes`
+  ? `still running after ${suite.limitMinutes} minutes`
   : objection(sum, ending.exitedWell);
 if (why !== undefined) {
   console.log(`failed: ${why}`);
   sum = add(sum, { passed: 0, failed: sum.failed > 0 ? 0 : 1, skipped: 0 });
-}
-if (ending.minutes > suite.budgetMinutes) {
-  console.log(
-    `${name} took ${ending.minutes.toFixed(1)} of its ${suite.budgetMinutes} minutes: make it shorter`,
-  );
 }
 console.log(lastLine(sum));
 process.exitCode = sum.failed > 0 ? 1 : 0;

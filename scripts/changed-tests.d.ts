@@ -1,0 +1,2 @@
+export function changedFiles(): string[];
+export function testFoldersOf(files: readonly string[]): string[];
