@@ -1,40 +1,21 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { systemRuntime } from '../../src/base/runtime.js';
-import { Conclave } from '../../src/conclave.js';
 import type { Method } from '../../src/store/transport.js';
 import { eventually } from '../support/eventually.js';
-import { RecordingTransport } from '../support/rig/recording-transport.js';
 import type { Backend } from '../store/contract.js';
-
-interface Counted {
-  readonly conclave: Conclave;
-  readonly transport: RecordingTransport;
-}
+import { type CountedClient, countedClient, requests } from '../lock/counted-client.js';
 
 /** The budget of requests of barriers, gates and latches, counted where they leave the library. */
 export function roundTrips(start: () => Promise<Backend>): void {
   let backend: Backend;
-  let one: Counted;
-  let other: Counted;
+  let one: CountedClient;
+  let other: CountedClient;
 
-  const open = (): Counted => {
-    const transport = new RecordingTransport(backend.transport());
-    return {
-      conclave: Conclave.over(transport, { runtime: systemRuntime, sessionTtlMs: 600_000 }),
-      transport,
-    };
-  };
-  const requests = async (client: Counted, work: () => Promise<unknown>): Promise<Method[]> => {
-    const before = client.transport.calls.length;
-    await work();
-    return client.transport.calls.slice(before);
-  };
-  const created = ({ transport }: Counted): number =>
+  const created = ({ transport }: CountedClient): number =>
     transport.watchCommands.filter((kind) => kind === 'create').length;
   /** Starts what waits, and resolves once its watch is there: nothing more is asked until the end. */
   const waiting = async <T>(
-    client: Counted,
+    client: CountedClient,
     work: () => Promise<T>,
   ): Promise<{ promise: Promise<T>; asked: () => Method[] }> => {
     // What is cleaned up in the background makes revisions: one between the request and the watch has to be read.
@@ -51,8 +32,8 @@ export function roundTrips(start: () => Promise<Backend>): void {
 
   beforeAll(async () => {
     backend = await start();
-    one = open();
-    other = open();
+    one = countedClient(backend);
+    other = countedClient(backend);
     for (const { conclave } of [one, other]) await conclave.mutex(randomUUID()).run(async () => {});
   });
 

@@ -1,40 +1,20 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
-import { systemRuntime } from '../../src/base/runtime.js';
-import { Conclave } from '../../src/conclave.js';
 import type { Election, Leadership } from '../../src/index.js';
-import type { Method } from '../../src/store/transport.js';
 import { eventually } from '../support/eventually.js';
-import { RecordingTransport } from '../support/rig/recording-transport.js';
 import type { Backend } from '../store/contract.js';
 import { lineUp, outcome } from './fixture.js';
-
-interface Counted {
-  readonly conclave: Conclave;
-  readonly transport: RecordingTransport;
-}
+import { type CountedClient, countedClient, requests } from '../lock/counted-client.js';
 
 /** What an election does, and how many requests that takes, over any transport. Streams are listed apart. */
 export function elections(start: () => Promise<Backend>): void {
   let backend: Backend;
-  let one: Counted;
-  let other: Counted;
+  let one: CountedClient;
+  let other: CountedClient;
 
-  const open = (): Counted => {
-    const transport = new RecordingTransport(backend.transport());
-    // So long that no renewal, heartbeat or recheck falls into a test.
-    const conclave = Conclave.over(transport, { runtime: systemRuntime, sessionTtlMs: 600_000 });
-    return { conclave, transport };
-  };
-  /** The requests that `work` makes. */
-  const requests = async (client: Counted, work: () => Promise<unknown>): Promise<Method[]> => {
-    const before = client.transport.calls.length;
-    await work();
-    return client.transport.calls.slice(before);
-  };
   /** The watches that are created meanwhile. */
-  const watches = async (client: Counted, work: () => Promise<unknown>): Promise<number> => {
+  const watches = async (client: CountedClient, work: () => Promise<unknown>): Promise<number> => {
     const count = (): number =>
       client.transport.watchCommands.filter((command) => command === 'create').length;
     const before = count();
@@ -44,13 +24,13 @@ export function elections(start: () => Promise<Backend>): void {
   const untilLine = (election: Election, values: readonly string[]): Promise<void> =>
     eventually(async () => expect(await lineUp(election)).toEqual(values));
   /** Resolves when the watch that a wait needs is there: events need no read after that. */
-  const untilWatching = (client: Counted, created: number): Promise<void> =>
+  const untilWatching = (client: CountedClient, created: number): Promise<void> =>
     eventually(() => expect(client.transport.watchesCreated).toBeGreaterThan(created));
 
   beforeAll(async () => {
     backend = await start();
-    one = open();
-    other = open();
+    one = countedClient(backend);
+    other = countedClient(backend);
     // Their sessions are open before anything is counted.
     for (const { conclave } of [one, other]) await conclave.mutex(randomUUID()).run(async () => {});
   });
@@ -197,7 +177,7 @@ export function elections(start: () => Promise<Backend>): void {
     await untilLine(election, ['a', 'c']);
     stop.abort('enough');
     expect(await stopped).toBe('enough');
-    const fresh = open();
+    const fresh = countedClient(backend);
     const ended = outcome(fresh.conclave.election(name).campaign('d'));
     await untilLine(election, ['a', 'd']);
     await fresh.conclave.close();
@@ -291,7 +271,7 @@ export function elections(start: () => Promise<Backend>): void {
   });
 
   it('refused before any request: bad arguments, aborted signals, a closed Conclave #election-3', async () => {
-    const { conclave, transport } = open();
+    const { conclave, transport } = countedClient(backend);
     for (const place of ['', { path: '' }, '\ud800', null, 5])
       expect(() => conclave.election(place as string)).toThrow(TypeError);
     expect(() => conclave.election('x'.repeat(513))).toThrow(RangeError);

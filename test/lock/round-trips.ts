@@ -2,40 +2,22 @@ import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import { systemRuntime } from '../../src/base/runtime.js';
-import { Conclave } from '../../src/conclave.js';
 import type { Mutex } from '../../src/lock/mutex.js';
 import type { Hold } from '../../src/hold/hold.js';
 import type { Method } from '../../src/store/transport.js';
 import { eventually } from '../support/eventually.js';
-import { RecordingTransport } from '../support/rig/recording-transport.js';
 import type { Backend } from '../store/contract.js';
-
-interface Counted {
-  readonly conclave: Conclave;
-  readonly transport: RecordingTransport;
-}
+import { type CountedClient, countedClient, requests } from './counted-client.js';
 
 /** The budget of requests, counted where they leave the library. One round trip each; streams are listed apart. */
 export function roundTrips(start: () => Promise<Backend>): void {
   let backend: Backend;
-  let one: Counted;
-  let other: Counted;
+  let one: CountedClient;
+  let other: CountedClient;
 
-  const open = (): Counted => {
-    const transport = new RecordingTransport(backend.transport());
-    // So long that no renewal, heartbeat or recheck falls into a test.
-    const conclave = Conclave.over(transport, { runtime: systemRuntime, sessionTtlMs: 600_000 });
-    return { conclave, transport };
-  };
-  /** The requests that `work` makes. */
-  const requests = async (client: Counted, work: () => Promise<unknown>): Promise<Method[]> => {
-    const before = client.transport.calls.length;
-    await work();
-    return client.transport.calls.slice(before);
-  };
   const revision = async (): Promise<bigint> => (await one.conclave.store.get('any')).header.revision;
   /** What `work` costs: one request, which makes one revision. */
-  const once = async (client: Counted, work: () => Promise<unknown>): Promise<void> => {
+  const once = async (client: CountedClient, work: () => Promise<unknown>): Promise<void> => {
     const before = await revision();
     expect(await requests(client, work)).toEqual(['txn']);
     expect(await revision()).toBe(before + 1n);
@@ -67,18 +49,15 @@ export function roundTrips(start: () => Promise<Backend>): void {
   };
   const created = (): number => one.transport.watchCommands.filter((kind) => kind === 'create').length;
   const untilLine = (mutex: Mutex, length: number): Promise<void> =>
-    eventually(
-      async () => {
-        const { holder, waiters } = await mutex.inspect();
-        expect((holder ? 1 : 0) + waiters.length).toBe(length);
-      },
-      
-    );
+    eventually(async () => {
+      const { holder, waiters } = await mutex.inspect();
+      expect((holder ? 1 : 0) + waiters.length).toBe(length);
+    });
 
   beforeAll(async () => {
     backend = await start();
-    one = open();
-    other = open();
+    one = countedClient(backend);
+    other = countedClient(backend);
     // Their sessions are open before anything is counted.
     for (const { conclave } of [one, other]) await conclave.mutex(randomUUID()).run(async () => {});
   });
@@ -90,13 +69,13 @@ export function roundTrips(start: () => Promise<Backend>): void {
   });
 
   it('opening a session: the grant, and its key', async () => {
-    const fresh = open();
+    const fresh = countedClient(backend);
     expect(await requests(fresh, () => fresh.conclave.withSession())).toEqual(['leaseGrant', 'txn']);
     await fresh.conclave.close();
   });
 
   it('the first use of a Conclave opens one session, however many come at once, and they share commits', async () => {
-    const fresh = open();
+    const fresh = countedClient(backend);
     const names = Array.from({ length: 10 }, () => randomUUID());
     const asked = await requests(fresh, () =>
       Promise.all(names.map((name) => fresh.conclave.mutex(name).acquire())),
@@ -388,7 +367,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
   });
 
   it('refused before any request: bad names, times and TTLs, on a store that cannot be reached, too', async () => {
-    const { conclave, transport } = open();
+    const { conclave, transport } = countedClient(backend);
     expect(() => conclave.mutex('')).toThrow(TypeError);
     expect(() => conclave.mutex({ path: '' })).toThrow(TypeError);
     expect(() => conclave.mutex('\ud800')).toThrow(TypeError);
