@@ -96,11 +96,11 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
       await untilIn(1);
       expect(await outcome(one.wait({ timeoutMs: 0 }))).toMatchObject({ index: 1 });
       expect(await waiting).toMatchObject({ index: 0 });
-      expect(await outcome(other.wait({ timeoutMs: 0 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
-      expect(await outcome(other.wait({ timeoutMs: 30 }))).toMatchObject({
+      expect(await outcome(other.wait({ timeoutMs: 0 }))).toMatchObject({
         code: 'WAIT_TIMEOUT',
         message: expect.stringContaining('1 of 2') as unknown,
       });
+      expect(await outcome(other.wait({ timeoutMs: 30 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
       await untilGone();
     });
 

@@ -18,7 +18,7 @@ let gate: Gate;
 beforeAll(async () => {
   go = await GoBuild.make();
   cluster = await Cluster.start();
-  conclave = await connect({ endpoints: cluster.endpoints });
+  conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
 }, 5 * guardMs);
 
 afterAll(async () => {
@@ -35,7 +35,7 @@ beforeEach((context) => {
 
 /** A Go program that listens. */
 async function program(): Promise<GoProgram> {
-  const theirs = go.start(cluster.endpoints, 20, 'recipes', path);
+  const theirs = go.start(cluster.endpoints, 60, 'recipes', path);
   await theirs.lines(1);
   return theirs;
 }

@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { readAddresses } from '../../src/base/addresses.js';
 import { connect } from '../../src/index.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
+
+useVirtualClock();
 
 describe('addresses as people type them, and as env files keep them', () => {
   it.each([

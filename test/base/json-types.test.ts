@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, expectTypeOf, it } from 'vitest';
 import { type Conclave, connect, type Json, type NotJson } from '../../src/index.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
 
 // Most of it is tested by the compiler: `npm run check`.
 
@@ -21,6 +22,8 @@ declare class Point {
   readonly x: number;
   move(): void;
 }
+
+useVirtualClock();
 
 let conclave: Conclave;
 

@@ -12,7 +12,9 @@ export function counterContract(start: () => Promise<Backend>): void {
 
   beforeAll(async () => {
     backend = await start();
-    clients = Array.from({ length: 4 }, () => Conclave.over(backend.transport(), { runtime: systemRuntime }));
+    clients = Array.from({ length: 4 }, () =>
+      Conclave.over(backend.transport(), { runtime: systemRuntime, sessionTtlMs: 60_000 }),
+    );
   });
   afterAll(async () => {
     await Promise.all(clients.map((client) => client.close()));

@@ -310,3 +310,14 @@ describe('a leader', () => {
     await (await next).resign();
   });
 });
+
+it("a campaign that times out names the leader and the leader's fencing token", async () => {
+  await using world = await World.open();
+  await using leadership = await (await world.client({ holder: 'billing' })).election('e').campaign('a');
+  const late = outcome((await world.client()).election('e').campaign('b', { timeoutMs: 1_000 }));
+
+  expect(await world.run(late)).toMatchObject({
+    code: 'WAIT_TIMEOUT',
+    message: expect.stringMatching(`billing.* ${leadership.fencingToken}$`) as unknown,
+  });
+});

@@ -170,7 +170,6 @@ export function elections(start: () => Promise<Backend>): void {
 
     const late = await outcome(election.campaign('b', { timeoutMs: 20 }));
     expect(late).toMatchObject({ code: 'WAIT_TIMEOUT', message: expect.stringContaining(name) as unknown });
-    expect(String(late)).toContain(`token ${leadership.fencingToken}`); // who leads
     expect(await outcome(election.campaign('b', { timeoutMs: 0 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
     const stop = new AbortController();
     const stopped = outcome(election.campaign('c', { signal: stop.signal }));
@@ -184,6 +183,7 @@ export function elections(start: () => Promise<Backend>): void {
     expect(await ended).toMatchObject({ code: 'CLOSED' });
 
     await untilLine(election, ['a']);
+    expect(leadership.isHeld()).toBe(true);
   });
 
   it('higher priority overtakes those who wait, and not the leader', async () => {

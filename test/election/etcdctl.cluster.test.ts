@@ -15,7 +15,7 @@ let election: Election;
 
 beforeAll(async () => {
   cluster = await Cluster.start();
-  conclave = await connect({ endpoints: cluster.endpoints });
+  conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
 });
 
 afterAll(async () => {

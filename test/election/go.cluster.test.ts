@@ -21,8 +21,8 @@ let election: Election;
 beforeAll(async () => {
   go = await GoBuild.make();
   cluster = await Cluster.start({ members: 3 });
-  one = await connect({ endpoints: cluster.endpoints });
-  other = await connect({ endpoints: cluster.endpoints });
+  one = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
+  other = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
 }, 5 * guardMs);
 
 afterAll(async () => {
@@ -38,7 +38,7 @@ beforeEach((context) => {
   election = one.election({ path });
 });
 
-const candidate = (value: string, ttlSeconds = 20): GoProgram =>
+const candidate = (value: string, ttlSeconds = 60): GoProgram =>
   go.start(cluster.endpoints, ttlSeconds, 'elect', path, value);
 
 describe('an election shared with a Go program', { timeout: 2 * guardMs }, () => {
@@ -76,7 +76,7 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
   });
 
   it('that looks on, shows it every value of ours as it is', async () => {
-    await using onlooker = go.start(cluster.endpoints, 20, 'observe', path);
+    await using onlooker = go.start(cluster.endpoints, 60, 'observe', path);
     const leadership = await election.campaign('ours: {"v":1}');
     const { key, fencingToken } = leadership;
     const told = (value: string): string => `leader ${key} ${fencingToken} ${value}`;
@@ -101,7 +101,7 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
   });
 
   it('that waits, is its when our lease has ended, and what we write then is refused', async () => {
-    await using session = await one.withSession({ ttlMs: 30_000 });
+    await using session = await one.withSession({ ttlMs: 60_000 });
     const leadership = await session.election({ path }).campaign('ours');
     const guard = leadership.guard();
     await using theirs = candidate('gopher');

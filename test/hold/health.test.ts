@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { connect } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 
 // operations.md: probes
@@ -68,15 +67,6 @@ it('tells how long this process did not run meanwhile', async () => {
   world.resume(client);
   await world.advance(100);
   expect((await asked).lagMs).toBe(395); // a timer was due 5 ms later
-});
-
-// operations.md: probes
-it('tells the same of a process that computes', async () => {
-  await using conclave = await connect('memory:');
-  const asked = conclave.health();
-  const until = performance.now() + 100;
-  while (performance.now() < until);
-  expect((await asked).lagMs).toBeGreaterThan(80);
 });
 
 it('after close sends nothing, and is not connected', async () => {

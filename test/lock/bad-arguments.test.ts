@@ -2,8 +2,11 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type ConnectOptions, type Place, type Hold, type LineKind } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome } from './observe.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
 
 describe('connect', () => {
+  useVirtualClock();
+
   it('warns of options in a second argument, by their names alone, and goes on without them', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
     onTestFinished(() => warn.mockRestore());

@@ -14,7 +14,7 @@ const sessionTtlMs = 2_000;
 
 beforeAll(async () => {
   cluster = await Cluster.start();
-  conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 10_000 });
+  conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
 });
 
 afterAll(async () => {
@@ -95,9 +95,9 @@ describe('a waiter whose lease is revoked', () => {
       const name = randomUUID();
       const mutex = conclave.mutex(name);
       await using holder = await mutex.acquire();
-      await using waiting = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 30_000 });
+      await using waiting = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
       const sessions = await Promise.all(
-        Array.from({ length: 100 }, () => waiting.withSession({ ttlMs: 30_000 })),
+        Array.from({ length: 100 }, () => waiting.withSession({ ttlMs: 60_000 })),
       );
       const ends = sessions.map((session) => outcome(session.mutex(name).acquire()));
       await untilWaiting(mutex, 100);
@@ -131,7 +131,7 @@ describe('a waiter whose lease is revoked', () => {
         const name = randomUUID();
         const mutex = conclave.mutex(name);
         const hold = await mutex.acquire();
-        await using session = await conclave.withSession({ ttlMs: 10_000 });
+        await using session = await conclave.withSession({ ttlMs: 60_000 });
         const end = outcome(session.mutex(name).acquire());
         await untilWaiting(mutex, 1);
         const revoked = conclave.store.lease.revoke(session.leaseId);

@@ -17,7 +17,7 @@ describe('on three members, a waiter keeps its place in line', () => {
 
   beforeAll(async () => {
     cluster = await Cluster.start({ members: 3 });
-    const options = { sessionTtlMs: 30_000 };
+    const options = { sessionTtlMs: 60_000 };
     holding = await connect({ endpoints: cluster.endpoints, ...options });
     // Each prefers another member.
     waiting = [0, 1, 2, 0].map((i) =>
@@ -107,7 +107,7 @@ describe('a waiter that could not see the release', () => {
     async () => {
       await using cluster = await Cluster.start();
       await using proxy = await Proxy.start(cluster.endpoints[0]!);
-      await using holder = await connect({ endpoints: cluster.endpoints });
+      await using holder = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
       await using waiter = recorded([proxy.endpoint], { sessionTtlMs: 60_000 });
       const name = randomUUID();
       const hold = await holder.mutex(name).acquire();

@@ -17,8 +17,8 @@ let path: string;
 beforeAll(async () => {
   go = await GoBuild.make();
   cluster = await Cluster.start({ members: 3 });
-  one = await connect({ endpoints: cluster.endpoints });
-  other = await connect({ endpoints: cluster.endpoints });
+  one = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
+  other = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
 }, 5 * guardMs);
 
 afterAll(async () => {
@@ -33,7 +33,7 @@ beforeEach((context) => {
   path = `interop/${randomUUID()}`;
 });
 
-const lock = (ttlSeconds = 20): GoProgram => go.start(cluster.endpoints, ttlSeconds, 'lock', path);
+const lock = (ttlSeconds = 60): GoProgram => go.start(cluster.endpoints, ttlSeconds, 'lock', path);
 
 describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
   it('that has it, is ours when it unlocks, and not before', async () => {
@@ -78,7 +78,7 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
   });
 
   it('that waits, is its when our lease has ended', async () => {
-    await using session = await one.withSession({ ttlMs: 30_000 });
+    await using session = await one.withSession({ ttlMs: 60_000 });
     const hold = await session.mutex({ path }).acquire();
     await using theirs = lock();
     await untilWaiting(one.mutex({ path }), 1);

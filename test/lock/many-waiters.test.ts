@@ -2,6 +2,9 @@ import { setImmediate as later } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 
 import { connect } from '../../src/connect.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
+
+useVirtualClock();
 
 it('a process may hold many locks and wait for many without a warning of Node', async () => {
   const warnings: Error[] = [];

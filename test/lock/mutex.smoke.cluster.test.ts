@@ -10,8 +10,8 @@ import { untilWaiting } from './fixture.js';
 it('a lock on a real etcd goes from one process to the next: by release, and when its holder is killed', async () => {
   await using cluster = await Cluster.start();
   const namespace = randomUUID();
-  const options = { endpoints: cluster.endpoints, namespace, sessionTtlMs: 2_000 };
-  const conclave = await connect({ ...options, sessionTtlMs: 10_000 });
+  const options = { endpoints: cluster.endpoints, namespace, sessionTtlMs: 60_000 };
+  const conclave = await connect(options);
   const mutex = conclave.mutex('smoke');
   await using first = await Client.connect(options);
   await using second = await Client.connect(options);
@@ -26,6 +26,9 @@ it('a lock on a real etcd goes from one process to the next: by release, and whe
   const ours = mutex.acquire();
   await untilWaiting(mutex, 1);
   await second.kill();
+  // Faster than waiting for the lease to expire, which crash.cluster.test.ts covers.
+  const { kvs } = await conclave.store.get((await next).key);
+  await conclave.store.lease.revoke(kvs[0]!.lease);
   const hold = await ours;
   tokens.push(hold.fencingToken);
   expect(tokens).toEqual([...tokens].sort((a, b) => (a < b ? -1 : 1)));

@@ -8,7 +8,8 @@ let conclave: Conclave;
 
 beforeAll(async () => {
   cluster = await Cluster.start({ flags: ['--quota-backend-bytes=2000000'] });
-  conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 3_000 });
+  conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
+  await conclave.mutex('first').run(() => {}); // opens the session while etcd has space
 });
 afterAll(async () => {
   await conclave.close();
@@ -26,12 +27,12 @@ async function fillStore(): Promise<void> {
   throw new Error('the store never filled up');
 }
 
-/** Renewals of the session, as they come. */
-async function renewals(count: number): Promise<void> {
+/** Resolves after `count` successful renewals of the lease. */
+async function renewals(leaseId: bigint, count: number): Promise<void> {
   let left = count;
   await new Promise<void>((resolve) => {
-    const onRenewal = (): void => {
-      if (--left > 0) return;
+    const onRenewal = (message: unknown): void => {
+      if ((message as { leaseId: bigint }).leaseId !== leaseId || --left > 0) return;
       unsubscribe('conclave:keep-alive', onRenewal);
       resolve();
     };
@@ -43,9 +44,10 @@ describe('while etcd is over its quota', () => {
   // guarantees.md: etcd-quota
   // operations.md: runbooks
   it('a hold is renewed and released, and new ones are refused without a trace', async () => {
-    const hold = await conclave.mutex('held').acquire();
+    await using session = await conclave.withSession({ ttlMs: 9_000 });
+    const hold = await session.mutex('held').acquire();
     await fillStore();
-    await renewals(4); // more than the TTL
+    await renewals(session.leaseId, 2); // the first may have been sent before the alarm
 
     expect(hold.isHeld()).toBe(true);
     await expect(conclave.mutex('other').acquire({ timeoutMs: 10_000 })).rejects.toThrow(
@@ -76,7 +78,7 @@ describe('while etcd is over its quota', () => {
 
   // guarantees.md: etcd-quota
   it('a process without a session cannot open one, and says why', async () => {
-    const late = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 3_000 });
+    const late = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
     const error: unknown = await late
       .mutex('other')
       .tryAcquire()

@@ -1,6 +1,9 @@
 import { expect, expectTypeOf, it } from 'vitest';
 import { z } from 'zod';
 import { connect, type Group, type MemberList } from '../../src/index.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
+
+useVirtualClock();
 
 it('a group is named by what its values are', async () => {
   interface Address {

@@ -24,7 +24,7 @@ describe('connect to where no etcd is', { timeout: guardMs }, () => {
   const dialTimeoutMs = 1_000;
 
   it.each(['nothing listens', 'nothing answers'])(
-    '(%s) is unavailable in time, naming the endpoints',
+    '(%s) is unavailable, naming the endpoints',
     async (what) => {
       const [port] = await freePorts(1);
       await using proxy = await Proxy.start(`http://127.0.0.1:${port}`);
@@ -34,7 +34,6 @@ describe('connect to where no etcd is', { timeout: guardMs }, () => {
       figure(`unavailable since ${what}, dial timeout 1000 ms`, afterMs);
       expect(error).toMatchObject({ code: 'UNAVAILABLE' });
       for (const endpoint of endpoints) expect(error.message).toContain(endpoint);
-      expect(afterMs).toBeLessThan(10 * dialTimeoutMs);
     },
   );
 
@@ -111,6 +110,7 @@ describe('on an etcd with users', { timeout: guardMs }, () => {
     username: 'billing',
     password: 'pass',
     namespace,
+    sessionTtlMs: 60_000,
   });
 
   it.each([

@@ -41,7 +41,7 @@ describe('another member takes over', () => {
     'from one that is %s: locks go on, on the same session',
     { timeout: 2 * guardMs },
     async (fault) => {
-      await using client = recorded(cluster.endpoints, { sessionTtlMs: 15_000 });
+      await using client = recorded(cluster.endpoints, { sessionTtlMs: 60_000 });
       const { conclave, transport } = client;
       await using hold = await conclave.mutex(randomUUID()).acquire();
       const session = hold.key.split('/').at(-1)?.split('-')[0];
@@ -75,7 +75,7 @@ describe('another member takes over', () => {
     try {
       await using client = recorded(
         proxies.map(({ endpoint }) => endpoint),
-        { sessionTtlMs: 15_000 },
+        { sessionTtlMs: 60_000 },
       );
       const { conclave, transport } = client;
       await using hold = await conclave.mutex(randomUUID()).acquire();

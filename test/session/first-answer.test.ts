@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { firstAnswer, type FirstAnswerOptions } from '../../src/first-answer.js';
 import { Conclave, connect, type ConnectOptions, type UnavailableError } from '../../src/index.js';
 import { type Peer, World } from '../../src/testing/index.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
 
 describe('connect while no member answers', () => {
   interface Try {
@@ -83,9 +84,13 @@ it.each([
   await expect(connect({ endpoints: ['memory:'], ...(bad as ConnectOptions) })).rejects.toThrow(why);
 });
 
-it('connect takes the same options for an engine in memory', async () => {
-  const aborted = AbortSignal.abort(new Error('enough'));
-  await expect(connect({ endpoints: ['memory:x'], signal: aborted })).rejects.toThrow('enough');
-  await using conclave = await connect({ endpoints: ['memory:x'], connectTimeoutMs: Infinity });
-  expect(conclave.namespace).toBe('conclave');
+describe('connect to the embedded engine', () => {
+  useVirtualClock();
+
+  it('accepts the same options', async () => {
+    const aborted = AbortSignal.abort(new Error('enough'));
+    await expect(connect({ endpoints: ['memory:x'], signal: aborted })).rejects.toThrow('enough');
+    await using conclave = await connect({ endpoints: ['memory:x'], connectTimeoutMs: Infinity });
+    expect(conclave.namespace).toBe('conclave');
+  });
 });

@@ -19,7 +19,7 @@ let rival: Conclave;
 
 beforeAll(async () => {
   cluster = await Cluster.start();
-  rival = await connect({ endpoints: cluster.endpoints });
+  rival = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
   await consumer.installPacked();
 }, 300_000);
 

@@ -152,12 +152,10 @@ describe('run', () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
     await using hold = await client.mutex('m').acquire();
-    let timer: NodeJS.Timeout | undefined;
-    const real = new Promise((resolve) => (timer = setTimeout(resolve, 3_600_000)));
+    const real = new Promise(() => {}); // like I/O, nothing in the world settles it
     await expect(world.run(real)).rejects.toThrow(
       /limit of 60000 ms(.|\n)*something real \(I\/O, setTimeout\)/,
     );
-    clearTimeout(timer);
     expect(world.now()).toBeGreaterThan(58_000);
     expect(hold.isHeld()).toBe(true);
   });

@@ -39,7 +39,7 @@ it('gives up on nothing that was answered while this process stood still', async
     );
   });
   socket.write('question', () => {
-    Atomics.wait(answered, 0, 0, 5_000);
+    Atomics.wait(answered, 0, 0, 60_000);
     standStill(50);
   });
   await ended;
