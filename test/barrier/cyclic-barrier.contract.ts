@@ -98,7 +98,7 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
       expect(await waiting).toMatchObject({ index: 0 });
       expect(await outcome(other.wait({ timeoutMs: 0 }))).toMatchObject({
         code: 'WAIT_TIMEOUT',
-        message: expect.stringContaining('1 of 2') as unknown,
+        message: expect.stringMatching(/ 1\D+2\b/) as unknown,
       });
       expect(await outcome(other.wait({ timeoutMs: 30 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
       await untilGone();
@@ -122,7 +122,7 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
       await untilIn(1);
       expect(await outcome(stage.other.cyclicBarrier(place, { parties: 3 }).wait())).toMatchObject({
         code: 'CONFLICT',
-        message: expect.stringContaining('2 parties') as unknown,
+        message: expect.stringMatching(/ 2\b.* 3\b| 3\b.* 2\b/) as unknown,
       });
       await untilIn(1);
       await other.wait();

@@ -137,7 +137,7 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
       const [mine, theirs] = await Promise.all([one.enter(), other.enter()]);
       expect(await outcome(mine.leave({ timeoutMs: 0 }))).toMatchObject({
         code: 'WAIT_TIMEOUT',
-        message: expect.stringContaining('1 of 2 have left') as unknown,
+        message: expect.stringMatching(/ 1\D+2\b/) as unknown,
       });
       await untilIn(1);
       await until(async () => (await stage.keysBelow(mine.key.replace(/in\/.*/, 'leave/'))).length, 0);

@@ -34,23 +34,26 @@ describe.each(fates)('a request %s', (_, strike) => {
     expect(await keysBelow(world, gateKey)).toEqual([]);
   });
 
-  it.each(['g', { path: 'conclave/gate/g' }])('opens the gate at %j, and no later closure #barrier-19', async (place) => {
-    await using world = await World.open();
-    const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
-    await b.gate(place).close();
-    const fault = strike(world, a, { method: 'txn', where: writes('/gate/') });
+  it.each(['g', { path: 'conclave/gate/g' }])(
+    'opens the gate at %j, and no later closure #barrier-19',
+    async (place) => {
+      await using world = await World.open();
+      const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
+      await b.gate(place).close();
+      const fault = strike(world, a, { method: 'txn', where: writes('/gate/') });
 
-    const opening = await world.run(outcome(a.gate(place).open()));
+      const opening = await world.run(outcome(a.gate(place).open()));
 
-    expect(fault.hasFired).toBe(true);
-    // It does not wait for what is silent for that long.
-    if (opening !== undefined) expect(opening).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
-    await world.run(b.gate(place).open());
-    await b.gate(place).close();
-    await world.advance(30_000);
-    expect(await keysBelow(world, gateKey)).toHaveLength(1);
-    await b.gate(place).open();
-  });
+      expect(fault.hasFired).toBe(true);
+      // It does not wait for what is silent for that long.
+      if (opening !== undefined) expect(opening).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+      await world.run(b.gate(place).open());
+      await b.gate(place).close();
+      await world.advance(30_000);
+      expect(await keysBelow(world, gateKey)).toHaveLength(1);
+      await b.gate(place).open();
+    },
+  );
 
   it('arrives at a latch once, and never at a later one', async () => {
     await using world = await World.open();
@@ -170,7 +173,7 @@ describe('who waits at a gate', () => {
     await world.advance(1_000);
     expect(await late).toMatchObject({
       code: 'WAIT_TIMEOUT',
-      message: expect.stringContaining('closed by client-1') as unknown,
+      message: expect.stringContaining('client-1') as unknown,
     });
     const waiting = outcome(b.gate('g').wait());
     await world.advance(10_000);

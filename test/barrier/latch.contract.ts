@@ -29,7 +29,7 @@ export function latchContract(start: () => Promise<Backend>): void {
       expect(await other.remaining()).toBe(1);
       expect(await outcome(one.wait({ timeoutMs: 0 }))).toMatchObject({
         code: 'WAIT_TIMEOUT',
-        message: expect.stringContaining('2 of 3') as unknown,
+        message: expect.stringMatching(/ 2\D+3\b/) as unknown,
       });
       expect(order.seen).toEqual([]);
 

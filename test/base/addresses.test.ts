@@ -43,12 +43,12 @@ it.each(['" memory: "', ['MEMORY:']])(
 );
 
 it.each([
-  ['localhost', '"http://localhost" has no port, which is 2379 as a rule: expected host:port'],
-  ['http://me:secret@a:1', '"http://...@a:1" is no address: expected host:port, http(s)://host:port'],
-  ['redis://a:1', '"redis://a:1" is no address'],
-  ['', 'endpoints must not be empty: name at least one, such as http://127.0.0.1:2379'],
-  [[undefined], 'endpoints must be a string, or an array of strings'],
-])('connect({ endpoints: %j }) is refused: %s', async (endpoints, message) => {
+  ['localhost', /"http:\/\/localhost".*2379/],
+  ['http://me:secret@a:1', /^(?!.*secret).*"http:\/\/\.\.\.@a:1"/],
+  ['redis://a:1', /"redis:\/\/a:1"/],
+  ['', /endpoints.*http:\/\/127\.0\.0\.1:2379/],
+  [[undefined], /endpoints.*string/],
+])('connect({ endpoints: %j }) is refused', async (endpoints, message) => {
   const refusal = connect({ endpoints: endpoints as string });
   await expect(refusal).rejects.toThrow(TypeError);
   await expect(refusal).rejects.toThrow(message);

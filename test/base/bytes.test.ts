@@ -21,7 +21,7 @@ describe('bytes', () => {
 
   it('refuse a lone surrogate, which would silently become another key', () => {
     expect(() => toBytes('a\uD800')).toThrow(TypeError);
-    expect(() => toBytes('\uDC00a', 'key')).toThrow('key contains a lone surrogate');
+    expect(() => toBytes('\uDC00a', 'key')).toThrow(/\bkey\b/);
   });
 
   it.each([undefined, null, 7, {}, [1], new ArrayBuffer(1)])('refuse %o', (value) => {

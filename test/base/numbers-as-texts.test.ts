@@ -48,7 +48,7 @@ const calls: Record<string, () => unknown> = {
 };
 
 it.each(Object.entries(calls))('%s says that "5000" is a text', async (_name, call) => {
-  await expect((async () => call())()).rejects.toThrow(
-    /^(?!.*Unavailable).*must be a number, not the text "5000"/,
-  );
+  const result = (async () => call())();
+  await expect(result).rejects.toThrow(TypeError);
+  await expect(result).rejects.toThrow('"5000"');
 });

@@ -11,12 +11,12 @@ it.each([
 });
 
 it.each([
-  [0, {}, 'count must be a whole number, 1 or more; got 0'],
-  [1.5, {}, 'got 1.5'],
-  [NaN, {}, 'got NaN'],
-  [Infinity, {}, 'got Infinity'],
-  [2 ** 53, {}, 'got 9007199254740992'],
-  [8, { max: 7 }, 'count must be a whole number from 1 to 7; got 8'],
+  [0, {}, /count.* 1\b.* 0$/],
+  [1.5, {}, /count.* 1\.5/],
+  [NaN, {}, /count.* NaN/],
+  [Infinity, {}, /count.* Infinity/],
+  [2 ** 53, {}, /count.* 9007199254740992/],
+  [8, { max: 7 }, /count.* 1\b.* 7\b.* 8$/],
 ])('refuses %d with the bounds %o', (value, bounds, message) => {
   expect(() => checkWholeNumber(value, 'count', bounds)).toThrow(RangeError);
   expect(() => checkWholeNumber(value, 'count', bounds)).toThrow(message);

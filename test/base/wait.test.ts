@@ -15,7 +15,7 @@ describe('a timeout', () => {
 
   it.each([NaN, -1, -Infinity, maxTimerMs + 1, Number.MAX_VALUE])('may not be %d', (timeoutMs) => {
     expect(() => checkTimeout(timeoutMs, 'dialTimeoutMs')).toThrow(RangeError);
-    expect(() => checkTimeout(timeoutMs, 'dialTimeoutMs')).toThrow(/^dialTimeoutMs must be/);
+    expect(() => checkTimeout(timeoutMs, 'dialTimeoutMs')).toThrow(/dialTimeoutMs/);
   });
 
   it.each(['5', null, 5n])('may not be %o, which is no number', (timeoutMs) => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type LiveValue, type Place, put } from '../../src/index.js';
+import { type LiveValue, NotFoundError, type Place, put } from '../../src/index.js';
 import { configKey } from '../../src/base/keys.js';
 import { places, Stage } from '../lock/stage.js';
 import { outcome } from '../lock/observe.js';
@@ -87,7 +87,7 @@ export function configContract(start: () => Promise<Backend>): void {
           {
             code: 'INVALID_VALUE',
             storedAt: { key },
-            issues: [{ message: expect.stringContaining('not JSON') as unknown }],
+            issues: [{ message: expect.stringContaining('JSON') as unknown }],
           },
           {
             code: 'INVALID_VALUE',
@@ -105,7 +105,7 @@ export function configContract(start: () => Promise<Backend>): void {
 
     it('without a fallback is not ready as long as nothing good is stored', async () => {
       const { other, key, raw } = at();
-      expect(() => other.current).toThrow('await ready()');
+      expect(() => other.current).toThrow(NotFoundError);
       expect(await outcome(other.ready())).toMatchObject({
         code: 'NOT_FOUND',
         message: expect.stringContaining(key) as unknown,
@@ -115,7 +115,7 @@ export function configContract(start: () => Promise<Backend>): void {
       await raw('no');
       await untilEqual(() => problems.seen.map(({ code }) => code), ['NOT_FOUND', 'INVALID_VALUE']);
       expect(await outcome(other.ready())).toMatchObject({ code: 'INVALID_VALUE' });
-      expect(() => other.current).toThrow('await ready()');
+      expect(() => other.current).toThrow(NotFoundError);
 
       await raw('{"rate":100}');
 

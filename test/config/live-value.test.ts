@@ -255,11 +255,15 @@ describe('a live value', () => {
     await using world = await World.open();
     const client = await world.client();
     const bad = { rate: 'x' } as never;
-    expect(() => client.config('c', { schema: limits, fallback: bad })).toThrow('the fallback of config "c"');
+    const invalidFallback = expect.objectContaining({
+      code: 'INVALID_VALUE',
+      message: expect.stringContaining('fallback') as unknown,
+    }) as Error;
+    expect(() => client.config('c', { schema: limits, fallback: bad })).toThrow(invalidFallback);
     const later = client.config('c', { schema: limitsLater, fallback: bad });
     expect(await outcome(later.ready())).toMatchObject({ code: 'INVALID_VALUE' });
     expect(await outcome(later.changes().next())).toMatchObject({ code: 'INVALID_VALUE' });
-    expect(() => later.current).toThrow('the fallback of config "c"');
+    expect(() => later.current).toThrow(invalidFallback);
     const good = client.config('c', { schema: limitsLater, fallback: { rate: 1 } });
     await good.ready();
     expect(good.current).toEqual({ rate: 1, burst: 1 });

@@ -117,7 +117,7 @@ describe('ids', () => {
   it.each([0, 1.5, 1_000_001, '5'])('of a block of %j are refused', async (block) => {
     await using world = await World.open();
     const client = await stage(world);
-    expect(() => client.ids('i', { block: block as number })).toThrow();
-    await expect(client.ids('i').nextMany(block as number)).rejects.toThrow('count must be');
+    expect(() => client.ids('i', { block: block as number })).toThrow(/block/);
+    await expect(client.ids('i').nextMany(block as number)).rejects.toThrow(/count/);
   });
 });

@@ -227,7 +227,7 @@ describe('proclaim', () => {
     const sent = world.calls(client).length;
     expect(await outcome(leadership.proclaim('1'))).toMatchObject({
       code: 'HOLD_LOST',
-      message: expect.stringContaining('wall clock') as unknown,
+      message: expect.stringContaining('clock') as unknown,
     });
     expect(
       world

@@ -241,7 +241,7 @@ describe.each(ends)('a transaction whose session %s while its outcome is open', 
     const error = await world.run(doing);
 
     expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
-    expect(error).toMatchObject({ message: expect.stringContaining('compacted') as unknown });
+    expect(error).toMatchObject({ message: expect.stringMatching(/compact/) as unknown });
   });
 });
 

@@ -17,7 +17,7 @@ describe('connect', () => {
     await using conclave = await untyped('memory:', { namespace: 'shop', password: 'secret' });
     expect((await conclave.mutex('m').acquire()).key).toMatch(/^conclave\//);
     expect(warn).toHaveBeenCalledExactlyOnceWith(
-      'connect takes one argument, and ignores namespace, password in its second: write connect({ endpoints, namespace, password })',
+      expect.stringMatching(/^(?!.*(shop|secret)).*namespace, password/),
       'ConclaveWarning',
     );
   });
@@ -36,7 +36,7 @@ describe('connect', () => {
   ])('refuses %j with a TypeError of its own', async (target) => {
     expect(await outcome(connect(target as ConnectOptions))).toMatchObject({
       name: 'TypeError',
-      message: expect.stringMatching(/endpoint|target|expected|combined|namespace|holder/) as unknown,
+      message: expect.stringMatching(/endpoint|target|host:port|namespace|holder/) as unknown,
     });
   });
 
@@ -61,7 +61,8 @@ describe('before anything is sent', () => {
     await using world = await World.open();
     const client = await world.client();
 
-    expect(() => client.mutex(place as Place)).toThrow(/expected a name, or { path }/);
+    expect(() => client.mutex(place as Place)).toThrow(TypeError);
+    expect(() => client.mutex(place as Place)).toThrow('{ path }');
   });
 
   it('run refuses what is no function', async () => {
@@ -88,7 +89,7 @@ describe('before anything is sent', () => {
 
     expect(await outcome(client.list(options as object).next())).toMatchObject({
       name: 'TypeError',
-      message: expect.stringMatching(/^list: .*option/) as unknown,
+      message: expect.stringMatching(/list.*\bkind\b/) as unknown,
     });
   });
 
@@ -114,14 +115,14 @@ describe('before anything is sent', () => {
   });
 
   it.each([
-    [{ kind: 'lock' }, /kind must be one of mutex/],
+    [{ kind: 'lock' }, /kind.*mutex/],
     [{ kind: 'toString' }, /kind/],
     [{ place: '' }, /name/],
     [{ place: { path: '' } }, /path/],
     [{ options: null }, /options/],
     [{ options: { reason: 5 } }, /reason/],
     [{ options: { reason: ' ' } }, /reason/],
-    [{ options: { reason: 'x', deadline: 5 } }, /unknown option "deadline"/],
+    [{ options: { reason: 'x', deadline: 5 } }, /"deadline"/],
   ])('requestRelease and forceRelease refuse %j', async (given, message) => {
     await using world = await World.open();
     const client = await world.client();

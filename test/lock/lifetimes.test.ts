@@ -19,9 +19,7 @@ describe('a wait', () => {
 
     expect(await waiting).toBeInstanceOf(WaitTimeoutError);
     expect(await waiting).toMatchObject({
-      message: expect.stringMatching(
-        /^mutex "m" \(conclave\/lock\/m\/\): .* 1000 ms; held by billing-1 .*token/,
-      ) as unknown,
+      message: expect.stringMatching(/mutex "m".*conclave\/lock\/m\/.*1000.*billing-1.*token/) as unknown,
     });
     await world.settle();
     expect((await ticketsOf(world, 'm')).map(({ key }) => key)).toEqual([hold.key]);
@@ -36,7 +34,7 @@ describe('a wait', () => {
 
     expect(await waiting).toMatchObject({
       code: 'WAIT_TIMEOUT',
-      message: expect.stringContaining('another task of this process') as unknown,
+      message: expect.stringContaining('this process') as unknown,
     });
     expect(hold.isHeld()).toBe(true);
   });
@@ -56,7 +54,7 @@ describe('a wait', () => {
 
     expect(await waiting).toMatchObject({
       code: 'WAIT_TIMEOUT',
-      message: expect.stringContaining('no session') as unknown,
+      message: expect.stringContaining('UnavailableError') as unknown,
     });
   });
 

@@ -195,7 +195,7 @@ describe('a lock delay', () => {
 
     expect(await waiting).toMatchObject({
       code: 'WAIT_TIMEOUT',
-      message: expect.stringContaining(`the last holder (${key}) has not given it back`) as unknown,
+      message: expect.stringMatching(`${key}.* ${lockDelayMs}`) as unknown,
     });
     await world.advance(0);
     expect(await tickets(world)).toEqual([]);

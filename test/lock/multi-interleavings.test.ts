@@ -206,7 +206,7 @@ describe('a waiter for many', () => {
 
     expect(await waiting).toMatchObject({
       code: 'WAIT_TIMEOUT',
-      message: expect.stringMatching(/mutex "b" is held by billing-1/) as unknown,
+      message: expect.stringMatching(/mutex "b"[^"]*billing-1/) as unknown,
     });
     expect(hold.isHeld()).toBe(true);
   });

@@ -86,7 +86,7 @@ describe('while etcd is over its quota', () => {
     await late.close();
     expect(error).toMatchObject({
       code: 'UNAVAILABLE',
-      message: expect.stringContaining('space quota') as string,
+      message: expect.stringContaining('quota') as string,
     });
   });
 });

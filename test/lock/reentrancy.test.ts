@@ -396,8 +396,11 @@ describe('what stands in the same line', () => {
     const client = await world.client();
     const lock = client.rwLock('l');
     await lock.read.run(async () => {
-      await expect(lock.read.acquire()).rejects.toThrow('use `reentrant`');
-      await expect(lock.write.acquire()).rejects.toThrow('another mode');
+      await expect(lock.read.acquire()).rejects.toThrow(/reentrant/);
+      expect(await outcome(lock.write.acquire())).toMatchObject({
+        code: 'ALREADY_HELD',
+        message: expect.not.stringContaining('reentrant') as unknown,
+      });
     });
   });
 

@@ -286,7 +286,7 @@ describe('shards', () => {
     await world.advance(1_000);
     expect(await worker.ended).toMatchObject({
       code: 'CONFLICT',
-      message: expect.stringMatching(/newer version/) as unknown,
+      message: expect.stringMatching(/conclave\/shards\/g.* 2\b/) as unknown,
     });
   });
 });

@@ -97,7 +97,7 @@ describe('a rate limiter', () => {
     const limiter = idle.rateLimiter('api', { max: 4, perMs: 60_000 });
     expect(await limiter.tryTake()).toBe(true);
     expect(await limiter.tryTake()).toBe(false);
-    await expect(limiter.take({ timeoutMs: 0 })).rejects.toThrow(/the rate is used up/);
+    await expect(limiter.take({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
     const at = world.now();
     await world.run(limiter.take({ tokens: 4 }), { limitMs: 100_000 });
     expect(world.now() - at).toBeGreaterThanOrEqual(60_000);
@@ -160,15 +160,16 @@ describe('a rate limiter', () => {
   });
 
   it.each([
-    [{ max: 0, perMs: 1_000 }, /max must be a whole number/],
-    [{ max: 1.5, perMs: 1_000 }, /max must be a whole number/],
-    [{ max: 1, perMs: 0 }, /perMs must be from 1/],
-    [{ max: 1, perMs: Infinity }, /perMs must be from 1/],
-    [{ max: 1 }, /perMs must be a number/],
-    [{ max: 1, perMs: 1, per: 1 }, /unknown option "per"/],
-  ])('refuses %j', async (wrong, message) => {
+    [{ max: 0, perMs: 1_000 }, RangeError, /max/],
+    [{ max: 1.5, perMs: 1_000 }, RangeError, /max/],
+    [{ max: 1, perMs: 0 }, RangeError, /perMs/],
+    [{ max: 1, perMs: Infinity }, RangeError, /perMs/],
+    [{ max: 1 }, TypeError, /perMs/],
+    [{ max: 1, perMs: 1, per: 1 }, TypeError, /"per"/],
+  ])('refuses %j', async (wrong, type, message) => {
     await using world = await World.open();
     const client = await world.client();
+    expect(() => client.rateLimiter('api', wrong as Rate)).toThrow(type);
     expect(() => client.rateLimiter('api', wrong as Rate)).toThrow(message);
   });
 
@@ -176,7 +177,9 @@ describe('a rate limiter', () => {
     await using world = await World.open();
     const client = await world.client();
     const limiter = client.rateLimiter('api', rate);
-    await expect(limiter.take({ tokens: 11 })).rejects.toThrow(/11 tokens are more than the 10/);
+    const taking = limiter.take({ tokens: 11 });
+    await expect(taking).rejects.toThrow(RangeError);
+    await expect(taking).rejects.toThrow(/\b11\b.*\b10\b|\b10\b.*\b11\b/);
     expect(world.calls(client)).toEqual([]);
   });
 });

@@ -20,6 +20,11 @@ async function failure(options: ConnectOptions): Promise<{ error: Error; afterMs
   throw new Error('it did not fail');
 }
 
+/** The message of the innermost cause, which has etcd's own text. */
+function rootCause(error: Error): string {
+  return error.cause instanceof Error ? rootCause(error.cause) : error.message;
+}
+
 describe('connect to where no etcd is', { timeout: guardMs }, () => {
   const dialTimeoutMs = 1_000;
 
@@ -71,7 +76,8 @@ describe('connect to where no etcd is', { timeout: guardMs }, () => {
     const patiently = { dialTimeoutMs, connectTimeoutMs: Infinity, onUnavailable: etcdIsBack };
     await using conclave = await connect({ endpoints: [proxy.endpoint], ...patiently });
     await conclave.mutex(randomUUID()).run(async () => {});
-    expect(said[0]).toMatch(/^cannot connect to http:.*ECONNREFUSED.* Is etcd running there\?$/);
+    expect(said[0]).toContain(proxy.endpoint);
+    expect(said[0]).toContain('ECONNREFUSED');
   });
 
   // operations.md: upgrades
@@ -119,19 +125,22 @@ describe('on an etcd with users', { timeout: guardMs }, () => {
   ])('a wrong password is an AuthError that says so%s', async (_, options) => {
     const { error } = await failure({ ...login(), ...options, password: 'wrong' });
     expect(error).toMatchObject({ code: 'AUTH' });
-    expect(error.message).toMatch(/wrong user name or password/);
+    expect(error.message).toMatch(/password/);
+    expect(rootCause(error)).toContain('authentication failed');
   });
 
   it('a missing login is an AuthError that says so', async () => {
     const { error } = await failure({ endpoints: cluster.endpoints, namespace });
     expect(error).toMatchObject({ code: 'AUTH' });
-    expect(error.message).toMatch(/user name and password/);
+    expect(error.message).toMatch(/password/);
+    expect(rootCause(error)).toContain('user name is empty');
   });
 
   it('a role that does not cover the namespace is an AuthError that says so', async () => {
     const { error } = await failure({ ...login(), namespace: 'services/billing2' });
     expect(error).toMatchObject({ code: 'AUTH' });
-    expect(error.message).toMatch(/permission denied/);
+    expect(error.message).toMatch(/permission/);
+    expect(rootCause(error)).toContain('permission denied');
   });
 
   it('a role limited to the namespace can lock, wait, be handed over and unlock', async () => {

@@ -19,7 +19,7 @@ describe('connect while no member answers', () => {
     world.partition(peer, { refuses: true });
     const said: string[] = [];
     const onUnavailable = ({ code, message }: UnavailableError): void => {
-      said.push(`${world.now()} ${code} ${message.split(':')[0] ?? ''}`);
+      said.push(`${world.now()} ${code} ${message}`);
     };
     const ending = firstAnswer(conclave, { runtime, dialTimeoutMs: 5_000, onUnavailable, ...options })
       .then(() => 'answered')
@@ -33,7 +33,7 @@ describe('connect while no member answers', () => {
     const { peer, ending, said } = start(world, { connectTimeoutMs: Infinity });
     await world.advance(600_000);
     expect(said.slice(0, 2)).toEqual([
-      expect.stringMatching(/^50\d\d UNAVAILABLE cannot connect to member-1, member-2, member-3$/),
+      expect.stringMatching(/^50\d\d UNAVAILABLE .*member-1, member-2, member-3/),
       expect.stringMatching(/^100\d\d UNAVAILABLE/),
     ]);
     expect(said.length).toBeGreaterThan(115);
@@ -76,12 +76,14 @@ describe('connect while no member answers', () => {
 });
 
 it.each([
-  [{ connectTimeoutMs: -1 }, 'connectTimeoutMs must be 0 or more'],
-  [{ connectTimeoutMs: '60000' }, 'connectTimeoutMs must be a number'],
-  [{ signal: new AbortController() }, 'signal must be an AbortSignal'],
-  [{ onUnavailable: 'log' }, 'onUnavailable must be a function'],
-])('connect refuses %o', async (bad, why) => {
-  await expect(connect({ endpoints: ['memory:'], ...(bad as ConnectOptions) })).rejects.toThrow(why);
+  [{ connectTimeoutMs: -1 }, RangeError, /connectTimeoutMs/],
+  [{ connectTimeoutMs: '60000' }, TypeError, /connectTimeoutMs/],
+  [{ signal: new AbortController() }, TypeError, /signal.*AbortSignal/],
+  [{ onUnavailable: 'log' }, TypeError, /onUnavailable/],
+])('connect refuses %o', async (bad, type, message) => {
+  const connecting = connect({ endpoints: ['memory:'], ...(bad as ConnectOptions) });
+  await expect(connecting).rejects.toThrow(type);
+  await expect(connecting).rejects.toThrow(message);
 });
 
 describe('connect to the embedded engine', () => {

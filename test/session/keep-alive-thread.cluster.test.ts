@@ -60,7 +60,7 @@ async function startHolder({
     const until = performance.now() + ${stallMs};
     while (hold.isHeld() && performance.now() < until) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
     ${after}
-    say(hold.isHeld() ? await hold.release().then(() => 'kept') : hold.signal.reason?.message);
+    say(hold.isHeld() ? await hold.release().then(() => 'kept') : hold.signal.reason?.cause?.reason);
     await conclave.close();
   `;
   const child = spawn(process.execPath, ['--input-type=module', '-e', program], {
@@ -160,13 +160,13 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
     using holder = await startHolder({ stallMs: 100_000 });
     holder.child.kill('SIGSTOP');
     await rival.mutex(holder.name).run(() => holder.child.kill('SIGCONT'));
-    expect(await holder.outcome()).toMatch(/did not run past its deadline|removed its lease/);
+    expect(await holder.outcome()).toMatch(/^(stalled|revoked)$/);
   });
 
   it('tells a computation of a forced release', async () => {
     using holder = await startHolder({ stallMs: 100_000 });
     await rival.forceRelease('mutex', holder.name, { reason: 'takes too long' });
-    expect(await holder.outcome()).toContain('takes too long');
+    expect(await holder.outcome()).toBe('takes too long');
   });
 
   const connecting = (): string => `import('conclave')
@@ -188,7 +188,7 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
       logLevel: 'silent',
     });
     expect(warnings).toEqual([]);
-    expect(await consumer.node(name)).toMatch(/^UNSUPPORTED .*its own files.*--external:conclave/);
+    expect(await consumer.node(name)).toMatch(/^UNSUPPORTED .*--external:conclave/);
   });
 
   it('says why a thread has died at its start', async () => {

@@ -169,7 +169,7 @@ it('a process that hangs loses its lock after maxStallMs, however often it looks
   const next = rival.mutex('m').acquire();
   while (hold.isHeld() && world.now() < 100_000) await compute(250);
   expect(world.now()).toBe(91_000);
-  expectLoss({ reason: 'stalled', message: expect.stringContaining('maxStallMs (90000 ms)') as string });
+  expectLoss({ reason: 'stalled', message: expect.stringMatching(/maxStallMs.*90000/) as string });
   await compute(600);
   expect(await stands(hold)).toBe(true);
   await (await world.run(next, { limitMs: 3_000 })).release();
@@ -246,7 +246,7 @@ describe('in the middle of a computation a holder', () => {
   it('knows within 10 s that its ticket was deleted by hand #session-15', async () => {
     await world.store.remove(hold.key);
     await compute(10_000);
-    expectLoss({ message: expect.stringContaining('removed by somebody else') as string });
+    expectLoss({ message: expect.stringContaining(hold.key) as string });
   });
 
   it('whose thread dies has lost before the lease ends', async () => {
@@ -365,17 +365,20 @@ describe('renewals, in the orders in which two threads may hear of a new term,',
   });
 });
 
-it.each<[object, RegExp]>([
-  [{ keepAlive: true }, /keepAlive must be 'main' or 'thread'/],
-  [{ maxStallMs: 60_000 }, /maxStallMs needs keepAlive: 'thread'/],
-  [{ ...options, maxStallMs: '60s' }, /maxStallMs must be a number/],
-  [{ ...options, maxStallMs: 60 }, /maxStallMs must be from 1000/],
-  [{ ...options, maxStallMs: Infinity }, /maxStallMs must be/],
-  [{ ...options, maxStallMs: NaN }, /maxStallMs must be/],
-  [{ ...options, runtime: {} }, /cannot be combined with runtime/],
-  [options, /cannot work on "memory:"/],
-])('connect refuses %o', async (wrong: ConnectOptions, message) => {
-  await expect(connect({ endpoints: 'memory:', ...wrong })).rejects.toThrow(message);
+it.each<[object, string, RegExp]>([
+  [{ keepAlive: true }, 'TypeError', /keepAlive.*'main'.*'thread'/],
+  [{ maxStallMs: 60_000 }, 'TypeError', /maxStallMs.*keepAlive/],
+  [{ ...options, maxStallMs: '60s' }, 'TypeError', /maxStallMs.*60s/],
+  [{ ...options, maxStallMs: 60 }, 'RangeError', /maxStallMs.*1000/],
+  [{ ...options, maxStallMs: Infinity }, 'RangeError', /maxStallMs/],
+  [{ ...options, maxStallMs: NaN }, 'RangeError', /maxStallMs/],
+  [{ ...options, runtime: {} }, 'TypeError', /keepAlive.*runtime/],
+  [options, 'UnsupportedError', /keepAlive.*memory:/],
+])('connect refuses %o', async (wrong: ConnectOptions, name, message) => {
+  await expect(connect({ endpoints: 'memory:', ...wrong })).rejects.toMatchObject({
+    name,
+    message: expect.stringMatching(message) as unknown,
+  });
 });
 
 it('finds a forced release of which the thread tells in the middle of a look', async () => {

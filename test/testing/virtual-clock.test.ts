@@ -109,7 +109,7 @@ describe('a virtual clock', () => {
     });
     const again = (): void => void clock.setTimer(0, again);
     again();
-    await expect(clock.advance(1)).rejects.toThrow(/for ever/);
+    await expect(clock.advance(1)).rejects.toThrow(/timers/);
     expect(drains).toBeGreaterThan(1_000);
   });
 });

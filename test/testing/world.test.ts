@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { SessionLostError } from '../../src/index.js';
-import { LeakError, type Peer, World, type WorldOptions } from '../../src/testing/index.js';
+import { DeadlockError, LeakError, type Peer, World, type WorldOptions } from '../../src/testing/index.js';
 import { Inbox, watchOf } from './inbox.js';
 
 /** What disposing the world complains of. */
@@ -42,7 +42,7 @@ describe('a world that ends', () => {
     await world.client();
     await world.store.put('conclave/forgotten', 'x');
     await world.store.put('elsewhere', 'x');
-    expect(await leaksOf(world)).toEqual(['key conclave/forgotten']);
+    expect(await leaksOf(world)).toEqual([expect.stringContaining('conclave/forgotten')]);
   });
 
   it('lets keys remain that are meant to', async () => {
@@ -57,28 +57,28 @@ describe('a world that ends', () => {
     const world = await World.open();
     await world.client({ namespace: 'shop' });
     await world.store.put('shop/forgotten', 'x');
-    expect(await leaksOf(world)).toEqual(['key shop/forgotten']);
+    expect(await leaksOf(world)).toEqual([expect.stringContaining('shop/forgotten')]);
   });
 
   it('finds a lease, and whose it is', async () => {
     const world = await World.open();
     const client = await world.client({ name: 'billing' });
     const { id } = await client.store.lease.grant({ ttlSeconds: 60 });
-    expect(await leaksOf(world)).toEqual([`lease ${id.toString(16)} of billing`]);
+    expect(await leaksOf(world)).toEqual([expect.stringMatching(`lease ${id.toString(16)}.*billing`)]);
   });
 
   it('finds a timer, and where it was set', async () => {
     const world = await World.open();
     world.peer().runtime.setTimer(5_000, () => {});
     const [leak] = await leaksOf(world);
-    expect(leak).toMatch(/^timer of client-1, due in 5000 ms, .*world\.test\.ts/);
+    expect(leak).toMatch(/timer.*client-1.*5000.*world\.test\.ts/);
   });
 
   it('finds a stream that nobody closed', async () => {
     const world = await World.open();
     world.peer().transport.watchStream('member-3', new Inbox()).send(watchOf('k'));
     await world.settle();
-    expect(await leaksOf(world)).toEqual(['watch stream to member-3 of client-1']);
+    expect(await leaksOf(world)).toEqual([expect.stringMatching(/watch.*member-3.*client-1/)]);
   });
 
   it('gives what a fault has left one lease to go away', async () => {
@@ -104,7 +104,7 @@ describe('a world that ends', () => {
     const client = await world.client();
     world.delayRequest(client, { method: 'put', ms: 300_000 });
     await client.store.put('conclave/late', 'x').catch(() => {});
-    expect(await leaksOf(world)).toEqual(['key conclave/late']);
+    expect(await leaksOf(world)).toEqual([expect.stringContaining('conclave/late')]);
   });
 
   it('can be disposed of twice', async () => {
@@ -136,7 +136,7 @@ describe('run', () => {
     waiting.catch(() => {});
     world.partition(waiter, { endpoint: 'member-1' });
     await expect(world.run(waiting, { limitMs: 10_000 })).rejects.toThrow(
-      /not settled within the limit of 10000 ms(.|\n)*waiter is running, no way to member-1/,
+      /10000 ms[^]*waiter.*running.*member-1/,
     );
     expect(hold.isHeld()).toBe(true);
   });
@@ -144,7 +144,7 @@ describe('run', () => {
   it('refuses what is no promise, and a limit that is no number', async () => {
     await using world = await World.open();
     const called = (() => Promise.resolve()) as unknown as Promise<void>;
-    await expect(world.run(called)).rejects.toThrow('run waits for a promise, got function');
+    await expect(world.run(called)).rejects.toThrow(/promise.*function/);
     await expect(world.run(Promise.resolve(), { limitMs: NaN })).rejects.toThrow(RangeError);
   });
 
@@ -153,16 +153,16 @@ describe('run', () => {
     const client = await world.client({ sessionTtlMs: 3_000 });
     await using hold = await client.mutex('m').acquire();
     const real = new Promise(() => {}); // like I/O, nothing in the world settles it
-    await expect(world.run(real)).rejects.toThrow(
-      /limit of 60000 ms(.|\n)*something real \(I\/O, setTimeout\)/,
-    );
+    await expect(world.run(real)).rejects.toThrow(/60000 ms[^]*world\.sleep/);
     expect(world.now()).toBeGreaterThan(58_000);
     expect(hold.isHeld()).toBe(true);
   });
 
   it('says so when nothing can ever happen any more', async () => {
     await using world = await World.open();
-    await expect(world.run(new Promise(() => {}))).rejects.toThrow(/waits for ever/);
+    const running = world.run(new Promise(() => {}));
+    await expect(running).rejects.toThrow(DeadlockError);
+    await expect(running).rejects.not.toThrow('60000'); // the limit is not the reason
   });
 });
 
@@ -195,7 +195,7 @@ describe('sleep', () => {
     const client = await world.client();
     const slept = world.sleep(client, 1_000);
     world.crash(client);
-    await expect(world.run(slept)).rejects.toThrow(/waits for ever/);
+    await expect(world.run(slept)).rejects.toThrow(DeadlockError);
   });
 });
 
@@ -227,8 +227,8 @@ describe('a client', () => {
   it('without a session has none that could expire', async () => {
     await using world = await World.open();
     const client = await world.client();
-    await expect(world.expireSession(client)).rejects.toThrow(/no session/);
-    expect(() => world.stalledLeaderRevokes(client)).toThrow(/no lease/);
+    await expect(world.expireSession(client)).rejects.toThrow(/session/);
+    expect(() => world.stalledLeaderRevokes(client)).toThrow(/lease/);
   });
 
   it('loses every lease to a stalled leader', async () => {

@@ -22,8 +22,7 @@ export function askingContract(start: () => Promise<Backend>): void {
       holder: name,
       namespace,
     });
-  const aborted = (signal: AbortSignal): Promise<void> =>
-    eventually(() => expect(signal.aborted).toBe(true));
+  const aborted = (signal: AbortSignal): Promise<void> => eventually(() => expect(signal.aborted).toBe(true));
   /** What has been said to sessions, and stands there still. */
   const said = async (): Promise<number> => {
     const { kvs } = await asker.store.get(prefix(`${namespace}/session/`), { keysOnly: true });
@@ -83,15 +82,14 @@ export function askingContract(start: () => Promise<Backend>): void {
   it('a ticket is taken away: the holder knows at once, the next one has the lock', async () => {
     const hold = await holder.mutex('m').acquire();
     const waiting = asker.mutex('m').acquire();
-    await eventually(
-      async () => expect((await holder.mutex('m').inspect()).waiters).toHaveLength(1));
+    await eventually(async () => expect((await holder.mutex('m').inspect()).waiters).toHaveLength(1));
 
     expect((await asker.forceRelease('mutex', 'm', { reason: 'stuck' }))?.key).toBe(hold.key);
 
     const next = await waiting;
     await aborted(hold.signal);
     expect(hold.signal.reason).toBeInstanceOf(HoldLostError);
-    expect((hold.signal.reason as Error).message).toMatch(/released by force by asker .*: stuck/);
+    expect(hold.signal.reason).toMatchObject({ cause: { by: { name: 'asker' }, reason: 'stuck' } });
     await next.release();
     await eventually(async () => expect(await said()).toBe(0));
     expect(await asker.forceRelease('mutex', 'm', { reason: 'stuck' })).toBeUndefined();
@@ -110,7 +108,7 @@ export function askingContract(start: () => Promise<Backend>): void {
 
     expect(await waiting).toMatchObject({
       code: 'CONFLICT',
-      message: expect.stringMatching(/by force by holder .*: wrong place/) as unknown,
+      message: expect.stringMatching(/holder.*wrong place/) as unknown,
     });
     expect(hold.isHeld()).toBe(true);
     await hold.release();

@@ -25,9 +25,7 @@ describe('a holder that is asked', () => {
       by: { name: 'asker' },
       reason: 'deploy',
       deadlineMs: 10_000,
-      message: expect.stringMatching(
-        /asked for by asker \(.*\): deploy; wanted by 2023-11-14T.*Z$/,
-      ) as unknown,
+      message: expect.stringMatching(/asker.*deploy.*2023-11-14T.*Z/) as unknown,
     });
     expect([hold.isHeld(), hold.signal.aborted]).toEqual([true, false]);
   });
@@ -39,7 +37,7 @@ describe('a holder that is asked', () => {
     await asker.requestRelease('mutex', 'm', { reason: 'deploy', deadlineMs: Infinity });
     await world.settle();
     const { deadlineMs, message } = hold.releaseRequested.reason as ReleaseRequest;
-    expect([deadlineMs, message]).toEqual([undefined, expect.stringMatching(/: deploy$/)]);
+    expect([deadlineMs, message]).toEqual([undefined, expect.stringMatching(/deploy\D*$/)]);
   });
 
   it('is told of the first request, and not of those after it', async () => {
@@ -326,7 +324,7 @@ describe('a request', () => {
     const refused = await outcome(asker.requestRelease('mutex', { path: '/raw' }, please));
     expect(refused).toBeInstanceOf(UnsupportedError);
     expect(refused).toMatchObject({
-      message: expect.stringMatching(/\/raw\/694d .*forceRelease/) as unknown,
+      message: expect.stringMatching(/\/raw\/694d\b.*forceRelease/) as unknown,
     });
 
     await using hold = await holder.rwLock('l').read.acquire();
