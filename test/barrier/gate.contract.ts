@@ -18,9 +18,9 @@ export function gateContract(start: () => Promise<Backend>): void {
 
     it('that nobody has closed is open', async () => {
       const { one, other } = at();
-      await one.wait({ timeoutMs: 0 });
+      await expect(one.wait({ timeoutMs: 0 })).resolves.toBeUndefined();
       await other.open(); // nothing happens
-      await other.wait();
+      await expect(other.wait({ timeoutMs: 0 })).resolves.toBeUndefined();
     });
 
     it('once closed holds up everybody, until somebody opens it', async () => {
@@ -53,6 +53,7 @@ export function gateContract(start: () => Promise<Backend>): void {
       const { one, other } = at();
       for (let i = 0; i < 3; i++) {
         await one.close();
+        expect(await outcome(other.wait({ timeoutMs: 0 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
         const waiting = other.wait();
         await one.open();
         await waiting;
@@ -64,7 +65,7 @@ export function gateContract(start: () => Promise<Backend>): void {
       const longer = typeof place === 'string' ? `${place}x` : { path: `${place.path}x` };
       const neighbour = stage.one.gate(longer);
       await neighbour.close();
-      await stage.other.gate(place).wait({ timeoutMs: 0 });
+      await expect(stage.other.gate(place).wait({ timeoutMs: 0 })).resolves.toBeUndefined();
       const { one, other } = at(place);
       await one.close();
       const waiting = other.wait();

@@ -226,7 +226,7 @@ describe('lead', () => {
     const leading = client.election('e').lead(() => {}, { signal: stop.signal, pauseMs: 60_000 });
     await world.advance(30_000);
     stop.abort('enough');
-    await leading;
+    await expect(world.run(leading, { limitMs: 0 })).resolves.toBeUndefined();
 
     const away = await world.client();
     world.partition(away);
@@ -234,7 +234,7 @@ describe('lead', () => {
     const trying = away.election('e').lead(() => {}, { signal: again.signal });
     await world.advance(90_000);
     again.abort('enough');
-    await trying;
+    await expect(world.run(trying, { limitMs: 0 })).resolves.toBeUndefined();
   });
 
   it('resolves when the abort comes with the loss of its session: what was asked for counts #election-9', async () => {

@@ -27,6 +27,15 @@ async function candidate(world: World, value: string, priority?: number): Promis
   return { client, crowned, stop };
 }
 
+/** Counts the writes to `key` from `revision` until it was deleted. */
+async function writesUntilDeleted(world: World, key: string, revision: bigint): Promise<number> {
+  for (let writes = 0; ; revision++) {
+    const [kv] = (await world.store.get(key, { revision })).kvs;
+    if (!kv) return writes;
+    if (kv.modRevision === revision) writes++;
+  }
+}
+
 async function keyOf(world: World, value: string): Promise<string> {
   const candidates = await (await world.client()).election('e').candidates();
   return candidates.find((each) => each.value === value)?.key ?? '';
@@ -393,10 +402,14 @@ describe('the note of a transfer', () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const [b, c] = [await candidate(world, 'b'), await candidate(world, 'c')];
-    world.dropReply(client, rewrite);
+    const { header } = await world.store.get(leadership.key);
+    const fault = world.dropReply(client, rewrite);
 
     await world.run(leadership.transferTo(await keyOf(world, 'c')));
 
+    expect(fault.hasFired).toBe(true);
+    expect(await writesUntilDeleted(world, leadership.key, header.revision + 1n)).toBe(1);
+    expect(await client.election('e').leader()).toMatchObject({ value: 'c' });
     await (await c.crowned).resign();
     await (await b.crowned).resign();
   });

@@ -89,11 +89,13 @@ describe('a path shared with etcdctl lock', { timeout: guardMs }, () => {
   it('is left by an etcdctl that was killed when its lease ends', async () => {
     const path = randomUUID();
     await using theirs = new EtcdctlLock(cluster.endpoints, 2, path);
-    await theirs.holds();
+    const key = await theirs.holds();
     const next = one.mutex({ path }).acquire();
     await untilWaiting(one.mutex({ path }), 1);
     await theirs[Symbol.asyncDispose]();
-    await (await next).release();
+    await using hold = await next;
+    expect(hold.isHeld()).toBe(true);
+    expect((await one.store.get(key)).count).toBe(0);
   });
 
   it('is held while the command of etcdctl runs, and its key and revision are the ticket', async () => {

@@ -126,7 +126,8 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     const waiting = watched(world, lockOf(client).acquire());
     await world.settle();
     await hold.release();
-    await (await waiting.promise).release();
+    await using next = await waiting.promise;
+    expect(next.fencingToken).toBeGreaterThan(hold.fencingToken);
   });
 
   it('does not concern others who ask at the same time', async () => {
@@ -416,11 +417,12 @@ describe('what stands in the same line', () => {
   it('another kind of lock of the same name is another lock', async () => {
     await using world = await World.open();
     const client = await world.client();
-    await client
+    const isHeld = await client
       .mutex('m')
       .run(() =>
         client.rwLock('m').write.run(() => client.semaphore('m', { limit: 1 }).run((hold) => hold.isHeld())),
       );
+    expect(isHeld).toBe(true);
   });
 
   it('permits: a callback that holds some is told, for it would wait for itself', async () => {

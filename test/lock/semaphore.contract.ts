@@ -105,7 +105,9 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
 
       await all.release();
 
-      for (const hold of await Promise.all(waiting)) await hold.release();
+      const holds = await Promise.all(waiting);
+      expect(holds.map((hold) => hold.isHeld())).toEqual([true, true, true]);
+      for (const hold of holds) await hold.release();
     });
 
     it('stores the limit, which holds for those who name none, also when nobody holds #lock-127', async () => {

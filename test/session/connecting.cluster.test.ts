@@ -90,7 +90,7 @@ describe('connect to where no etcd is', { timeout: guardMs }, () => {
     for (let i = 0; i < 3; i++) {
       const startedAt = performance.now();
       await using conclave = await connect({ endpoints });
-      await conclave.mutex(randomUUID()).run(async () => {});
+      expect(await conclave.mutex(randomUUID()).run((hold) => hold.isHeld())).toBe(true);
       figure('connected past dead and silent endpoints', performance.now() - startedAt);
     }
   });

@@ -109,8 +109,8 @@ describe('a world that ends', () => {
 
   it('can be disposed of twice', async () => {
     const world = await World.open();
-    await world[Symbol.asyncDispose]();
-    await world[Symbol.asyncDispose]();
+    expect(await leaksOf(world)).toEqual([]);
+    expect(await leaksOf(world)).toEqual([]);
   });
 });
 
