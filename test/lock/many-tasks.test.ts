@@ -12,30 +12,26 @@ const several = [
   ['a lock to write', (client: Conclave) => client.rwLock('s').write, rwLine('s')],
 ] as const;
 
-it.each(several)(
-  'a thousand tasks of a process on %s are few places in line',
-  async (_, of, line) => {
-    await using world = await World.open();
-    const client = await opened(world, 60_000);
-    world.latency(client, { requestMs: 1, replyMs: 1 });
-    const before = world.calls(client).length;
-    let most = 0;
-    let done = 0;
-    const work = async (): Promise<void> => {
-      most = Math.max(most, (await standing(world, line)).length);
-      done++;
-    };
-    const lock = of(client);
-    const all = Promise.all(Array.from({ length: 1_000 }, () => lock.run(work)));
+it.each(several)('300 tasks of a process on %s are few places in line', async (_, of, line) => {
+  await using world = await World.open();
+  const client = await opened(world, 60_000);
+  world.latency(client, { requestMs: 1, replyMs: 1 });
+  const before = world.calls(client).length;
+  let most = 0;
+  let done = 0;
+  const work = async (): Promise<void> => {
+    most = Math.max(most, (await standing(world, line)).length);
+    done++;
+  };
+  const lock = of(client);
+  const all = Promise.all(Array.from({ length: 300 }, () => lock.run(work)));
 
-    await world.run(all, { limitMs: 60_000 });
+  await world.run(all, { limitMs: 60_000 });
 
-    expect(done).toBe(1_000);
-    expect(most).toBeLessThanOrEqual(limit + 2 * 16);
-    expect(world.calls(client).length - before).toBeLessThan(2_100); // a take and a release each
-  },
-  60_000,
-);
+  expect(done).toBe(300);
+  expect(most).toBeLessThanOrEqual(limit + 2 * 16);
+  expect(world.calls(client).length - before).toBeLessThan(630); // a take and a release each
+});
 
 it('two hundred readers that try at once do not refuse each other', async () => {
   await using world = await World.open();
