@@ -1,16 +1,20 @@
 import { readAddresses } from './base/addresses.js';
+import { report } from './base/diagnostics.js';
 import { UnsupportedError } from './base/errors.js';
-import { type Runtime, systemRuntime } from './base/runtime.js';
+import { clockOriginMs, type Runtime, systemRuntime } from './base/runtime.js';
 import { checkOptions, raceSignal } from './base/wait.js';
 import { Conclave, type ConclaveOptions, type FoundationOptions } from './conclave.js';
 import type { EtcdTransportOptions } from './etcd/options.js';
+import { EtcdTransport } from './etcd/transport.js';
 import {
   checkFirstAnswerOptions,
   firstAnswer,
   type FirstAnswerOptions,
   firstAnswerOptions,
 } from './first-answer.js';
-import type { SharedEngine } from './memory/shared-engines.js';
+import { Engine } from './memory/engine.js';
+import { type SharedEngine, sharedEngines } from './memory/shared-engines.js';
+import { MemoryTransport } from './memory/transport.js';
 import { maxStallOf } from './session/keep-alive-options.js';
 import type { Transport } from './store/transport.js';
 import type { Launcher } from './thread/launcher.js';
@@ -84,13 +88,11 @@ function warnOfIgnored(second: unknown): void {
 
 async function connectEtcd(runtime: Runtime, options: ConnectOptions): Promise<Conclave> {
   const dialTimeoutMs = options.dialTimeoutMs ?? defaultDialTimeoutMs;
-  // Only here: a program on the embedded engine never loads gRPC. On a busy machine that takes seconds, which say nothing
-  // about the store: the time limit begins afterwards.
-  const { EtcdTransport } = await import('./etcd/transport.js');
   const settled = { ...options, runtime, dialTimeoutMs, keepsAlive: true };
   if (options.keepAlive !== 'thread') return opened(new EtcdTransport(settled), settled);
+  // Loaded lazily because it uses `import.meta`, which is a syntax error under Jest.
   const { Launcher } = await import('./thread/launcher.js').catch(refuseThread);
-  const launcher = new Launcher(settled);
+  const launcher = new Launcher(settled, { report, clockOriginMs });
   return opened(new EtcdTransport(launcher.options), settled, launcher);
 }
 
@@ -135,11 +137,6 @@ async function over(transport: Transport, options: FoundationOptions): Promise<C
 }
 
 async function connectMemory(target: string, runtime: Runtime, options: ConnectOptions): Promise<Conclave> {
-  const [{ Engine }, { MemoryTransport }, { sharedEngines }] = await Promise.all([
-    import('./memory/engine.js'),
-    import('./memory/transport.js'),
-    import('./memory/shared-engines.js'),
-  ]);
   const name = target.slice(memoryScheme.length);
   const engines = name === '' ? new Map<string, SharedEngine>() : sharedEngines();
   const shared = engines.get(name) ?? { engine: new Engine({ runtime, keptRevisions }), users: 0 };

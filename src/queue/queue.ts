@@ -29,6 +29,7 @@ import { NextJob } from './next-job.js';
 import { Permits } from './permits.js';
 import { prepareJob, type PreparedJob, splitForTransactions } from './prepare-job.js';
 import type { ProcessWorkOptions } from './processes/process-handler.js';
+import { workInProcesses } from './processes/work-in-processes.js';
 import {
   type CheckedQueueOptions,
   checkQueueOptions,
@@ -246,7 +247,6 @@ export class Queue<T = unknown> {
     const { rate } = options;
     const paced = rate === undefined ? receive : atRate(this.#parts, rate, receive);
     if (!(handler instanceof URL)) return work(this.#connection, title, paced, handler, options);
-    const { workInProcesses } = await import('./processes/work-in-processes.js');
     return workInProcesses(this.#connection, title, paced, handler, options);
   }
 

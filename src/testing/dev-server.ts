@@ -1,4 +1,4 @@
-import type { DevServer, DevServerOptions } from '../server/dev-server.js';
+import { DevServer, type DevServerOptions } from '../server/dev-server.js';
 
 export type { DevServer, DevServerOptions };
 
@@ -14,7 +14,5 @@ export type { DevServer, DevServerOptions };
  * @throws TypeError, RangeError for bad options; Node's own error if the port cannot be had
  */
 export async function devServer(options: DevServerOptions = {}): Promise<DevServer> {
-  // Only here: a World has no use for it.
-  const { DevServer } = await import('../server/dev-server.js');
   return DevServer.open(options);
 }

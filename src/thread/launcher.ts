@@ -1,6 +1,6 @@
 import { MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads';
-import { report } from '../base/diagnostics.js';
-import { clockOriginMs } from '../base/runtime.js';
+import type { report } from '../base/diagnostics.js';
+import type { clockOriginMs } from '../base/runtime.js';
 import type { EtcdTransportOptions } from '../etcd/options.js';
 import type { TlsOptions } from '../etcd/tls.js';
 import type { FromThread, KeeperSettings, Thread, ThreadListener } from '../session/thread-protocol.js';
@@ -8,18 +8,26 @@ import type { FromWorker, Secrets, WorkerData } from './worker-data.js';
 
 const secretNames = ['password', 'tls'] as const;
 
+/** Passed in, not imported: this module is loaded with `import()`, which can load a second copy of whatever it imports. */
+interface Library {
+  readonly report: typeof report;
+  readonly clockOriginMs: typeof clockOriginMs;
+}
+
 /** Starts the keep-alive threads of one connection, one at a time, and supplies them with its password and certificates. */
 export class Launcher {
   /** For the transport of the main thread: what their functions return is passed on to the thread. */
   readonly options: EtcdTransportOptions;
   /** Resolves when the first thread runs, or with why it does not. */
   readonly started: Promise<Error | undefined>;
+  readonly #library: Library;
   readonly #secrets: Partial<Secrets> = {};
   #onStarted: (failure?: Error) => void = () => {};
   #worker: Worker | undefined;
 
-  constructor(options: EtcdTransportOptions) {
+  constructor(options: EtcdTransportOptions, library: Library) {
     const { password, tls } = options;
+    this.#library = library;
     this.started = new Promise((resolve) => (this.#onStarted = resolve));
     this.options = {
       ...options,
@@ -62,7 +70,7 @@ export class Launcher {
     const workerData: WorkerData = {
       port,
       settings,
-      clockOriginMs: clockOriginMs(),
+      clockOriginMs: this.#library.clockOriginMs(),
       options: {
         dialTimeoutMs,
         ...(endpoints !== undefined && { endpoints }),
@@ -94,7 +102,7 @@ export class Launcher {
     if (message.kind === 'ready') return this.#onStarted();
     if (message.kind === 'read') return void this.#read(message.name);
     const { what, attempt, error } = message;
-    report('conclave:retry', () => ({
+    this.#library.report('conclave:retry', () => ({
       what: `keep-alive thread: ${what}`,
       attempt,
       error: new Error(error),

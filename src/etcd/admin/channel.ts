@@ -6,7 +6,7 @@ import { secret } from '../secret.js';
 import type { Settings } from '../settings.js';
 import type { Client, Metadata, ReadMethod, ServerStream, Service, UnaryMethod } from './grpc.js';
 import { isRpcError, toTransportError } from './grpc-error.js';
-import { openPool } from './pool.js';
+import { type Etcd3, openPool } from './pool.js';
 import { Sockets } from './sockets.js';
 
 /**
@@ -20,9 +20,9 @@ export class Channel {
   #underWay = 0;
   #closed = false;
 
-  constructor(endpoint: string, { tls, grpcOptions }: Settings) {
+  constructor(etcd3: Etcd3, endpoint: string, { tls, grpcOptions }: Settings) {
     this.#pool = secret('tls', tls).then((certificates) => {
-      const pool = openPool(endpoint, certificates, grpcOptions);
+      const pool = openPool(etcd3, endpoint, certificates, grpcOptions);
       this.#sockets.watch(pool);
       return pool;
     });

@@ -6,6 +6,7 @@ import { asTransportError, isConnectionFailure } from '../transport-error.js';
 import type { Settings } from '../settings.js';
 import { Channel } from './channel.js';
 import { adminMethods, type Exchange } from './methods.js';
+import type { Etcd3 } from './pool.js';
 import { snapshotPieces } from './snapshot-stream.js';
 
 export interface AdminOptions {
@@ -16,11 +17,13 @@ export interface AdminOptions {
 
 /** The connections over which members are administered. */
 export class AdminConnections {
+  readonly #etcd3: Etcd3;
   readonly #options: AdminOptions;
   readonly #calls = new ActiveCalls();
   readonly #channels = new Map<string, Channel>();
 
-  constructor(options: AdminOptions) {
+  constructor(etcd3: Etcd3, options: AdminOptions) {
+    this.#etcd3 = etcd3;
     this.#options = options;
   }
 
@@ -63,7 +66,8 @@ export class AdminConnections {
   /** Runs `work` on the connection of an endpoint, and drops the connection if that is what failed. */
   async #connected<T>(endpoint: string, work: (channel: Channel) => Promise<T>): Promise<T> {
     this.#options.loginAt(endpoint); // refuses an endpoint that is none
-    const channel = this.#channels.get(endpoint) ?? new Channel(endpoint, this.#options.settings);
+    const channel =
+      this.#channels.get(endpoint) ?? new Channel(this.#etcd3, endpoint, this.#options.settings);
     this.#channels.set(endpoint, channel);
     try {
       return await work(channel);

@@ -1,15 +1,18 @@
-import { noop } from 'cockatiel';
-import { ConnectionPool } from 'etcd3/lib/connection-pool.js';
+import type { ConnectionPool } from 'etcd3/lib/connection-pool.js';
 
 import { addressOf, isSafe, socketPath } from '../address.js';
 import { isLoopback } from '../proxy.js';
 import { type TlsOptions, toBuffer } from '../tls.js';
+import type * as etcd3 from './etcd3.js';
+
+export type Etcd3 = typeof etcd3;
 
 /**
  * etcd3's pool, reduced to what can be trusted in it: certificates, channels, and the protobuf definitions. One host, so
  * it chooses nothing; no fault policies, so it re-sends nothing; no login, since its own forgets to renew tokens.
  */
 export function openPool(
+  { ConnectionPool, noop }: Etcd3,
   endpoint: string,
   tls: TlsOptions,
   grpcOptions: Readonly<Record<string, string | number>>,

@@ -1,7 +1,7 @@
 import { UnsupportedError } from '../../base/errors.js';
 import type { AdminCalls, AdminMethod, SnapshotPiece } from '../../store/admin/admin-calls.js';
 import type { AdminTransport, UnaryOptions } from '../../store/transport.js';
-import type { AdminConnections, AdminOptions } from './connections.js';
+import { AdminConnections, type AdminOptions } from './connections.js';
 
 /**
  * Administers a cluster through npm `etcd3`, on connections of its own: a member that is busy with its database for
@@ -36,8 +36,8 @@ export class EtcdAdmin implements AdminTransport {
   }
 
   #loaded(): Promise<AdminConnections> {
-    this.#connections ??= import('./connections.js').then(
-      ({ AdminConnections }) => new AdminConnections(this.#options),
+    this.#connections ??= import('./etcd3.js').then(
+      (etcd3) => new AdminConnections(etcd3, this.#options),
       notLoaded,
     );
     return this.#connections;

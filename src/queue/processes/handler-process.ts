@@ -1,7 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Writable } from 'node:stream';
-import { programs } from '#handler-programs';
 import { WaitTimeoutError } from '../../base/errors.js';
 import { type Runtime, sharedClockMs, type Timer } from '../../base/runtime.js';
 import { settledWithin, withGrace } from '../../base/wait.js';
@@ -86,6 +85,8 @@ export class HandlerProcess {
   async load(): Promise<void> {
     await once(this.#child, 'spawn');
     for (const pipe of this.#child.stdio) pipe?.on('error', () => {}); // the process has ended, and `close` tells how
+    // Loaded lazily, so that only services that use child processes need a loader that resolves `#` imports.
+    const { programs } = await import('#handler-programs');
     this.#child.stdin?.end(programs.main);
     await this.#channel.call('load', this.#options.url, programs.watchdog);
     if (this.#state === 'loading') this.#state = 'loaded';
