@@ -6,6 +6,7 @@ import { get, prefix } from '../store/operations.js';
 import type { KeyValue } from '../store/results.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { Connection } from '../hold/connection.js';
+import { handledOnClose } from '../hold/handled-on-close.js';
 import { observe } from '../hold/observe.js';
 import type { Line } from '../line/line.js';
 import { lineOf } from '../line/line-kinds.js';
@@ -109,13 +110,14 @@ export class Election {
    * When `signal` aborts, `leadership.signal` does, with the same reason, while this process still leads. This resolves when
    * `work` has ended, or after `drainTimeoutMs`. If `work` still runs then, the leadership is released when it ends.
    *
-   * @throws the error of `work`, unless there is an `onError`; ClosedError; AuthError; SessionLostError on a Conclave that has
-   * only one session
+   * @throws the error of `work`, unless there is an `onError`; ClosedError (not an unhandled rejection if the call is not awaited);
+   * AuthError; SessionLostError on a Conclave that has only one session
    */
-  async lead(work: (leadership: Leadership) => unknown, options: LeadOptions = {}): Promise<void> {
+  lead(work: (leadership: Leadership) => unknown, options: LeadOptions = {}): Promise<void> {
     const campaign = (value: string, wait: CampaignOptions): Promise<Leadership> =>
       this.campaign(value, wait);
-    return lead(this.#connection, { title: this.#line.title, campaign }, work, options);
+    const leading = lead(this.#connection, { title: this.#line.title, campaign }, work, options);
+    return handledOnClose(this.#connection, leading);
   }
 
   /**

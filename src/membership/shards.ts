@@ -4,6 +4,7 @@ import { checkOptions, raceSignal, settledWithin } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { Connection } from '../hold/connection.js';
+import { handledOnClose } from '../hold/handled-on-close.js';
 import { Hold } from '../hold/hold.js';
 import { mirror } from '../store/mirror.js';
 import { readTicket, type TicketInfo } from '../line/ticket-value.js';
@@ -83,11 +84,15 @@ export class Shards<Membership extends ShardMember = ShardMember> {
    * all work has ended, or after `drainTimeoutMs`. Work that still runs then releases its shard when it ends.
    *
    * @throws the error of `work`, unless there is an `onError`: the work on the other shards has been told to stop, and waited
-   * for; ConflictError if other members name another number of shards; ClosedError; AuthError; the error that ended the
-   * membership; SessionLostError on a Conclave that has only one session; TypeError, RangeError for bad arguments, before
-   * any I/O
+   * for; ConflictError if other members name another number of shards; ClosedError (not an unhandled rejection if the call is
+   * not awaited); AuthError; the error that ended the membership; SessionLostError on a Conclave that has only one session;
+   * TypeError, RangeError for bad arguments, before any I/O
    */
-  async run(work: ShardWork, options: ShardRunOptions<Membership> = {}): Promise<void> {
+  run(work: ShardWork, options: ShardRunOptions<Membership> = {}): Promise<void> {
+    return handledOnClose(this.#connection, this.#run(work, options));
+  }
+
+  async #run(work: ShardWork, options: ShardRunOptions<Membership>): Promise<void> {
     const { title } = this.#layout;
     checkOptions(options, ['member', 'signal', 'drainTimeoutMs', 'pauseMs', 'onError'], `${title}: run`);
     const { member, ...others } = options;

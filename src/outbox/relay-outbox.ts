@@ -1,6 +1,7 @@
 import { ConflictError, isConclaveError } from '../base/errors.js';
 import { Election } from '../election/election.js';
 import type { Connection } from '../hold/connection.js';
+import { handledOnClose } from '../hold/handled-on-close.js';
 import type { Hold } from '../hold/hold.js';
 import { isTransient } from '../hold/is-transient.js';
 import { Queue } from '../queue/queue.js';
@@ -22,9 +23,17 @@ const running = new WeakMap<Connection, Set<string>>();
  * only by the present leader.
  *
  * @throws ConflictError if this Conclave runs a relay of that name already
- * @throws TypeError, RangeError before any I/O; ClosedError if the Conclave is closed first; AuthError; see also `onError`
+ * @throws TypeError, RangeError before any I/O; ClosedError if the Conclave is closed first (not an unhandled rejection if the call
+ * is not awaited); AuthError; see also `onError`
  */
-export async function relayOutbox<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): Promise<void> {
+export function relayOutbox<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): Promise<void> {
+  const relaying = runRelay(options);
+  // Invalid options must reject, which `relaying` does, and not throw here.
+  const queue = (options as Partial<typeof options> | undefined)?.queue;
+  return queue instanceof Queue ? handledOnClose(Queue.partsOf(queue).connection, relaying) : relaying;
+}
+
+async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): Promise<void> {
   const checked = checkOutboxOptions(options);
   const { queue, name, signal, onError } = checked;
   const { connection } = Queue.partsOf(queue);

@@ -4,6 +4,7 @@ import type { InputOf, OutputOf } from '../base/schema.js';
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
 import type { Connection } from '../hold/connection.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../hold/exactly-once.js';
+import { handledOnClose } from '../hold/handled-on-close.js';
 import type { Hold } from '../hold/hold.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { encodeTicket } from '../line/ticket-value.js';
@@ -225,7 +226,7 @@ export class Queue<T = unknown> {
    * @throws an Error if the module cannot be loaded or exports no handler: no job has spent an attempt on that; otherwise as with a
    * function
    */
-  async work(module: URL, options?: ProcessWorkOptions): Promise<void>;
+  work(module: URL, options?: ProcessWorkOptions): Promise<void>;
   /**
    * Runs a handler for each job, one job at a time or several (`concurrency`), until `signal` aborts. When the handler
    * returns, the job is acknowledged with that result. When it throws, the attempt has failed, and the job is tried again
@@ -235,12 +236,20 @@ export class Queue<T = unknown> {
    * their jobs, waits for them up to `drainTimeoutMs`, and resolves. If a handler throws after that, its job is given back,
    * and the attempt is not counted.
    *
-   * @throws ClosedError if the Conclave was closed first; AuthError, and other errors that another attempt cannot overcome
+   * @throws ClosedError if the Conclave was closed first (not an unhandled rejection if the call is not awaited); AuthError, and
+   * other errors that another attempt cannot overcome
    */
-  async work(handler: (delivery: Delivery<OutputOf<T>>) => unknown, options?: WorkOptions): Promise<void>;
-  async work(
+  work(handler: (delivery: Delivery<OutputOf<T>>) => unknown, options?: WorkOptions): Promise<void>;
+  work(
     handler: URL | ((delivery: Delivery<OutputOf<T>>) => unknown),
     options: WorkOptions = {},
+  ): Promise<void> {
+    return handledOnClose(this.#connection, this.#work(handler, options));
+  }
+
+  async #work(
+    handler: URL | ((delivery: Delivery<OutputOf<T>>) => unknown),
+    options: WorkOptions,
   ): Promise<void> {
     const { title } = this.#parts.layout;
     const receive: Receive<OutputOf<T>> = (wait, onRefused) => this.#receive(wait, onRefused);

@@ -12,10 +12,11 @@ import { nodeCronMutants } from './node-cron.js';
 import { outboxMutants } from './outbox.js';
 import { queueMutants } from './queue.js';
 import { sessionMutants } from './session.js';
+import { shutdownMutants } from './shutdown.js';
 import { storeMutants } from './store.js';
 import { threadMutants } from './thread.js';
 
-/** Each file is named after the folder of `src` that its mutants change. */
+/** Each file is named after the folder of `src` that its mutants change, except `shutdown.ts`, which spans several. */
 export const mutants: readonly Mutant[] = [
   ...memoryMutants,
   ...storeMutants,
@@ -32,6 +33,7 @@ export const mutants: readonly Mutant[] = [
   ...counterMutants,
   ...nodeCronMutants,
   ...outboxMutants,
+  ...shutdownMutants,
 ];
 
 export const simulatedMutants: readonly SimulatedMutant[] = mutants.flatMap(({ simulation, ...mutant }) =>
