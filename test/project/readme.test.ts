@@ -6,16 +6,41 @@ import { root } from './program.js';
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 const readme = read('README.md');
 
-it('the README is short: what is looked up stands in docs/', () => {
+/** The README's table row with this id. */
+function row(id: string): string {
+  return readme.split('\n').find((line) => line.includes(`<!-- id: ${id} -->`)) ?? '';
+}
+
+function numbersIn(text: string): string[] {
+  return text.match(/\d+(?:,\d{3})*/g) ?? [];
+}
+
+/** The rows of a table that the benchmark writes into performance.md, with the median of the first contender, Conclave. */
+function measured(table: string): { scenario: string; median: string }[] {
+  const [, rest = ''] = read('docs/reference/performance.md').split(`<!-- measured: ${table} -->`);
+  const rows = rest.slice(0, rest.indexOf('<!-- end -->')).matchAll(/^\| ([^|]+) \| ([\d,]+) ±/gm);
+  return [...rows].map(([, scenario = '', median = '']) => ({ scenario, median }));
+}
+
+it('the README fits in 8 KiB', () => {
   expect(Buffer.byteLength(readme)).toBeLessThanOrEqual(8_192);
 });
 
-it('the figures of the README are those of the pages that it names', () => {
+it.each([
+  ['lock-rate', 'rates'],
+  ['job-rate', 'queue rates'],
+])('the README row %s quotes medians of performance.md, and says so', (id, table) => {
+  const quoted = numbersIn(row(id));
+  const matching = measured(table).filter(({ median }) => quoted.includes(median));
+  // Any other number must be a parameter of a quoted scenario, such as its concurrency.
+  const known = matching.flatMap(({ scenario, median }) => [median, ...numbersIn(scenario)]);
+  expect(matching).not.toEqual([]);
+  expect(quoted.filter((number) => !known.includes(number))).toEqual([]);
+  expect(row(id)).toMatch(/median/i);
+});
+
+it('the README quotes the totals of evidence.md', () => {
   const [, passed, failed] =
     /(\d+) checks passed, (\d+) failed/.exec(read('docs/internals/evidence.md')) ?? [];
-  expect(readme).toContain(`${passed} checks passed, ${failed} failed`);
-  const operations = read('docs/reference/operations.md');
-  const [, locks] = /^\| the same, 64 different ones at a time \| (.+) \|$/m.exec(operations) ?? [];
-  const [, jobs] = /^\| jobs done, 64 at a time \| (.+) \|$/m.exec(operations) ?? [];
-  expect(readme).toContain(`${locks} locks or ${jobs} jobs a second`);
+  expect(numbersIn(row('evidence'))).toEqual([passed, failed]);
 });
