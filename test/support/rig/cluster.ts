@@ -8,9 +8,13 @@ import { promisify } from 'node:util';
 import type { Certificates } from './certificates.js';
 import { type EtcdVersion, programOf } from './etcd-version.js';
 import { Member } from './member.js';
+import { guardMs } from './patience.js';
 import { freePorts } from './ports.js';
+import { checkServing } from './serving.js';
 
 const run = promisify(execFile);
+
+class MemberExitedError extends Error {}
 
 export interface ClusterOptions {
   /** @default 1 */
@@ -80,6 +84,7 @@ export class Cluster implements AsyncDisposable {
         `--initial-advertise-peer-urls=${peer}`,
         `--initial-cluster=${initial}`,
         ...(fsync ? [] : ['--unsafe-no-fsync']),
+        '--bcrypt-cost=4', // the minimum: the default makes every login 64 times as expensive
         '--logger=zap',
         '--log-level=error',
         ...tlsFlags(options),
@@ -102,7 +107,7 @@ export class Cluster implements AsyncDisposable {
         return cluster;
       } catch (error) {
         await cluster[Symbol.asyncDispose]();
-        if (attempt === 3) throw error;
+        if (attempt === 3 || !(error instanceof MemberExitedError)) throw error;
       }
     }
   }
@@ -146,7 +151,7 @@ export class Cluster implements AsyncDisposable {
   async end(member: number): Promise<void> {
     const ended = this.#member(member);
     ended.signal('SIGTERM');
-    await until('the member ends', 20_000, () => Promise.resolve(ended.running ? undefined : true));
+    await until('the member ends', guardMs, () => Promise.resolve(ended.running ? undefined : true));
   }
 
   /** Starts a member without its data, which the others take for a new one: see `replaceMember`. Resolves when it serves. */
@@ -179,7 +184,7 @@ export class Cluster implements AsyncDisposable {
   }
 
   /** The index of the member that all running members take for the leader. */
-  async leader(timeoutMs = 20_000): Promise<number> {
+  async leader(timeoutMs: number = guardMs): Promise<number> {
     return until('the members agree on a leader', timeoutMs, async () => {
       const running = this.endpoints.filter((_, i) => this.#member(i).running);
       const fields = await this.etcdctl(
@@ -199,11 +204,11 @@ export class Cluster implements AsyncDisposable {
 
   /** Waits until these members (all, if not said) answer a linearizable read. */
   async healthy(members: readonly number[] = this.endpoints.map((_, i) => i)): Promise<void> {
-    const endpoints = members.map((i) => this.endpoints[i]).join(',');
-    await until(`${endpoints} serve`, 20_000, async () => {
+    const endpoints = this.endpoints.filter((_, i) => members.includes(i));
+    await until(`${endpoints.join(',')} serve`, guardMs, async () => {
       const dead = members.find((i) => !this.#member(i).running);
-      if (dead !== undefined) throw new Error(`etcd ended:\n${this.#member(dead).log}`);
-      await this.etcdctl('endpoint', 'health', `--endpoints=${endpoints}`, '--command-timeout=2s');
+      if (dead !== undefined) throw new MemberExitedError(`etcd exited:\n${this.#member(dead).log}`);
+      await Promise.all(endpoints.map((endpoint) => checkServing(endpoint, this.#options.certificates)));
       return true;
     });
   }
@@ -226,7 +231,7 @@ export class Cluster implements AsyncDisposable {
         ...(user ? [`--user=root:${this.#root ?? ''}`] : []),
         ...(tls ?? []),
       ],
-      { env: { ...process.env, ETCDCTL_API: '3' }, timeout: 30_000 },
+      { env: { ...process.env, ETCDCTL_API: '3' }, timeout: guardMs },
     );
     return stdout;
   }
@@ -285,9 +290,9 @@ async function until<T>(what: string, timeoutMs: number, attempt: () => Promise<
       if (result !== undefined) return result;
     } catch (error) {
       last = error;
-      if (error instanceof Error && error.message.startsWith('etcd ended')) throw error;
+      if (error instanceof MemberExitedError) throw error;
     }
-    await delay(50);
+    await delay(20);
   }
   throw new Error(`not within ${timeoutMs} ms: ${what}`, { cause: last });
 }

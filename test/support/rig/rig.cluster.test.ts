@@ -5,12 +5,13 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Cluster } from './cluster.js';
 import { Proxy } from './proxy.js';
 import { patience } from './patience.js';
+import { checkServing } from './serving.js';
 
 describe('a cluster of three', () => {
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await Cluster.start({ members: 3 });
-  }, 30_000);
+  });
   afterAll(() => cluster.dispose());
 
   it('elects another leader when its leader is killed, and takes it back when it is restarted', async () => {
@@ -20,18 +21,31 @@ describe('a cluster of three', () => {
     expect(second).not.toBe(first);
     await cluster.restart(first);
     expect(await cluster.etcdctl('put', 'k', 'v')).toBe('OK\n');
-  }, 30_000);
+  });
 
   it('has a member that answers nothing while it is stopped', async () => {
     const member = 2;
-    const ask = (): Promise<string> =>
-      cluster.etcdctl('get', 'k', `--endpoints=${cluster.endpoints[member]!}`, '--command-timeout=500ms');
+    const ask = (timeout: string): Promise<string> =>
+      cluster.etcdctl(
+        'get',
+        'k',
+        `--endpoints=${cluster.endpoints[member]!}`,
+        `--command-timeout=${timeout}`,
+      );
     cluster.stop(member);
-    await expect(ask()).rejects.toThrow('deadline exceeded');
+    await expect(ask('500ms')).rejects.toThrow('deadline exceeded');
+    await expect(checkServing(cluster.endpoints[member]!)).rejects.toMatchObject({ name: 'AbortError' });
     cluster.cont(member);
     await cluster.healthy([member]);
-    expect(await ask()).toBe('k\nv\n');
-  }, 30_000);
+    expect(await ask('60s')).toBe('k\nv\n');
+  });
+
+  it('does not count a member as serving while it has no quorum', async () => {
+    await Promise.all([cluster.kill(1), cluster.kill(2)]);
+    await expect(checkServing(cluster.endpoints[0]!)).rejects.toThrow();
+    await cluster.restart(1);
+    await checkServing(cluster.endpoints[0]!);
+  });
 });
 
 describe('a proxy', () => {
@@ -65,5 +79,5 @@ describe('a proxy', () => {
     const late = await open(proxy.endpoint);
     late.socket.write(request);
     await vi.waitFor(() => expect(late.received()).toContain('etcdserver'), patience);
-  }, 20_000);
+  });
 });
