@@ -1,6 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { MissedError, type Nemesis } from './nemesis/nemesis.js';
 import { pick, range } from './nemesis/targets.js';
+import type { Player } from './player.js';
+import { callGateway } from './rig/gateway.js';
+import { between, client, member } from './rig/node.js';
+import { guardMs, until } from './scenarios/until.js';
 import type { Stage } from './stage.js';
 
 /** Points at which a client that stops or dies does the most harm. */
@@ -20,17 +24,26 @@ const patienceMs = 3_000;
 
 /** Faults that a client does to itself when it passes a point: `a client killed at hold.granted`. */
 export function aimedNemeses(stage: Stage): readonly Nemesis[] {
-  return [...tender.flatMap((probe) => [stopped(stage, probe), killed(stage, probe)]), jumping(stage)];
+  const atPoints = tender.flatMap((probe) => [stopped(stage, probe), killed(stage, probe)]);
+  return [...atPoints, jumping(stage), stoppedPastTtl(stage), compactedBehind(stage)];
 }
 
 const aimed = /^a client (killed|stopped) at (\S+)$/;
 const jump = 'the wall clock of a client jumps';
+const pastTtl = 'the holder stopped past its TTL';
+const behind = 'the holder cut off while history is compacted';
 
 /** How their names are written. */
-export const aimedNames: readonly string[] = ['a client killed at POINT', 'a client stopped at POINT', jump];
+export const aimedNames: readonly string[] = [
+  'a client killed at POINT',
+  'a client stopped at POINT',
+  jump,
+  pastTtl,
+  behind,
+];
 
 export function isAimed(name: string): boolean {
-  return aimed.test(name) || name === jump;
+  return aimed.test(name) || [jump, pastTtl, behind].includes(name);
 }
 
 /** The one of this name, at whatever point. */
@@ -67,6 +80,47 @@ function killed(stage: Stage, probe: string): Nemesis {
       await player.disarm(); // or it would die when nobody takes its place
       if (player.launched.isRunning) throw new MissedError(`${player.name} has not come by ${probe}`);
       return () => stage.revive(player.place);
+    },
+  };
+}
+
+function runningHolder(stage: Stage): Promise<Player> {
+  return until('a running client holds a lock', () => {
+    const place = stage.holder();
+    return place !== undefined && stage.rig.client(place) !== undefined && stage.player(place);
+  });
+}
+
+function ticketsExpired(stage: Stage, { name, place }: Player): Promise<boolean> {
+  return until(`the tickets of ${name} expire`, () => !stage.hasTicket(place));
+}
+
+/** Pauses a holder until etcd has expired its lease. */
+function stoppedPastTtl(stage: Stage): Nemesis {
+  return {
+    name: pastTtl,
+    needs: [],
+    async begin() {
+      const player = await runningHolder(stage);
+      await player.launched.stop();
+      await ticketsExpired(stage, player);
+      return async () => player.resume();
+    },
+  };
+}
+
+/** Cuts a holder off until its lease has expired, and compacts the revisions that its watches have missed. */
+function compactedBehind(stage: Stage): Nemesis {
+  return {
+    name: behind,
+    needs: [],
+    async begin({ rig }) {
+      const player = await runningHolder(stage);
+      const undo = await rig.links.cut(between([client(player.place)], range(rig.members).map(member)));
+      await ticketsExpired(stage, player);
+      const revision = await stage.recorder.catchUp();
+      await callGateway(rig.endpoints[0] ?? '', 'kv/compaction', { revision, physical: true }, guardMs);
+      return undo;
     },
   };
 }

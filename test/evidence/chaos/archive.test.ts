@@ -75,6 +75,13 @@ describe('an archive', () => {
     expect(rulesOf()).toContain('replay');
   });
 
+  it('allows for a stall of the recorder when it is judged again', () => {
+    const archive = created();
+    const facts = { workload: 'register', namespace: 'conclave', ttlMs: 2_000, options: {}, schedule: [] };
+    archive.write({ ...facts, stallMs: 3_000 }, [], [], '');
+    expect(archive.read().evidence.lagMs).toBe(4_000);
+  });
+
   it('has what was found then: not all of it can be found again', () => {
     const archive = created();
     const facts = { workload: 'register', namespace: 'conclave', ttlMs: 2_000, options: {}, schedule: [] };

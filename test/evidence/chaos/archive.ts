@@ -9,6 +9,8 @@ export interface Facts {
   readonly workload: string;
   readonly namespace: string;
   readonly ttlMs: number;
+  /** See `Recorder.stallMs`. @default 0 */
+  readonly stallMs?: number;
   readonly options: Json;
   /** What was done to it, and when. */
   readonly schedule: readonly Struck[];
@@ -34,9 +36,9 @@ const clockDrift = 0;
 export function evidenceOf(
   entries: readonly Entry[],
   changes: readonly Change[],
-  { namespace, ttlMs }: Pick<Evidence, 'namespace' | 'ttlMs'>,
+  { namespace, ttlMs, stallMs = 0 }: Pick<Facts, 'namespace' | 'ttlMs' | 'stallMs'>,
 ): Evidence {
-  return { entries, changes, namespace, ttlMs, lagMs, clockDrift };
+  return { entries, changes, namespace, ttlMs, lagMs: lagMs + stallMs, clockDrift };
 }
 
 /** The directory of a run: what its clients write, and at the end the rest. */
@@ -79,9 +81,8 @@ export class Archive {
   } {
     const facts = JSON.parse(this.#get('facts.json')) as Facts;
     const violations = JSON.parse(this.#get('violations.json')) as Violation[];
-    const { namespace, ttlMs } = facts;
     const changes = readLines<Change>(join(this.directory, 'changes.ndjson'));
-    return { facts, evidence: evidenceOf(this.entries(), changes, { namespace, ttlMs }), violations };
+    return { facts, evidence: evidenceOf(this.entries(), changes, facts), violations };
   }
 
   remove(): void {

@@ -1,4 +1,5 @@
 import { EventEmitter } from 'node:events';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { systemRuntime } from '../../../src/base/runtime.js';
 import { EtcdTransport } from '../../../src/etcd/transport.js';
@@ -21,12 +22,14 @@ export class Recorder implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #told = new EventEmitter();
   readonly #ended: Promise<unknown>;
+  readonly #loopDelay = monitorEventLoopDelay({ resolution: 20 });
   /** All up to this one is known. */
   #upTo = 1;
 
   /** @param endpoints those of the members, out of reach of every fault */
   constructor(endpoints: readonly string[]) {
     this.#told.setMaxListeners(0);
+    this.#loopDelay.enable();
     this.#feeds = endpoints.map(opened);
     this.#ended = Promise.all(this.#feeds.map((feed) => this.#read(feed)));
   }
@@ -34,6 +37,11 @@ export class Recorder implements AsyncDisposable {
   /** Sorted by revision, as far as nothing is missing. */
   get changes(): Change[] {
     return Array.from({ length: this.#upTo }, (_, i) => this.#byRevision.get(i + 1) ?? []).flat();
+  }
+
+  /** The longest time for which this process did not run. A change may have been recorded that much later. */
+  get stallMs(): number {
+    return Math.ceil(this.#loopDelay.max / 1e6);
   }
 
   /** The keys that stand, as far as is known. */
@@ -48,7 +56,7 @@ export class Recorder implements AsyncDisposable {
   }
 
   /** Resolves once all that has happened before is written down. @returns the last revision */
-  async catchUp(limitMs = 30_000): Promise<number> {
+  async catchUp(limitMs = 60_000): Promise<number> {
     const revision = await this.#write(limitMs);
     const end = performance.now() + limitMs;
     while (this.#upTo < revision && performance.now() < end) await delay(10);
@@ -59,6 +67,7 @@ export class Recorder implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort();
+    this.#loopDelay.disable();
     await Promise.all(this.#feeds.map((feed) => feed.close()));
     await this.#ended;
   }

@@ -7,7 +7,7 @@ const scenarios = new URL('scenarios/', import.meta.url);
 it('every fault that a scenario names is there', () => {
   const lists = readdirSync(scenarios).flatMap((file) => {
     const text = readFileSync(new URL(file, scenarios), 'utf8');
-    return [...text.matchAll(/(?:nemeses|throughout|const deaths)[^[\n]*\[([^\]]*)\]/g)].map(
+    return [...text.matchAll(/(?:nemeses|throughout|const deaths|const crashes)[^[\n]*\[([^\]]*)\]/g)].map(
       ([, list = '']) => list,
     );
   });
@@ -17,7 +17,7 @@ it('every fault that a scenario names is there', () => {
 });
 
 it('one that is not there is refused, with all that are', () => {
-  expect(() => checkNemeses(['the moon is full'])).toThrow(
-    /there is no nemesis 'the moon is full'; there are\n[^]*the wall clock of a client jumps/,
-  );
+  const check = (): void => checkNemeses(['the moon is full']);
+  expect(check).toThrow(RangeError);
+  expect(check).toThrow(/the moon is full[^]*the wall clock of a client jumps/);
 });

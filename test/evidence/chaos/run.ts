@@ -14,6 +14,8 @@ import type { Evidence } from '../workload/workload.js';
 export interface RunOptions extends StageOptions {
   /** By name; one after the other, drawn by the seed. None: no faults. */
   readonly nemeses: readonly string[];
+  /** Injects each of `nemeses` once, in order, before the random faults and their `seconds` start. @default false */
+  readonly eachFirst?: boolean;
   /** By name; they begin before the others and last until the end. @default [] */
   readonly throughout?: readonly string[];
   /** How long faults are struck. */
@@ -61,6 +63,8 @@ export async function run(options: RunOptions): Promise<RunResult> {
   }
 }
 
+const maxMisses = 20;
+
 /** One fault after the other until the time is over; all are undone in the end. */
 export async function suffer(stage: Stage, options: RunOptions): Promise<Struck[]> {
   const random = new Random(options.seed).split(0);
@@ -69,11 +73,19 @@ export async function suffer(stage: Stage, options: RunOptions): Promise<Struck[
   for (const each of lasting) stage.tell(each.name);
   const undos = await Promise.all(lasting.map((each, i) => each.begin(stage, random.split(-1 - i))));
   const { lengthMs = [300, 3_500], pauseMs = [100, 1_000], limit = Infinity } = options;
+  const schedule: Struck[] = [];
+  for (const nemesis of options.eachFirst === true ? possible : []) {
+    const length = random.between(...lengthMs);
+    schedule.push(await strike(stage, nemesis, { random: random.split(schedule.length), length }));
+    await delay(random.between(...pauseMs));
+  }
   const end = performance.now() + options.seconds * 1_000;
   const passed = async (ms: number): Promise<unknown> =>
     delay(Math.min(ms, Math.max(0, end - performance.now())));
-  const schedule: Struck[] = [];
-  while (performance.now() < end && schedule.length < limit) {
+  // On a busy machine, clients may not reach the points that faults aim at in time.
+  const hasOnlyMissed = (): boolean =>
+    possible.length > 0 && schedule.length < maxMisses && schedule.every(({ isMissed }) => isMissed);
+  while ((performance.now() < end && schedule.length < limit) || hasOnlyMissed()) {
     await passed(random.between(...pauseMs));
     // Drawn whether or not there is a fault, and whether or not it can begin: what comes later does not depend on it.
     const length = random.between(...lengthMs);

@@ -9,6 +9,7 @@ import { monotonicMs } from './client/paper.js';
 import { Recorder } from './recorder.js';
 import { callGateway } from './rig/gateway.js';
 import { Rig } from './rig/rig.js';
+import { guardMs, until } from './scenarios/until.js';
 
 type Kind = 'v3lock' | 'v3election';
 
@@ -20,6 +21,7 @@ const kinds = {
 
 const name = 'server/line';
 const waiterTtlSeconds = 2;
+const lagMs = 1_000;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 /**
@@ -36,7 +38,8 @@ export async function phantomOf(kind: Kind): Promise<{ violations: Violation[]; 
   const take = async (client: string, ttlSeconds: number): Promise<Facts> => {
     const { ID: lease } = await callGateway(endpoint, 'lease/grant', { TTL: ttlSeconds });
     const body = { name: base64(name), lease, value: base64(client) };
-    const call = (): Promise<Facts> => taken(callGateway(endpoint, kinds[kind].take, body, 30_000), recorder);
+    const call = (): Promise<Facts> =>
+      taken(callGateway(endpoint, kinds[kind].take, body, guardMs), recorder);
     return new Scribe(client, paper).call('acquire', name, {}, call, (facts) => facts);
   };
   const first = await take('first', 60);
@@ -44,14 +47,17 @@ export async function phantomOf(kind: Kind): Promise<{ violations: Violation[]; 
     () => 'that it holds',
     (error: unknown) => String(error),
   );
-  await delay((waiterTtlSeconds + 2.5) * 1_000);
+  await until('the lease of the waiter expires', () =>
+    recorder.changes.some(({ type, key }) => type === 'delete' && key.startsWith(`${name}/`)),
+  );
+  await delay(1.5 * lagMs); // the judge excuses a grant that soon after the deletion
   await callGateway(endpoint, kinds[kind].giveBack, giveBackBody(kind, first));
   const told = await waiting;
   await recorder.catchUp();
   const { changes } = recorder;
   const operations = operationsOf(entries);
   const evidence = { kind: kinds[kind].kind, line: `${name}/`, operations, changes, lives: livesOf(changes) };
-  return { violations: judgeTurns({ ...evidence, lagMs: 1_000 }), told };
+  return { violations: judgeTurns({ ...evidence, lagMs }), told };
 }
 
 /** The key, and its create revision: that was put before the answer. */

@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { putByGateway } from './rig/gateway.js';
 import { Stage } from './stage.js';
 
-it('a run that throws keeps what there is, so that it can be judged again', { timeout: 60_000 }, async () => {
+it('a run that throws keeps what there is, so that it can be judged again', async () => {
   const log = vi.spyOn(console, 'log').mockImplementation(() => {});
   const stage = await Stage.start({
     workload: 'register',
@@ -22,7 +22,7 @@ it('a run that throws keeps what there is, so that it can be judged again', { ti
     const { facts, evidence } = stage.archive.read();
     expect(facts.workload).toBe('register');
     expect(evidence.changes.map(({ key }) => key)).toContain('k');
-    expect(log).toHaveBeenCalledWith(`kept: ${stage.archive.directory}`);
+    expect(log).toHaveBeenCalledWith(expect.stringContaining(stage.archive.directory));
   } finally {
     stage.archive.remove();
     log.mockRestore();

@@ -11,6 +11,7 @@ import { Player } from './player.js';
 import { Recorder } from './recorder.js';
 import type { Ending } from './rig/launched.js';
 import { type Tier, Rig } from './rig/rig.js';
+import { until } from './scenarios/until.js';
 
 export interface StageOptions {
   /** The name of a workload. */
@@ -133,6 +134,19 @@ export class Stage implements Scene, AsyncDisposable {
     return [...oldest.values()].sort((a, b) => b.createRevision - a.createRevision)[0]?.place;
   }
 
+  /** Whether a key in etcd names the client at this place as its holder. */
+  hasTicket(place: number): boolean {
+    return this.recorder.standing.some(({ value, lease }) => lease !== '0' && placeOf(value) === place);
+  }
+
+  /** Resolves when a client of the workload `register` next starts to use its lock. */
+  async nextGrant(): Promise<void> {
+    const grants = (): number => this.players.reduce((sum, each) => sum + each.passed('use.begin'), 0);
+    const before = grants();
+    for (const player of this.players) player.aim({ probe: 'use.begin', nth: 1, act: 'tell' });
+    await until('a client acquires its lock', () => grants() > before);
+  }
+
   /** Undoes every fault, and fills every place. Then all make headway: whoever does not is a violation. */
   async settle(): Promise<{ readonly violations: Violation[]; readonly tookMs: number }> {
     const { rig } = this;
@@ -179,8 +193,8 @@ export class Stage implements Scene, AsyncDisposable {
   /** All that there is by now. */
   async evidence(): Promise<Evidence> {
     await this.recorder.catchUp();
-    const { changes } = this.recorder;
-    return evidenceOf(this.archive.entries(), changes, { namespace, ttlMs: this.ttlMs });
+    const { changes, stallMs } = this.recorder;
+    return evidenceOf(this.archive.entries(), changes, { namespace, ttlMs: this.ttlMs, stallMs });
   }
 
   /**
@@ -217,8 +231,9 @@ export class Stage implements Scene, AsyncDisposable {
 
   #keep(changes: Evidence['changes'], violations: readonly Violation[], schedule: readonly Struck[]): string {
     const { archive, ttlMs } = this;
+    const { stallMs } = this.recorder;
     const options = this.#options as unknown as Json;
-    const facts = { workload: this.workload.name, namespace, ttlMs, options, schedule };
+    const facts = { workload: this.workload.name, namespace, ttlMs, stallMs, options, schedule };
     archive.write(facts, changes, violations, this.rig.cluster.log);
     console.log(`kept: ${archive.directory}`);
     return archive.directory;
@@ -236,7 +251,7 @@ export class Stage implements Scene, AsyncDisposable {
   }
 
   async #leftovers(): Promise<Violation[]> {
-    const limitMs = 2 * this.ttlMs + 5_000;
+    const limitMs = 2 * this.ttlMs + hangMs;
     const left = (): string[] =>
       this.recorder.standing.filter((each) => isOfSession(each.key, each.lease)).map(({ key }) => key);
     await this.recorder.catchUp();

@@ -25,7 +25,7 @@ export const breaks: Endurance = {
   lack: () => undefined,
   async run(stand, isLong) {
     const times = isLong ? 500 : 2;
-    await using cluster = await Cluster.start({ rootPassword: password, flags: ['--bcrypt-cost=4'] });
+    await using cluster = await Cluster.start({ rootPassword: password });
     const timers = new Set<object>();
     const { signal } = new AbortController();
     setMaxListeners(0, signal);

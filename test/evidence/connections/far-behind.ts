@@ -7,10 +7,9 @@ import { Cluster } from '../../support/rig/cluster.js';
 import { type EtcdVersion, lacks, nameOf } from '../../support/rig/etcd-version.js';
 import { Proxy } from '../../support/rig/proxy.js';
 import { RecordingTransport } from '../../support/rig/recording-transport.js';
+import { until } from '../chaos/scenarios/until.js';
 import type { Endurance } from './endurance.js';
 import { makeRevisions } from './revisions.js';
-
-const ttlMs = 5_000;
 
 /** A quiet watch while others write, and then a break: etcd must not have to go through all of that again. */
 export function farBehindOn(version: EtcdVersion): Endurance {
@@ -19,6 +18,7 @@ export function farBehindOn(version: EtcdVersion): Endurance {
     lack: () => lacks(version),
     async run(stand, isLong) {
       const revisions = isLong ? 5_000_000 : 20_000;
+      const ttlMs = isLong ? 5_000 : 60_000;
       const flags = [`--quota-backend-bytes=${16 * 2 ** 30}`];
       await using cluster = await Cluster.start({ version, flags });
       await using proxy = await Proxy.start(cluster.endpoints[0]!);
@@ -32,6 +32,8 @@ export function farBehindOn(version: EtcdVersion): Endurance {
       await changes.next();
 
       await makeRevisions(cluster.endpoints[0]!, revisions);
+      const made = (await other.store.get('quiet')).header.revision;
+      await until('the watch has been told of progress', () => transport.progressRevision >= made);
       const lookMs = isLong ? 10_000 : 3_000; // the same before and after the break
       const before = await longestWrite(other, lookMs);
       const { revision } = (await other.store.get('quiet')).header;

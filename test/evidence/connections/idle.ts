@@ -35,8 +35,9 @@ export function idleOn(version: EtcdVersion): Endurance {
       const begun = { connections: proxy.accepted, logins };
 
       requests.countAnew();
+      const startedAt = performance.now();
       await delay(seconds * 1_000);
-      requests.judge(stand, seconds);
+      requests.judge(stand, Math.ceil((performance.now() - startedAt) / 1_000));
       stand.figure('connections', `${begun.connections}, then ${proxy.accepted - begun.connections} more`);
       stand.figure('logins', `${begun.logins}, then ${logins - begun.logins} more`);
       stand.expect(proxy.accepted === begun.connections, 'the connection was replaced');

@@ -32,8 +32,12 @@ export class RecordingTransport implements Transport {
   watchesCreated = 0;
   /** Renewals of leases. */
   renewals = 0;
+  /** Renewals that etcd has confirmed. */
+  confirmedRenewals = 0;
   /** Watches that were told that what they asked for is compacted. */
   compactedWatches = 0;
+  /** The revision in the latest response to a progress request. */
+  progressRevision = 0n;
   /** Whom the latest stream of each kind went to. */
   watchEndpoint: string | undefined;
   keepAliveEndpoint: string | undefined;
@@ -72,6 +76,7 @@ export class RecordingTransport implements Transport {
     const stream = this.#inner.watchStream(endpoint, {
       message: (message) => {
         if (message.compactRevision !== 0n) this.compactedWatches += 1;
+        if (message.watchId === -1n) this.progressRevision = message.header.revision;
         listener.message(message);
         if (message.created) this.watchesCreated += 1;
       },
@@ -89,7 +94,13 @@ export class RecordingTransport implements Transport {
 
   keepAliveStream(endpoint: string, listener: StreamListener<KeepAliveMessage>): Stream<KeepAliveCommand> {
     this.keepAliveEndpoint = endpoint;
-    const stream = this.#inner.keepAliveStream(endpoint, listener);
+    const stream = this.#inner.keepAliveStream(endpoint, {
+      message: (message) => {
+        if (message.ttlSeconds > 0) this.confirmedRenewals += 1;
+        listener.message(message);
+      },
+      ended: (error) => listener.ended(error),
+    });
     return {
       send: (command) => {
         this.renewals += 1;

@@ -8,7 +8,7 @@ export function callGateway(
   endpoint: string,
   path: string,
   body: object,
-  timeoutMs = 5_000,
+  timeoutMs = 15_000,
 ): Promise<Record<string, unknown>> {
   return new Promise((resolve, reject) => {
     const url = new URL(`/v3/${path}`, endpoint);

@@ -2,8 +2,9 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } 
 
 import { Random } from '../../../../src/testing/random.js';
 import { figure } from '../../../support/rig/figure.js';
-import { patience } from '../../../support/rig/patience.js';
+import { guardMs, patience } from '../../../support/rig/patience.js';
 import { nemesisNamed } from '../nemesis/nemeses.js';
+import { until } from '../scenarios/until.js';
 import { callGateway, putByGateway, revisionByGateway } from './gateway.js';
 import type { Undo } from './links.js';
 import { between, client, from, member } from './node.js';
@@ -28,53 +29,56 @@ describe('a cluster and clients on loopback', () => {
     probes[place] = await Probe.start(rig, place);
   }
 
-  /** Of the members, for the clients: how many answer. */
-  const heard = async (place: number): Promise<number> =>
-    (await probes[place]!.askAll()).filter((each) => each === 'answered').length;
+  const slowly = { timeoutMs: guardMs };
+
+  async function expectAllAnswer(place: number): Promise<void> {
+    const answers = await Promise.all([0, 1, 2].map((each) => probes[place]!.ask(each, slowly)));
+    expect(answers).toEqual(['answered', 'answered', 'answered']);
+  }
 
   it('has a client that hears nobody while another one hears everybody', async () => {
     const undo = await begin('the holder cut off from all members');
     expect(await probes[0]!.askAll()).toEqual(['silence', 'silence', 'silence']);
-    expect(await heard(1)).toBe(3);
+    await expectAllAnswer(1);
     await undo();
-    expect(await heard(0)).toBe(3);
+    await expectAllAnswer(0);
   });
 
   it('has a client whose requests are done and not answered, or neither', async () => {
     const written = (): Promise<string> => rig.cluster.etcdctl('get', '--prefix', '--keys-only', 'deaf/');
     const deaf = await rig.links.cut(from([member(0)], [client(0)]));
     expect(await probes[0]!.ask(0, { put: 'deaf/1' })).toBe('silence');
-    expect(await probes[0]!.ask(1)).toBe('answered');
-    expect((await written()).trim()).toBe('deaf/1');
+    expect(await probes[0]!.ask(1, slowly)).toBe('answered');
+    await expect.poll(async () => (await written()).trim()).toBe('deaf/1');
     await deaf();
     const unheard = await rig.links.cut(from([client(0)], [member(0)]));
     expect(await probes[0]!.ask(0, { put: 'deaf/2' })).toBe('silence');
     expect((await written()).trim()).toBe('deaf/1');
     await unheard();
-    expect(await heard(0)).toBe(3);
+    await expectAllAnswer(0);
   });
 
   it('resets connections whose responses it lost', async () => {
     const undo = await rig.links.loseResponses(from([member(0)], [client(0)]), 50);
-    expect(await probes[0]!.ask(0, { put: 'lost' })).toBe('cut');
+    expect(await probes[0]!.ask(0, { ...slowly, put: 'lost' })).toBe('cut');
     expect(await rig.cluster.etcdctl('get', 'lost', '--keys-only')).toBe('lost\n\n');
     await undo();
-    expect(await heard(0)).toBe(3);
+    await expectAllAnswer(0);
   });
 
   it('cannot disturb members among themselves, says so, and is not left half disturbed', async () => {
-    await expect(rig.links.cut(between([member(0)], [member(1)]))).rejects.toThrow('needs the netns tier');
+    await expect(rig.links.cut(between([member(0)], [member(1)]))).rejects.toThrow(/netns/);
     const undo = await rig.links.cut(between([member(0)], [client(1)]));
-    expect(await heard(1)).toBe(2);
+    await expect.poll(() => probes[1]!.askAll()).toEqual(['silence', 'answered', 'answered']);
     await undo();
-    expect(await heard(1)).toBe(3);
+    await expectAllAnswer(1);
   });
 
   it.each(['the leader killed', 'the leader stopped', 'the leader frozen'])(
     'has another leader, and the old one is back in the end: %s',
     async (name) => {
       skipWithout(name.endsWith('frozen') ? 'freezer' : undefined);
-      const first = (await rig.leader())!;
+      const first = await until('there is a leader', () => rig.leader());
       const undo = await begin(name);
       await vi.waitFor(async () => {
         const second = await rig.leader();
@@ -85,14 +89,14 @@ describe('a cluster and clients on loopback', () => {
       await undo();
       await undo();
       await rig.cluster.healthy();
-      await vi.waitFor(async () => expect(await heard(0)).toBe(3), patience);
+      await expectAllAnswer(0);
     },
   );
 
   it('keeps what was written when all members are killed', async () => {
     await rig.cluster.etcdctl('put', 'kept', 'value');
     const undo = await begin('all members killed');
-    expect(await heard(0)).toBe(0);
+    expect(await probes[0]!.askAll()).not.toContain('answered');
     await undo();
     expect(await rig.cluster.etcdctl('get', 'kept', '--print-value-only')).toBe('value\n');
   });
@@ -103,7 +107,7 @@ describe('a cluster and clients on loopback', () => {
       skipWithout(name.endsWith('frozen') ? 'freezer' : undefined);
       const undo = await begin(name);
       expect(await probes[0]!.isBeating()).toBe(false);
-      expect(await probes[1]!.isBeating()).toBe(true);
+      await expect.poll(() => probes[1]!.isBeating()).toBe(true);
       await undo();
       await vi.waitFor(async () => expect(await probes[0]!.isBeating()).toBe(true), patience);
     },
@@ -116,7 +120,7 @@ describe('a cluster and clients on loopback', () => {
     await undo();
     await killed;
     await revive(0);
-    expect(await heard(0)).toBe(3);
+    await expectAllAnswer(0);
   });
 
   it('has another client in the place of the one that was killed', async () => {
@@ -125,7 +129,7 @@ describe('a cluster and clients on loopback', () => {
     expect(rig.client(0)).toBeUndefined();
     await undo();
     expect(rig.client(0)?.pid).not.toBe(pid);
-    expect(await heard(0)).toBe(3);
+    await expectAllAnswer(0);
   });
 
   it('forgets its history, once or all the time', async () => {
@@ -153,7 +157,7 @@ describe('a cluster and clients on loopback', () => {
     await (
       await begin('a member defragmented')
     )();
-    expect(await heard(0)).toBe(3);
+    await expectAllAnswer(0);
   });
 
   it('takes no puts while it is out of space, and takes them again', async () => {
@@ -171,7 +175,8 @@ describe('a cluster and clients on loopback', () => {
     const times: number[] = [];
     for (let i = 0; i < 10; i++) {
       const start = performance.now();
-      await putByGateway(rig.endpoints[0]!, 'slow', 'v', 20_000);
+      // The others may replace the starved leader, which fails a put in flight.
+      await putByGateway(rig.endpoints[0]!, 'slow', 'v', 20_000).catch(() => {});
       times.push(Math.round(performance.now() - start));
     }
     figure('puts with a leader at 1 % of a core', `${times.join(', ')} ms`);

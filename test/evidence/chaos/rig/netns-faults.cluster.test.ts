@@ -4,8 +4,9 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } 
 
 import { Random } from '../../../../src/testing/random.js';
 import { figure } from '../../../support/rig/figure.js';
-import { patience } from '../../../support/rig/patience.js';
+import { guardMs, patience } from '../../../support/rig/patience.js';
 import { nemesisNamed, possibleNemeses } from '../nemesis/nemeses.js';
+import { until } from '../scenarios/until.js';
 import type { Undo } from './links.js';
 import { between, client, from, member } from './node.js';
 import { Probe } from './probe.js';
@@ -43,13 +44,11 @@ describe('a cluster and clients in network namespaces', () => {
     count: number,
     awaited = count,
   ): Promise<number[]> {
-    const [one, other] = [probes[sender]!, probes[receiver]!];
-    const before = other.packets.length;
-    await one.send(other, count);
-    await vi.waitFor(() => expect(other.packets.length - before).toBeGreaterThanOrEqual(awaited), patience);
-    // Longer than any link holds up: what is sent has come, or never will.
+    const arrived = await probes[sender]!.send(probes[receiver]!, count);
+    await vi.waitFor(() => expect(arrived().length).toBeGreaterThanOrEqual(awaited), patience);
+    // Gives packets that should have been lost time to show up.
     await delay(200);
-    return other.packets.slice(before).map(({ lateMs }) => lateMs);
+    return arrived();
   }
 
   it('loses what goes one way, and nothing of what goes the other way', async () => {
@@ -63,8 +62,7 @@ describe('a cluster and clients in network namespaces', () => {
 
   it('loses its share of packets', async () => {
     const undo = await rig.links.degrade(from([client(0)], [client(1)]), { loss: 0.5 });
-    const { length } = await arrivals(0, 1, 400, 1);
-    expect(length).toBeGreaterThan(120);
+    const { length } = await arrivals(0, 1, 400, 121);
     expect(length).toBeLessThan(280);
     await undo();
     expect(await arrivals(0, 1, 50)).toHaveLength(50);
@@ -73,17 +71,17 @@ describe('a cluster and clients in network namespaces', () => {
   it('delivers late, twice, and not at all, on one link and in one direction', async () => {
     const quality = { delayMs: 60, jitterMs: 20, loss: 0.2, duplicates: 0.4 };
     const undo = await rig.links.degrade(from([client(0)], [client(1)]), quality);
-    const late = await arrivals(0, 1, 400, 200);
-    expect(Math.min(...late)).toBeGreaterThanOrEqual(40);
-    const back = await arrivals(1, 0, 50);
-    expect(Math.min(...back)).toBeLessThan(40);
+    const late = await probes[0]!.send(probes[1]!, 400);
+    await expect.poll(() => late().length).toBeGreaterThan(350);
+    expect(Math.min(...late())).toBeGreaterThanOrEqual(40);
+    expect(await arrivals(1, 0, 50)).toHaveLength(50);
     await undo();
     const { forwarded, dropped, duplicated } = rig.links.counts!;
     figure(
       'packets late, lost and doubled',
       `${forwarded} forwarded, ${dropped} lost, ${duplicated} doubled`,
     );
-    expect(forwarded).toBe(late.length);
+    await expect.poll(() => late().length).toBe(forwarded);
     expect(dropped).toBeGreaterThan(40);
     expect(duplicated).toBeGreaterThan(80);
     expect(await arrivals(0, 1, 50)).toHaveLength(50);
@@ -115,16 +113,16 @@ describe('a cluster and clients in network namespaces', () => {
   });
 
   it('has another leader while the leader is cut off from its peers', async () => {
-    const first = (await rig.leader())!;
+    const first = await until('there is a leader', () => rig.leader());
     const undo = await begin('the leader cut off from its peers');
     const second = await vi.waitFor(async () => {
       const leader = await rig.leader();
       expect([undefined, first]).not.toContain(leader);
       return leader!;
     }, patience);
-    expect(await probes[0]!.ask(first)).toBe('answered');
+    expect(await probes[0]!.ask(first, { timeoutMs: guardMs })).toBe('answered');
     expect(await probes[0]!.ask(first, { put: 'k' })).toBe('silence');
-    expect(await probes[0]!.ask(second, { put: 'k' })).toBe('answered');
+    expect(await probes[0]!.ask(second, { put: 'k', timeoutMs: guardMs })).toBe('answered');
     await undo();
     await rig.cluster.healthy();
   });
@@ -133,7 +131,7 @@ describe('a cluster and clients in network namespaces', () => {
     const undo = await begin('the leader unplugged');
     const silent = async (): Promise<number> =>
       (await probes[0]!.askAll()).filter((each) => each === 'silence').length;
-    expect(await silent()).toBe(1);
+    await expect.poll(silent).toBe(1);
     await undo();
     await rig.cluster.healthy();
     await vi.waitFor(async () => expect(await silent()).toBe(0), patience);
@@ -141,20 +139,23 @@ describe('a cluster and clients in network namespaces', () => {
 
   it('has one client on the side of the minority, and the others on that of the majority', async () => {
     const undo = await begin('a member alone with the holder', 1);
-    const heard = await Promise.all(probes.map((probe) => probe.askAll()));
-    const alone = heard[1]!.indexOf('answered');
-    for (const [place, answers] of heard.entries()) {
-      const expected = answers.map((_, each) =>
-        (each === alone) === (place === 1) ? 'answered' : 'silence',
-      );
-      expect(answers).toEqual(expected);
-    }
+    await vi.waitFor(async () => {
+      const heard = await Promise.all(probes.map((probe) => probe.askAll()));
+      const alone = heard[1]!.indexOf('answered');
+      expect(alone).not.toBe(-1);
+      for (const [place, answers] of heard.entries()) {
+        const expected = answers.map((_, each) =>
+          (each === alone) === (place === 1) ? 'answered' : 'silence',
+        );
+        expect(answers).toEqual(expected);
+      }
+    }, patience);
     await undo();
     await vi.waitFor(async () => expect(await probes[1]!.askAll()).not.toContain('silence'), patience);
     await rig.cluster.healthy();
   });
 
-  it('is as it was before, once a fault is undone, whichever it was', async () => {
+  it('is as it was before, once a fault is undone, whichever it was', { timeout: 5 * guardMs }, async () => {
     const revive = async (place: number): Promise<void> => {
       probes[place] = await Probe.start(rig, place);
     };

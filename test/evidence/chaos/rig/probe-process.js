@@ -5,11 +5,11 @@ import { request } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 
 const now = () => Number(process.hrtime.bigint() / 1_000n) / 1_000; // of one clock for all processes
-const packets = createSocket('udp4');
+const packets = createSocket({ type: 'udp4', recvBufferSize: 2 ** 20 });
 packets.bind(Number(process.argv[2]));
 packets.on('message', (text) => {
-  const { from, at } = JSON.parse(text.toString());
-  process.send?.({ packet: { from, lateMs: now() - at } });
+  const { batch, at } = JSON.parse(text.toString());
+  process.send?.({ packet: { batch, lateMs: now() - at } });
 });
 setInterval(() => process.send?.({ beat: now() }), 20);
 
@@ -20,11 +20,11 @@ process.on('disconnect', () => process.exit());
 
 /**
  * Packets to another one like this. Resolves when all are sent.
- * @param {{ to: string, from: string, count: number }} ask
+ * @param {{ to: string, batch: string, count: number }} ask
  */
-async function send({ to, from, count }) {
+async function send({ to, batch, count }) {
   for (let sent = 0; sent < count; sent++) {
-    packets.send(JSON.stringify({ from, at: now() }), 9_000, to);
+    packets.send(JSON.stringify({ batch, at: now() }), 9_000, to);
     await delay(1);
   }
 }

@@ -6,10 +6,16 @@ import type { Rig } from './rig.js';
 
 export type Answer = 'answered' | 'silence' | 'cut';
 
+interface Packet {
+  /** Identifies the call of `send`. */
+  readonly batch: string;
+  readonly lateMs: number;
+}
+
 interface Told {
   readonly id?: number;
   readonly answer?: unknown;
-  readonly packet?: { readonly from: string; readonly lateMs: number };
+  readonly packet?: Packet;
   readonly beat?: number;
 }
 
@@ -17,7 +23,7 @@ interface Told {
 export class Probe {
   readonly launched: Launched;
   /** Packets that have come. */
-  readonly packets: { readonly from: string; readonly lateMs: number }[] = [];
+  readonly packets: Packet[] = [];
   readonly #rig: Rig;
   readonly #place: number;
   readonly #waiting = new Map<number, (answer: unknown) => void>();
@@ -45,7 +51,7 @@ export class Probe {
     return probe;
   }
 
-  /** What a member says to a read that it answers by itself, or to a put. */
+  /** What a member says to a read that it answers by itself, or to a put. The default timeout is for expected silence. */
   ask(member: number, { timeoutMs = 500, put }: { timeoutMs?: number; put?: string } = {}): Promise<Answer> {
     const endpoint = this.#rig.endpointsFor(this.#place)[member];
     return this.#call({ endpoint, timeoutMs, put }) as Promise<Answer>;
@@ -56,9 +62,11 @@ export class Probe {
     return Promise.all(this.#rig.endpointsFor(this.#place).map((_, member) => this.ask(member)));
   }
 
-  /** Sends packets, one each millisecond. Needs the netns tier. */
-  async send(to: Probe, count: number): Promise<void> {
-    await this.#call({ to: to.#address, from: this.#address, count });
+  /** Sends packets, one each millisecond. Needs the netns tier. @returns what lists the delays of those that have arrived */
+  async send(to: Probe, count: number): Promise<() => number[]> {
+    const batch = `${this.#place}/${this.#lastId}`;
+    await this.#call({ to: to.#address, batch, count });
+    return () => to.packets.filter((each) => each.batch === batch).map(({ lateMs }) => lateMs);
   }
 
   /** Whether it says that it lives within a tenth of a second. */

@@ -1,6 +1,7 @@
 import type { Cluster, ClusterOptions } from '../../../support/rig/cluster.js';
+import { guardMs } from '../../../support/rig/patience.js';
 import { freeze, limitCpu } from './cgroup.js';
-import { statusByGateway } from './gateway.js';
+import { type MemberStatus, statusByGateway } from './gateway.js';
 import { disposeAll, type Ground, inNamespaces, onLoopback } from './ground.js';
 import { type LaunchOptions, Launched } from './launched.js';
 import type { Links, Undo } from './links.js';
@@ -85,7 +86,7 @@ export class Rig implements AsyncDisposable {
     });
     try {
       const statuses = await Promise.all(
-        ground.cluster.endpoints.map((endpoint) => statusByGateway(endpoint, 10_000)),
+        ground.cluster.endpoints.map((endpoint) => statusByGateway(endpoint, guardMs)),
       );
       return new Rig(
         options,
@@ -155,22 +156,19 @@ export class Rig implements AsyncDisposable {
   /**
    * The member that leads, as the answering member of the highest term says: others may take themselves for it.
    *
-   * @returns nothing if nobody who answers within half a second knows one
+   * @returns nothing if no member that responds knows one
    */
   async leader(): Promise<number | undefined> {
-    const asked = await Promise.allSettled(this.endpoints.map((each) => statusByGateway(each)));
-    const known = asked
-      .flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []))
+    const known = (await this.#statuses())
       .filter(({ leader }) => leader !== '0')
       .sort((a, b) => b.term - a.term);
     const index = this.#ids.indexOf(known[0]?.leader ?? '');
     return index < 0 ? undefined : index;
   }
 
-  /** The highest one that a member knows: each election begins another. 0 if nobody answers within half a second. */
+  /** The highest one that a member knows: each election begins another. 0 if no member responds. */
   async term(): Promise<number> {
-    const asked = await Promise.allSettled(this.endpoints.map((each) => statusByGateway(each)));
-    return Math.max(0, ...asked.map((each) => (each.status === 'fulfilled' ? each.value.term : 0)));
+    return Math.max(0, ...(await this.#statuses()).map(({ term }) => term));
   }
 
   async freezeMember(member: number): Promise<Undo> {
@@ -216,6 +214,17 @@ export class Rig implements AsyncDisposable {
       ...this.#launched.values(),
       this.#ground,
     ]);
+  }
+
+  /** Waits half a second for all members, because one may be paused; on a busy machine, longer for the first one. */
+  async #statuses(): Promise<MemberStatus[]> {
+    const asked = await Promise.allSettled(this.endpoints.map((each) => statusByGateway(each)));
+    const statuses = asked.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
+    if (statuses.length > 0) return statuses;
+    return Promise.any(this.endpoints.map((each) => statusByGateway(each, 10_000))).then(
+      (status) => [status],
+      () => [],
+    );
   }
 
   #pidOf(member: number): number {

@@ -46,7 +46,10 @@ async function stallOnce(stand: Stand): Promise<number[]> {
     const stories = holds.map((hold, i) => lossOf(stand, { recorder, watched: watched[i], hold }));
     await disk.over;
     // What the old leader revokes, it revokes before it has heard of the new one.
-    await delay(2_000);
+    const remaining = (): number =>
+      recorder.standing.filter(({ key }) => holds.some((hold) => hold.key === key)).length;
+    await until('a lease is revoked', () => remaining() < clients).catch(() => {});
+    await until('the others are revoked', () => remaining() === 0, 2_000).catch(() => {});
     return (await Promise.all(stories.map((story) => story()))).filter((ms) => ms !== undefined);
   } finally {
     await Promise.all(watched.map((each) => each[Symbol.asyncDispose]()));

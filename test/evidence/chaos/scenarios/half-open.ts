@@ -5,7 +5,8 @@ import { Watched } from './clients.js';
 import type { Scenario } from './scenario.js';
 import { until } from './until.js';
 
-const ttlMs = 5_000;
+/** Leaves room for a stall of a few seconds on top of the failover. */
+const ttlMs = 10_000;
 
 /** The network swallows all between a client and the member that carries its streams; no connection is closed. */
 // guarantees.md: network-partition
@@ -19,7 +20,7 @@ export const halfOpen: Scenario = {
   async run(stand, repetitions) {
     await using rig = await Rig.start({ tier: 'loopback', clients: 1 });
     await using far = new Watched(rig.endpointsFor(0), { sessionTtlMs: ttlMs });
-    await using near = new Watched(rig.endpoints);
+    await using near = new Watched(rig.endpoints, { sessionTtlMs: 60_000 });
     const { transport, conclave } = far;
     const hold = await conclave.mutex('m').acquire();
     let losses = 0;

@@ -9,6 +9,7 @@ const nemeses = [
   'the holder killed',
   'a member killed',
   'the leader killed',
+  'a member stopped',
   'a client killed at ticket.taken',
   'a client killed at hold.granted',
   'a client killed at hold.release',
@@ -43,6 +44,7 @@ const title =
   'Members and clients killed among lock traffic: no overlap, nothing acknowledged lost, all served';
 
 // guarantees.md: one-holder
+// guarantees.md: guarded-writes
 // guarantees.md: process-crash
 export const kills: Scenario = {
   number: 8,

@@ -8,11 +8,13 @@ import { allKilled, compactions, leaderless, rollingRestart, soak } from './long
 import { lossyNetwork } from './lossy-network.js';
 import { lossyQueue } from './lossy-queue.js';
 import { lostAnswers } from './lost-answers.js';
+import { multiLocks } from './multi-locks.js';
 import { phantom } from './phantom.js';
 import { elections, permits, readersAndWriters } from './primitives.js';
 import { queueUnderFaults } from './queues.js';
 import { rounds } from './rounds.js';
 import type { Scenario } from './scenario.js';
+import { shardOwners } from './shards.js';
 import { shutdown } from './shutdown.js';
 import { slowMember } from './slow-member.js';
 import { splitBrain } from './split-brain.js';
@@ -47,4 +49,6 @@ export const scenarios: readonly Scenario[] = [
   shutdown,
   slowMember,
   positiveControls,
+  multiLocks,
+  shardOwners,
 ];

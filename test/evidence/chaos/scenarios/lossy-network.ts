@@ -35,7 +35,7 @@ export const lossyNetwork: Scenario = {
       const quality = { loss, delayMs: 40, jitterMs: 10, duplicates: 0.02 };
       const undo = await rig.links.degrade(from(all, all), quality);
       const begin = monotonicMs();
-      await delay(repetitions * 1_000);
+      await Promise.all([delay(repetitions * 1_000), loss === losses[0] && stage.nextGrant()]);
       spans.push({ loss, from: begin, to: monotonicMs() });
       await undo();
     }
@@ -48,7 +48,10 @@ export const lossyNetwork: Scenario = {
     );
     for (const { loss, from, to } of spans) {
       const count = grants.filter(({ returnedAt }) => from <= returnedAt && returnedAt <= to).length;
-      stand.figure(`locks taken with a loss of ${loss * 100} %`, `${count} in ${repetitions} s`);
+      stand.figure(
+        `locks taken with a loss of ${loss * 100} %`,
+        `${count} in ${Math.round((to - from) / 1_000)} s`,
+      );
       if (loss === losses[0]) stand.expect(count > 0, `nobody took a lock with a loss of ${loss * 100} %`);
     }
     stage.conclude(evidence, stand.violations);

@@ -38,7 +38,7 @@ export const lossyQueue: Scenario = {
       return new LossyTransport(inner, { random: random.split(place), share, kindOf });
     });
     const clients = transports.map((transport) =>
-      Conclave.over(transport, { runtime: systemRuntime, namespace, sessionTtlMs: 10_000 }),
+      Conclave.over(transport, { runtime: systemRuntime, namespace, sessionTtlMs: 60_000 }),
     );
     const stop = new AbortController();
     const handled: string[] = [];

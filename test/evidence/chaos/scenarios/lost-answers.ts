@@ -7,6 +7,9 @@ import { Watched } from './clients.js';
 import type { Scenario, Stand } from './scenario.js';
 import { until } from './until.js';
 
+/** Longer than any wait here: nothing is cleaned up by an expiry. */
+const sessionTtlMs = 120_000;
+
 /** One call whose answer is lost. */
 interface Case {
   readonly name: string;
@@ -145,14 +148,14 @@ export const lostAnswers: Scenario = {
     await using cluster = await Cluster.start();
     const [endpoint = ''] = cluster.endpoints;
     await using proxy = await Proxy.start(endpoint);
-    await using near = await connect({ endpoints: [endpoint], namespace });
-    await using far = new Watched([proxy.endpoint]);
+    await using near = await connect({ endpoints: [endpoint], namespace, sessionTtlMs });
+    await using far = new Watched([proxy.endpoint], { sessionTtlMs });
     await far.conclave.mutex('first').run(() => {}); // opens the session
     for (const each of cases) await runCase(stand, each, { repetitions, proxy, near, far });
     // What nobody holds any more goes, if only in the background, and before any lease ends.
     for (const kind of ['lock', 'election', 'double-barrier']) {
       const isGone = async (): Promise<boolean> => (await keysBelow(near, `${kind}/`)) === 0;
-      const isClean = await until(`nothing of ${kind} is left`, isGone, 2_000).catch(() => false);
+      const isClean = await until(`nothing of ${kind} is left`, isGone).catch(() => false);
       stand.expect(isClean, `something of ${kind} is left`);
     }
   },

@@ -8,7 +8,7 @@ import { Watched } from './clients.js';
 import type { Scenario } from './scenario.js';
 import { ending, guardMs, until } from './until.js';
 
-const ttlMs = 2_000;
+const ttlMs = 9_000;
 
 // guarantees.md: etcd-quota
 export const outOfSpace: Scenario = {
@@ -16,7 +16,7 @@ export const outOfSpace: Scenario = {
   title: 'Out of space: holders give back, leases are renewed, waiters wait, and all goes on afterwards',
   tier: 'P',
   needs: [],
-  /** Seconds that it lasts. */
+  /** Seconds that it lasts, at least. */
   repetitions: { full: 20, tenth: 4 },
   async run(stand, repetitions) {
     await using rig = await Rig.start({ tier: 'loopback', clients: 1 });
@@ -45,6 +45,11 @@ export const outOfSpace: Scenario = {
       isConclaveError(refused.error, 'RESOURCE_EXHAUSTED'),
       `it was not refused: ${String(refused.error)}`,
     );
+    const renewing = [holder, other].map(({ transport }) => {
+      const before = transport.confirmedRenewals;
+      return until('etcd confirms a renewal', () => transport.confirmedRenewals > before);
+    });
+    await Promise.all(renewing);
     await delay(Math.max(0, repetitions * 1_000 - (performance.now() - beganAt)));
     stand.expect(kept.isHeld() && keptByOther.isHeld(), 'a lease was not renewed without space');
     await undo();

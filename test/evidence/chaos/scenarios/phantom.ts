@@ -24,7 +24,7 @@ export const phantom: Scenario = {
   repetitions: { full: 100, tenth: 10 },
   async run(stand, repetitions) {
     await using rig = await Rig.start({ tier: 'loopback', clients: 2 });
-    await using near = await connect({ endpoints: rig.endpoints, namespace });
+    await using near = await connect({ endpoints: rig.endpoints, namespace, sessionTtlMs: 60_000 });
     await using hold = await near.mutex('m').acquire();
     await using leadership = await near.election('e').campaign('holder');
     /** Its leases run out: it is cut off. */
@@ -38,12 +38,15 @@ export const phantom: Scenario = {
       ),
     );
     const ends = sessions.map((session, i) => ending(wait(session, i)));
+    // On a busy machine a short lease may expire before the network is cut.
+    let ended = 0;
+    for (const end of ends) void end.then(() => ended++);
     await until('all wait', async () => {
       const [line, candidates] = await Promise.all([
         near.mutex('m').inspect(),
         near.election('e').candidates(),
       ]);
-      return line.waiters.length + candidates.length - 1 === repetitions;
+      return line.waiters.length + candidates.length - 1 + ended >= repetitions;
     });
     const undo = await rig.links.cut(between([client(0)], range(rig.members).map(member)));
     const delays: number[] = [];

@@ -10,8 +10,6 @@ import { expectJudged } from './under-faults.js';
 import { until } from './until.js';
 
 const ttlMs = 2_000;
-/** The longest that was measured is 10 ms. */
-const atOnceMs = 500;
 /** Where a holder stops, a lock for each. */
 const points = ['hold.granted', 'use.begin', 'use.write', 'use.sent', 'hold.release', 'keep-alive.send'];
 
@@ -154,19 +152,27 @@ export const firstLooks: Scenario = {
     const releases = operationsOf(entries).filter(({ call }) => call === 'release');
     const wasLost = ({ facts, at }: Note): boolean =>
       !releases.some(({ input, invokedAt }) => input['key'] === facts['key'] && invokedAt < at);
-    const delays = looks.filter(wasLost).map((look) => lossDelay(notes, look));
-    stand.spread('lost signal after SIGCONT', delays);
+    const losses = looks.filter(wasLost).map((look) => ({ look, lostAt: lostAt(notes, look) }));
+    stand.spread(
+      'lost signal after SIGCONT',
+      losses.map(({ look, lostAt }) => lostAt - resumedAt(notes, look)),
+    );
     stand.expect(
-      delays.every((ms) => ms < atOnceMs),
-      'a loss was told late, or not at all',
+      losses.every(({ look, lostAt }) => lostAt <= look.at),
+      'a signal was not aborted when the first isHeld() returned',
     );
   },
 };
 
-/** From the resumption to the loss of that hold; Infinity if it was not told. */
-function lossDelay(notes: readonly Note[], look: Note): number {
+/** Infinity if the loss of that hold was not reported. */
+function lostAt(notes: readonly Note[], look: Note): number {
+  const isLoss = ({ what, facts }: Note): boolean =>
+    what === 'lost' && facts['token'] === look.facts['token'];
+  return notes.find(isLoss)?.at ?? Infinity;
+}
+
+function resumedAt(notes: readonly Note[], look: Note): number {
   const isBefore = ({ what, client, at }: Note): boolean =>
     what === 'resumed' && client === look.client && at <= look.at;
-  const lost = notes.find(({ what, facts }) => what === 'lost' && facts['key'] === look.facts['key']);
-  return (lost?.at ?? Infinity) - (notes.findLast(isBefore)?.at ?? 0);
+  return notes.findLast(isBefore)?.at ?? 0;
 }

@@ -19,6 +19,13 @@ export const deathsOfMembers: readonly string[] = [
   'a member stopped',
 ];
 
+export const crashesAndPauses: readonly string[] = [
+  'the holder stopped past its TTL',
+  'the holder killed',
+  'the leader killed',
+  'a member stopped',
+];
+
 /** Plays a workload among faults; says what was wrong, and how much was done. */
 export async function playUnderFaults(
   stand: Stand,
