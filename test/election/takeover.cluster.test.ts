@@ -6,11 +6,12 @@ import { connect } from '../../src/connect.js';
 import type { Election } from '../../src/election/election.js';
 import type { Leadership } from '../../src/election/leadership.js';
 import { put } from '../../src/store/operations.js';
+import { Recorder } from '../evidence/chaos/recorder.js';
+import { livesOf } from '../evidence/history/lives.js';
 import { outcome } from '../lock/fixture.js';
 import { Client } from '../support/rig/client.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { figure } from '../support/rig/figure.js';
-import { Recorder } from '../support/rig/history.js';
 import { guardMs } from '../support/rig/patience.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { Onlooker, untilLineUp } from './onlooker.js';
@@ -27,7 +28,7 @@ let election: Election;
 beforeAll(async () => {
   cluster = await Cluster.start({ members: 3 });
   conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
-  recorder = new Recorder(conclave);
+  recorder = new Recorder(cluster.endpoints);
 });
 
 afterAll(async () => {
@@ -63,14 +64,14 @@ async function expectTakeover(
   expect(succeeded).toBe(true);
   expect(next.fencingToken).toBeGreaterThan(BigInt(fencingToken));
   await recorder.catchUp();
-  const [old] = recorder.livesBelow(key);
-  expect(old!.createRevision).toBe(BigInt(fencingToken));
-  expect(old!.to).toBeLessThanOrEqual(header.revision);
+  const lives = livesOf(recorder.changes);
+  const old = lives.find((life) => life.key === key)!;
+  expect(old.createRevision).toBe(Number(fencingToken));
+  expect(old.deleteRevision).toBeLessThanOrEqual(Number(header.revision));
   // All keys of a lease go at one revision, that of its session among them.
-  const lease = key.slice(key.lastIndexOf('/') + 1).split('-')[0]!;
-  const [session] = recorder.livesBelow(`conclave/session/${lease.padStart(16, '0')}`);
-  if (why === 'its lease has ended') expect(session!.to).toBe(old!.to);
-  else expect(session!.to).toBeGreaterThan(old!.to);
+  const session = lives.find((life) => life.key.startsWith('conclave/session/') && life.lease === old.lease)!;
+  if (why === 'its lease has ended') expect(session.deleteRevision).toBe(old.deleteRevision);
+  else expect(session.deleteRevision).toBeGreaterThan(old.deleteRevision);
 }
 
 describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {

@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 
+import { guardMs } from './patience.js';
+
 /** What a command of a client process was rejected with. */
 export class ClientError extends Error {
   readonly code: string | undefined;
@@ -34,12 +36,6 @@ interface Answer {
   readonly error?: ConstructorParameters<typeof ClientError>[0];
 }
 
-/**
- * Programs that use the built package: one client, which does what it is told; several in one process, which take and
- * give back over and over; or a member of a group.
- */
-export type Program = 'client-process.js' | 'worker-process.js' | 'member-process.js';
-
 /** A program that uses the built package, in a process of its own, to be killed and stopped. See process-protocol.js. */
 export class Client implements AsyncDisposable {
   readonly #process: ChildProcess;
@@ -53,8 +49,8 @@ export class Client implements AsyncDisposable {
   /** Everything it has said so far. */
   readonly news: News[] = [];
 
-  private constructor(program: Program) {
-    this.#process = spawn(process.execPath, [join(import.meta.dirname, program)], {
+  private constructor() {
+    this.#process = spawn(process.execPath, [join(import.meta.dirname, 'client-process.js')], {
       stdio: ['pipe', 'pipe', 'pipe'],
     });
     // Kills it, stopped or not, when this process is gone.
@@ -80,14 +76,9 @@ export class Client implements AsyncDisposable {
    * @param folder of another package than this one, built
    */
   static async connect(options: object, folder?: string): Promise<Client> {
-    return Client.start('client-process.js', { options, folder });
-  }
-
-  /** @param args of its command `connect` */
-  static async start(program: Program, args: object): Promise<Client> {
-    const client = new Client(program);
+    const client = new Client();
     try {
-      await client.call('connect', args);
+      await client.call('connect', { options, folder });
       return client;
     } catch (error) {
       await client.kill();
@@ -135,7 +126,7 @@ export class Client implements AsyncDisposable {
   }
 
   /** Resolves when the process has really been stopped. */
-  async stopped(timeoutMs = 20_000): Promise<void> {
+  async stopped(timeoutMs: number = guardMs): Promise<void> {
     const end = performance.now() + timeoutMs;
     while (stateOf(this.#process.pid!) !== 'T') {
       if (performance.now() > end) throw new Error('the client process does not stop');

@@ -52,14 +52,3 @@ export function standStill() {
   while (performance.now() < stoppedAt + 50);
   return performance.now() - stoppedAt;
 }
-
-/** For a write that came too late: what the store says to it is the point. @template T @param {() => Promise<T>} write */
-export async function untilAnswered(write) {
-  for (;;) {
-    try {
-      return await write();
-    } catch (error) {
-      if (!['UNAVAILABLE', 'OUTCOME_UNKNOWN'].includes(describe(error).code)) throw error;
-    }
-  }
-}
