@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Command, command } from '../../src/cli/command.js';
 import { parseCount } from '../../src/cli/option-values.js';
+import { mentioning } from '../support/mentioning.js';
 import { refusalOf } from './refusal.js';
 
 const common = { description: 'Paint.', examples: [], run: async () => {} };
@@ -46,25 +47,46 @@ describe('a command', () => {
   });
 
   it.each([
-    [[], 'NAME is missing. Usage: conclave paint NAME [COLOR] [OPTIONS]'],
-    [['a', 'b', 'c'], 'expected NAME [COLOR], got 3: "a", "b", "c". Usage: conclave paint'],
-    [['--path', 'p', 'a', 'b'], '--path stands in the place of NAME: leave out "a"'],
-    [['a', '--glossy', '--matt'], '--glossy and --matt cannot be used together'],
-    [['a', '--coats', '0'], '--coats: expected a whole number, 1 or more, got "0"'],
-    [['a', '--coat', '1'], "Unknown option '--coat'. See conclave paint --help"],
-    [['a', '--coats'], "Option '--coats <value>' argument missing"],
-    [['a', '--password=secret'], 'everybody on this machine can read a password'],
-    [['a', '--password', 'secret'], 'everybody on this machine can read a password'],
-  ])('answers %j with: %s', async (args, text) => {
-    expect(await refusalOf(paint, args)).toContain(text);
+    [[], ['NAME', 'conclave paint NAME [COLOR] [OPTIONS]']],
+    [
+      ['a', 'b', 'c'],
+      ['"a"', '"b"', '"c"', 'conclave paint NAME [COLOR]'],
+    ],
+    [
+      ['--path', 'p', 'a', 'b'],
+      ['--path', 'NAME', '"a"'],
+    ],
+    [
+      ['a', '--glossy', '--matt'],
+      ['--glossy', '--matt'],
+    ],
+    [
+      ['a', '--coats', '0'],
+      ['--coats', '"0"'],
+    ],
+    [
+      ['a', '--coat', '1'],
+      ['--coat', '--coats', 'conclave paint --help'],
+    ],
+    [['a', '--coats'], ['--coats <value>']],
+    [
+      ['a', '--password=secret'],
+      ['CONCLAVE_PASSWORD', '--password-file'],
+    ],
+    [
+      ['a', '--password', 'secret'],
+      ['CONCLAVE_PASSWORD', '--password-file'],
+    ],
+  ])('rejects %j and names %j', async (args, parts) => {
+    expect(await refusalOf(paint, args)).toMatch(mentioning(...parts));
     expect(await refusalOf(paint, args)).not.toContain('secret');
   });
 
   it('says which option is missing, and what for', async () => {
     const size = { value: 'N', description: 'how large', isRequired: true } as const;
     const cut = command({ ...common, name: 'cut', operands: ['NAME'], options: { size } });
-    expect(await refusalOf(cut, ['a'])).toBe(
-      '--size is missing: how large. Usage: conclave cut NAME --size N [OPTIONS]',
+    expect(await refusalOf(cut, ['a'])).toMatch(
+      mentioning('--size', 'how large', 'conclave cut NAME --size N [OPTIONS]'),
     );
   });
 });
@@ -86,7 +108,7 @@ describe('a command that runs another', () => {
     ['required', ['a']],
     ['required', ['a', '--']],
   ] as const)('misses it, if it is %s, in %j', async (child, args) => {
-    expect(await refusalOf(command({ ...watched, child }), args)).toContain('the command to run is missing');
+    expect(await refusalOf(command({ ...watched, child }), args)).toMatch(mentioning('-- CMD'));
   });
 
   it('is not meant by "--" elsewhere: an operand may begin with a dash', async () => {

@@ -5,6 +5,7 @@ import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect } from '../../src/index.js';
 import { type DevServer, devServer } from '../../src/testing/index.js';
 import { programFolder, run } from '../project/program.js';
+import { mentioning } from '../support/mentioning.js';
 import { ConclaveProgram, until } from './conclave-program.js';
 import { Terminal } from './terminal.js';
 
@@ -28,18 +29,26 @@ it.each([
   ['CONCLAVE_NAMESPACE=shop conclave lock report -- conclave ls', /^mutex +report /m, 0],
   [
     'CONCLAVE_NAMESPACE=shop conclave queue push mails a; conclave queue stat mails',
-    /there is something in shop/,
+    mentioning('shop', '--namespace'),
     0,
   ],
-  ['conclave ls --endpoints "localhost:$PORT, HTTP://127.0.0.1:$PORT/"', /nobody holds anything/, 0],
+  [
+    'conclave ls --endpoints "localhost:$PORT, HTTP://127.0.0.1:$PORT/"',
+    mentioning('localhost', '127.0.0.1'),
+    0,
+  ],
   [`conclave queue push mails '{"to":"dan"}'`, /--as json/, 0],
-  [`conclave config set ids '{"account": 9007199254740993}'`, /would become 9007199254740992/, 65],
-  [`conclave queue push ids --as json '{"account": 9007199254740993}'`, /would become 9007199254740992/, 64],
-  ['conclave lock caf\u00e9 -- conclave lock cafe\u0301 -- conclave ls', /look alike/, 0],
+  [`conclave config set ids '{"account": 9007199254740993}'`, mentioning(9007199254740992n), 65],
+  [`conclave queue push ids --as json '{"account": 9007199254740993}'`, mentioning(9007199254740992n), 64],
+  [
+    'conclave lock caf\u00e9 -- conclave lock cafe\u0301 -- conclave ls',
+    mentioning('caf\\u00e9', 'cafe\\u0301'),
+    0,
+  ],
   ['conclave lock report --ttl 1m30s --timeout "15 s" -- echo held', /^held$/m, 0],
   ['conclave lock report --ttl 15S --timeout 1d -- echo held', /^held$/m, 0],
-  ['conclave config set banner "Hello"', /a text needs double quotes, which a shell/, 65],
-  ['conclave inspect election x', /expected one NAME, got 2/, 64],
+  ['conclave config set banner "Hello"', mentioning(`'"Hello"'`), 65],
+  ['conclave inspect election x', mentioning('"election"', '"x"'), 64],
 ])('%s', async (line, expected, status) => {
   const printed = await shell(line);
   expect(printed).toMatch(expected);
@@ -47,7 +56,8 @@ it.each([
 });
 
 it('conclave inspect report says for how long it is held, and for how long others wait', async () => {
-  await using conclave = await connect({ endpoints: server.address, sessionTtlMs: 6_000 });
+  // `heldSince` is recorded at the first renewal after 5 s, and a session is renewed every third of its TTL.
+  await using conclave = await connect({ endpoints: server.address, sessionTtlMs: 18_000 });
   const report = conclave.mutex('report');
   await report.run(async () => {
     await using waiter = new ConclaveProgram(['lock', 'report'], { CONCLAVE_ENDPOINTS: server.address });
@@ -58,8 +68,13 @@ it('conclave inspect report says for how long it is held, and for how long other
     await until(isSettled, 'one says since when it holds, and one waits', 60_000);
     await using terminal = new Terminal('inspect report', [server.address]);
     await terminal.ended;
-    expect(terminal.shown).toMatch(/ HELD FOR +IN LINE FOR\s+holds .* \d+ s\s/);
-    expect(terminal.shown).toMatch(new RegExp(`:${waiter.child.pid} .* \\d+ s\\s*$`));
+    const [, header = '', holder = '', waiting = ''] = terminal.shown.trimEnd().split(/\r?\n/);
+    const ageColumn = (row: string): number => row.search(/(?<= {2})\d+ s$/);
+    // Each age starts under a heading of its own.
+    expect(ageColumn(holder)).toBeGreaterThan(0);
+    expect(ageColumn(waiting)).toBeGreaterThan(ageColumn(holder));
+    for (const row of [holder, waiting]) expect(header.slice(ageColumn(row) - 2)).toMatch(/^ {2}\S/);
+    expect(waiting).toContain(`:${waiter.child.pid} `);
   });
 });
 

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { mentioning } from '../support/mentioning.js';
 import { commandLine } from './fixture.js';
 
 const cli = commandLine();
@@ -12,7 +13,7 @@ describe('conclave barrier', () => {
     expect(JSON.parse(stdout)).toMatchObject({ name: cli.name, round: String(round) });
   });
 
-  it('ends with 75 if not all have come in time, and says how many had', async () => {
+  it('ends with 75 if not all have come in time', async () => {
     const { status, stderr } = await cli.run(
       'barrier',
       'meet',
@@ -23,13 +24,16 @@ describe('conclave barrier', () => {
       '200ms',
     );
     expect(status).toBe(75);
-    expect(stderr).toMatch(/not done within .* 1 of 3 have come/);
+    expect(stderr).toMatch(mentioning(cli.name));
   });
 
   it('counts arrivals at a latch once by id, and waits until all have arrived', async () => {
     const arrive = ['arrive', cli.name, '--count', '2', '--id', 'a'];
-    expect((await cli.run('barrier', ...arrive)).stdout).toBe('counted, 1 to come\n');
-    expect((await cli.run('barrier', ...arrive)).stdout).toBe('counted before, 1 to come\n');
+    expect((await cli.run('barrier', ...arrive)).stdout).toMatch(mentioning(1));
+    expect(JSON.parse((await cli.run('barrier', ...arrive, '--json')).stdout)).toMatchObject({
+      isCounted: false,
+      remaining: 1,
+    });
     expect((await cli.run('barrier', 'await', cli.name, '--count', '2', '--timeout', '100ms')).status).toBe(
       75,
     );

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { commands, findCommand } from '../../src/cli/commands.js';
 import { helpOf, overviewOf } from '../../src/cli/help.js';
+import { didYouMean } from '../../src/cli/did-you-mean.js';
 
 describe('each command', () => {
   it.each(commands)('$name has examples that it understands', async (command) => {
@@ -44,4 +45,13 @@ describe('a command of two words', () => {
     expect([command, second]).toEqual([undefined, 'frob']);
     expect(group.map(({ name }) => name)).toContain('kv get');
   });
+});
+
+it('suggests no name if none is similar', () => {
+  expect(
+    didYouMean(
+      'bogus',
+      commands.map(({ name }) => name),
+    ),
+  ).toBe('');
 });

@@ -4,6 +4,7 @@ import { type CommonValues, endpointsOf, variables, withEnvironment } from '../.
 import { helpOf } from '../../src/cli/help.js';
 import { ls } from '../../src/cli/ls.js';
 import { manual } from '../project/documents.js';
+import { mentioning } from '../support/mentioning.js';
 
 afterEach(() => vi.unstubAllEnvs());
 
@@ -19,7 +20,7 @@ describe('the endpoints', () => {
   });
 
   it.each(['memory:', '"memory:orders"'])('are never %s, which no other process sees', (endpoints) => {
-    expect(() => endpointsOf(settings('--endpoints', endpoints))).toThrow('within one process');
+    expect(() => endpointsOf(settings('--endpoints', endpoints))).toThrow(mentioning('memory:'));
   });
 });
 
@@ -33,7 +34,11 @@ describe.each(Object.entries(variables))('--%s', (option, variable) => {
   });
 
   it('stands beside its variable in --help and in the manual', () => {
-    expect(helpOf(ls).replace(/\s+/g, ' ')).toContain(`[env: ${variable}]`);
+    expect(
+      helpOf(ls)
+        .split(/\n(?= {2}--)/)
+        .find((entry) => entry.startsWith(`  --${option} `)),
+    ).toMatch(mentioning(`--${option}`, variable));
     const page = manual().find(({ file }) => file === 'docs/guide/command-line.md');
     expect(page?.text).toContain(`| \`${variable}\` | \`--${option}\` |`);
   });

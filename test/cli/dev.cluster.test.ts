@@ -3,8 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/index.js';
-import { refusingEndpoint } from '../support/rig/ports.js';
+import { mentioning } from '../support/mentioning.js';
 import { conclave, ConclaveProgram } from './conclave-program.js';
+import { jsonLines } from './fixture.js';
 
 interface Listening {
   readonly address: string;
@@ -15,7 +16,7 @@ it('is an etcd for every process of this machine, until it is told to end', { ti
   await dev.printed('}\n');
   const { address } = JSON.parse(dev.stdout) as Listening;
 
-  await using here = await connect(address);
+  await using here = await connect({ endpoints: address, sessionTtlMs: 60_000 });
   await using hold = await here.mutex('m').acquire();
   expect(hold.isHeld()).toBe(true);
   const there = await conclave(['lock', 'm', '--timeout', '0', '--', 'true'], {
@@ -23,9 +24,9 @@ it('is an etcd for every process of this machine, until it is told to end', { ti
   });
   expect(there.status).toBe(75);
 
-  const doctor = await conclave(['doctor'], { CONCLAVE_ENDPOINTS: address });
-  expect(doctor.stdout).toContain('this is `conclave dev`');
-  expect(doctor.stdout).not.toMatch(/^(warning|problem)/m);
+  const doctor = await conclave(['doctor', '--json', '--ttl', '10m'], { CONCLAVE_ENDPOINTS: address });
+  expect(jsonLines(doctor.stdout)[0]).toMatchObject({ check: 'server', verdict: 'note' });
+  expect(doctor.stdout).not.toMatch(/"verdict":"(warning|problem)"/);
   expect(doctor.status).toBe(0);
 
   dev.child.kill('SIGTERM');
@@ -40,7 +41,7 @@ it('says that a port is taken, and what to do', async () => {
   const { status, stderr } = await conclave(['dev', '--port', port]);
 
   expect(status).toBe(69);
-  expect(stderr).toContain(`port ${port} is taken`);
+  expect(stderr).toMatch(mentioning(port, '--port'));
 });
 
 it('keeps what is stored in a file, also when it is killed', { timeout: 60_000 }, async () => {
@@ -63,12 +64,6 @@ it('keeps what is stored in a file, also when it is killed', { timeout: 60_000 }
   }
 });
 
-it('is what the command line advises where there is no etcd', { timeout: 60_000 }, async () => {
-  const { status, stderr } = await conclave(['ls'], { CONCLAVE_ENDPOINTS: await refusingEndpoint() });
-  expect(status).toBe(69);
-  expect(stderr).toContain('or start one for development: conclave dev');
-});
-
 it('leaves a file alone that is no data of its own', { timeout: 60_000 }, async () => {
   const folder = await mkdtemp(join(tmpdir(), 'conclave-dev-'));
   try {
@@ -76,7 +71,7 @@ it('leaves a file alone that is no data of its own', { timeout: 60_000 }, async 
     await writeFile(file, 'buy milk');
     const { status, stderr } = await conclave(['dev', '--port', '0', '--data', file]);
     expect(status).toBe(65);
-    expect(stderr).toContain('holds something else');
+    expect(stderr).toContain(file);
     expect(await readFile(file, 'utf8')).toBe('buy milk');
   } finally {
     await rm(folder, { recursive: true });

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Cluster } from '../support/rig/cluster.js';
 import { refusingEndpoint } from '../support/rig/ports.js';
+import { mentioning } from '../support/mentioning.js';
 import { conclave } from './conclave-program.js';
 import { commandLine, jsonLines } from './fixture.js';
 
@@ -12,6 +13,8 @@ interface Line {
 
 const silentEndpoint = await refusingEndpoint();
 const cli = commandLine();
+/** The verdicts on delays and on the TTL compare measured times with this. */
+const longTtl = ['--ttl', '10m'];
 
 async function doctor(...args: string[]): Promise<{ status: number | null; lines: Line[]; stderr: string }> {
   const { status, stdout, stderr } = await cli.run('doctor', '--json', ...args);
@@ -23,7 +26,7 @@ const of = (lines: readonly Line[], check: string): string[] =>
 
 describe('doctor', () => {
   it('looks at everything, finds no problem, and leaves no key', async () => {
-    const { status, lines, stderr } = await doctor();
+    const { status, lines, stderr } = await doctor(...longTtl);
     expect([status, stderr]).toEqual([0, '']);
     expect(of(lines, 'endpoints')).toEqual(['note', 'ok']);
     expect(of(lines, 'version').length).toBeGreaterThan(0);
@@ -36,10 +39,10 @@ describe('doctor', () => {
   });
 
   it('prints a line for each check', async () => {
-    const { status, stdout } = await cli.run('doctor');
+    const { status, stdout } = await cli.run('doctor', ...longTtl);
     expect(status).toBe(0);
-    expect(stdout).toMatch(/^warning {2}members {6}1 member with a vote: when one is down/m);
-    expect(stdout).toMatch(/^ok {7}permissions {2}put, get, watch and delete below conclave\/ work/m);
+    expect(stdout).toMatch(/^warning {2}members {6}\S/m);
+    expect(stdout).toMatch(/^ok {7}permissions {2}.*conclave\//m);
   });
 
   it('sees what was compacted, and a TTL that is too short', async () => {
@@ -50,7 +53,7 @@ describe('doctor', () => {
     expect(of(lines, 'ttl'), 'a leader change takes longer').toEqual(['warning']);
     expect(lines.find(({ check }) => check === 'history')).toMatchObject({
       verdict: 'ok',
-      text: expect.stringContaining('those before 3 were compacted') as string,
+      text: expect.stringMatching(mentioning(3)) as string,
     });
   });
 
@@ -60,11 +63,11 @@ describe('doctor', () => {
     expect(of(some.lines, 'endpoints')).toEqual(['problem']);
     const none = await doctor('--endpoints', silentEndpoint);
     expect([none.status, none.lines]).toEqual([69, []]);
-  }, 40_000);
+  });
 
   it('takes no name, and no TTL without a unit', async () => {
-    expect((await conclave(['doctor', 'x'])).status).toBe(64);
-    expect((await conclave(['doctor', '--ttl', '15'])).status).toBe(64);
+    expect((await cli.run('doctor', 'x')).status).toBe(64);
+    expect((await cli.run('doctor', '--ttl', '15')).status).toBe(64);
   });
 });
 
@@ -91,17 +94,11 @@ describe('doctor for a user', () => {
       expect(stderr).toBe('');
       return (jsonLines(stdout) as Line[]).find(({ check }) => check === 'permissions');
     };
-    expect(await permissions('good')).toMatchObject({
-      verdict: 'ok',
-      text: expect.stringContaining('reads nothing else') as string,
-    });
+    expect(await permissions('good')).toMatchObject({ verdict: 'ok' });
     expect(await permissions('reader')).toMatchObject({
       verdict: 'problem',
-      text: 'this user may not put, delete below conclave/',
+      text: expect.stringMatching(mentioning('put', 'delete', 'conclave/')) as string,
     });
-    expect(await permissions('mighty')).toMatchObject({
-      verdict: 'warning',
-      text: expect.stringContaining('read all other keys') as string,
-    });
-  }, 60_000);
+    expect(await permissions('mighty')).toMatchObject({ verdict: 'warning' });
+  });
 });

@@ -5,6 +5,7 @@ import type { Finding, Answered } from '../../src/cli/doctor/finding.js';
 import { judgeDelays, judgeHistory, judgeTtl } from '../../src/cli/doctor/store.js';
 import { judgeVersion, judgeVersions } from '../../src/cli/doctor/versions.js';
 import type { ClusterMember, MemberStatus } from '../../src/index.js';
+import { mentioning } from '../support/mentioning.js';
 
 function answered(endpoint: string, status: Partial<MemberStatus> = {}, clusterId = 1n): Answered {
   return {
@@ -45,14 +46,15 @@ describe('versions', () => {
     expect(verdicts(judgeVersion(version, true))).toEqual(['ok']);
   });
 
+  // The bug that has no issue number is an empty string.
   it.each([
-    ['3.4.23', ['#17610', '#20418', '#15247', 'confirmed', '33413', '33343', '21681']],
-    ['3.4.19', ['#17610', '#15247', 'confirmed', '33413', '33343', '21681']],
-    ['3.4.35', ['#17610', '#20418', 'confirmed', '33413', '33343', '21681']],
-    ['3.4.36', ['#20418', 'confirmed', '33413', '33343', '21681']],
-    ['3.5.12', ['#17610', '#20418', '#15247', 'confirmed', '33413', '33343', '21681', 'xg4h', '21736']],
+    ['3.4.23', ['#17610', '#20418', '#15247', '', '33413', '33343', '21681']],
+    ['3.4.19', ['#17610', '#15247', '', '33413', '33343', '21681']],
+    ['3.4.35', ['#17610', '#20418', '', '33413', '33343', '21681']],
+    ['3.4.36', ['#20418', '', '33413', '33343', '21681']],
+    ['3.5.12', ['#17610', '#20418', '#15247', '', '33413', '33343', '21681', 'xg4h', '21736']],
     ['3.5.27', ['#20418', '33413', '33343', '21681', 'xg4h', '21736']],
-    ['3.6.4', ['#20418', 'confirmed', '33413', '33343', '21681', 'xg4h', '21736']],
+    ['3.6.4', ['#20418', '', '33413', '33343', '21681', 'xg4h', '21736']],
     ['3.4.43', ['21681']],
     ['3.5.30', ['xg4h', '21736']],
     ['3.6.13', ['xg4h']],
@@ -65,16 +67,16 @@ describe('versions', () => {
   });
 
   it('say where each bug is mended in their own line', () => {
-    expect(judgeVersion('3.5.12', false).map(({ advice }) => advice)).toEqual([
-      'upgrade to 3.5.18 or newer',
-      'upgrade to 3.5.28 or newer',
-      'upgrade to 3.5.13 or newer',
-      'upgrade to 3.5.23 or newer',
-      'upgrade to 3.5.28 or newer',
-      'upgrade to 3.5.28 or newer',
-      'upgrade to 3.5.30 or newer',
-      'upgrade to 3.5.33 or newer',
-      'upgrade to 3.5.31 or newer',
+    expect(judgeVersion('3.5.12', false).map(({ advice }) => advice?.match(/3\.\d+\.\d+/)?.[0])).toEqual([
+      '3.5.18',
+      '3.5.28',
+      '3.5.13',
+      '3.5.23',
+      '3.5.28',
+      '3.5.28',
+      '3.5.30',
+      '3.5.33',
+      '3.5.31',
     ]);
   });
 
@@ -107,7 +109,7 @@ describe('endpoints', () => {
   it('that do not answer are a problem, each', () => {
     const found = judgeEndpoints([answered('a'), { endpoint: 'b', error: new Error('refused') }]);
     expect(verdicts(found)).toEqual(['problem']);
-    expect(texts(found)).toContain('b does not answer: refused');
+    expect(texts(found)).toMatch(mentioning('b', 'refused'));
   });
 
   it('of two clusters are a problem: both would give away the same lock', () => {
@@ -132,7 +134,10 @@ describe('members', () => {
       [answered('a')],
     );
     expect(found).toEqual([
-      expect.objectContaining({ verdict: 'ok', text: expect.stringContaining('1 learner') as string }),
+      expect.objectContaining({
+        verdict: 'ok',
+        text: expect.stringMatching(mentioning(3, 1, 'learner')) as string,
+      }),
     ]);
   });
 
@@ -176,8 +181,8 @@ describe('delays', () => {
   });
 
   it('are told as median and worst', () => {
-    expect(texts(judgeDelays({ reads: [3, 1, 40], writes: [5, 5, 5] }, 15_000))).toContain(
-      'a read takes 3.0 ms (at worst 40), a write 5.0 ms (at worst 5.0), of 3 each',
+    expect(texts(judgeDelays({ reads: [3, 1, 40], writes: [5, 5, 5] }, 15_000))).toMatch(
+      /3\.0 ms\D+40\D+5\.0 ms\D+5\.0\D+3\b/,
     );
   });
 });
@@ -193,7 +198,7 @@ describe('ttl', () => {
   });
 
   it('says which would be long enough', () => {
-    expect(texts(judgeTtl(3_000, 2, 0))).toContain('use a sessionTtlMs of 4000 or more');
+    expect(texts(judgeTtl(3_000, 2, 0))).toMatch(mentioning('sessionTtlMs', 4000));
   });
 });
 

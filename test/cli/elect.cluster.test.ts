@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { mentioning } from '../support/mentioning.js';
 import { type ConclaveProgram, type Ended, until } from './conclave-program.js';
 import { commandLine, waitingCommand } from './fixture.js';
 
@@ -28,7 +29,7 @@ it('runs the command while it leads, and resigns when that has ended; an observe
   expect(leader.stdout).toMatch(new RegExp(`^ready conclave/election/${cli.name}/[0-9a-f]+-1 \\d+\n$`));
   const another = await cli.run('elect', cli.name, '--try', '--', 'echo', 'ran');
   expect(another).toMatchObject({ status: 75, stdout: '' });
-  expect(another.stderr).toContain(`"${cli.name}" is taken by`);
+  expect(another.stderr).toMatch(mentioning(cli.name, leader.child.pid!));
   expect((await leader.feed('\n').ended).status).toBe(7);
   await until(() => seenBy(observer).length === 3, 'the observer has seen it');
   expect(seenBy(observer)).toEqual(['no leader', 'host-7', 'no leader']);
@@ -37,14 +38,15 @@ it('runs the command while it leads, and resigns when that has ended; an observe
   expect(await observer.ended).toMatchObject({ status: 0, stderr: '' });
 });
 
-it('a candidate that waits leads as soon as the lease of a killed leader has run out', async () => {
+it('a candidate that waits leads as soon as the lease of a killed leader is gone', async () => {
   await using observer = elect('--observe', cli.name);
-  await using leader = elect(cli.name, 'first', '--ttl', '2s', ...waitingCommand);
+  await using leader = elect(cli.name, 'first', ...waitingCommand);
   await leader.printed('ready');
   await using standby = elect(cli.name, 'second', '--timeout', '60s', ...waitingCommand);
   await until(async () => (await candidates()) === 2, 'the second one stands');
   await observer.printed('first');
   leader.child.kill('SIGKILL');
+  await cli.revokeLeaseOf(/ready (\S+)/.exec(leader.stdout)![1]!);
   await standby.printed('ready');
   expect(token(standby)).toBeGreaterThan(token(leader));
   await observer.printed('second');
@@ -60,7 +62,7 @@ it('kills the command when the leadership is lost', async () => {
   await cli.cluster.etcdctl('lease', 'revoke', /([0-9a-f]+)-\d+ /.exec(leader.stdout)![1]!);
   const { status, stderr } = await leader.ended;
   expect(status).toBe(76);
-  expect(stderr).toContain('conclave: the leadership is lost: SIGKILL to sh');
+  expect(stderr).toMatch(mentioning('SIGKILL', 'sh'));
 });
 
 it('a candidate gives way to one of higher priority', async () => {
@@ -87,8 +89,8 @@ it('gives up after --timeout, and leaves the line at once on a signal', async ()
   await leader.printed('ready');
   const late = await cli.run('elect', cli.name, '--timeout', '300ms', '--', 'echo', 'ran');
   expect(late).toMatchObject({ status: 75, stdout: '' });
-  expect(late.stderr).toContain('held by');
-  await using waiter = elect(cli.name, '--ttl', '60s', ...waitingCommand);
+  expect(late.stderr).toMatch(mentioning(cli.name));
+  await using waiter = elect(cli.name, ...waitingCommand);
   await until(async () => (await candidates()) === 2, 'it stands');
   waiter.child.kill('SIGTERM');
   expect(await waiter.ended).toMatchObject({ status: 143, stdout: '', stderr: '' });

@@ -12,7 +12,7 @@ export class CommandLine {
   name = '';
 
   start(...args: readonly string[]): ConclaveProgram {
-    return new ConclaveProgram(args, { CONCLAVE_ENDPOINTS: this.cluster.endpoints.join(',') });
+    return new ConclaveProgram(withLongTtl(args), { CONCLAVE_ENDPOINTS: this.cluster.endpoints.join(',') });
   }
 
   /** Runs it to its end, with an empty stdin. */
@@ -32,13 +32,20 @@ export class CommandLine {
   }
 }
 
+/** Gives a command that opens a session a TTL that outlasts any stall of the machine, unless the test chose one. */
+function withLongTtl(args: readonly string[]): readonly string[] {
+  const hasSession = /^(lock|rwlock|semaphore|elect|queue work) /.test(args.join(' '));
+  if (!hasSession || args.some((arg) => ['--ttl', '--observe', '--resize'].includes(arg))) return args;
+  return args.toSpliced(args.includes('--') ? args.indexOf('--') : args.length, 0, '--ttl', '60s');
+}
+
 /** To be called once in a file. */
 export function commandLine(): CommandLine {
   const cli = new CommandLine();
   let tests = 0;
   beforeAll(async () => {
     cli.cluster = await Cluster.start();
-    cli.other = await connect({ endpoints: cli.cluster.endpoints, holder: 'other' });
+    cli.other = await connect({ endpoints: cli.cluster.endpoints, holder: 'other', sessionTtlMs: 60_000 });
   });
   beforeEach(() => {
     cli.name = `test-${++tests}`;

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { mentioning } from '../support/mentioning.js';
 import { until } from './conclave-program.js';
 import { commandLine, waitingCommand } from './fixture.js';
 
@@ -15,9 +16,8 @@ describe('conclave rwlock', () => {
     await Promise.all([one.printed('ready'), two.printed('ready')]);
     const writer = await cli.run('rwlock', cli.name, '--write', '--try', '--', 'echo', 'ran');
     expect(writer).toMatchObject({ status: 75, stdout: '' });
-    expect(writer.stderr).toMatch(
-      new RegExp(`^conclave: "${cli.name}" is taken by \\S+ since \\S+, and by 1 more\n$`),
-    );
+    expect(writer.stderr).toMatch(mentioning(cli.name));
+    expect(writer.stderr).toMatch(new RegExp(`:(${one.child.pid}|${two.child.pid})\\b`));
     expect([(await one.feed('\n').ended).status, (await two.feed('\n').ended).status]).toEqual([7, 7]);
     expect(await keysOf('rw')).toEqual([]);
   });
@@ -27,7 +27,7 @@ describe('conclave rwlock', () => {
     await writer.printed('ready');
     for (const mode of ['--read', '--write'])
       expect((await cli.run('rwlock', cli.name, mode, '--try', '--', 'echo', 'ran')).status).toBe(75);
-    await using reader = cli.start('rwlock', cli.name, '--read', '--timeout', '20s', '--', 'echo', 'my turn');
+    await using reader = cli.start('rwlock', cli.name, '--read', '--timeout', '60s', '--', 'echo', 'my turn');
     await until(async () => (await keysOf('rw')).length === 2, 'the reader stands in line');
     writer.feed('\n');
     expect(await reader.ended).toMatchObject({ status: 0, stdout: 'my turn\n' });
@@ -39,7 +39,7 @@ describe('conclave rwlock', () => {
     await cli.revokeLeaseOf((await keysOf('rw'))[0]!);
     const { status, stderr } = await reader.ended;
     expect(status).toBe(76);
-    expect(stderr).toContain('conclave: the lock is lost: SIGKILL to sh');
+    expect(stderr).toMatch(mentioning('SIGKILL', 'sh'));
   });
 });
 
@@ -52,8 +52,8 @@ describe('conclave semaphore', () => {
     await two.printed('ready');
     const refused = await cli.run('semaphore', ...args, '--try', '--', 'echo', 'ran');
     expect(refused).toMatchObject({ status: 75, stdout: '' });
-    expect(refused.stderr).toContain(`"${cli.name}" is taken by`);
-    await using three = cli.start('semaphore', ...args, '--timeout', '20s', '--', 'echo', 'my turn');
+    expect(refused.stderr).toMatch(mentioning(cli.name, one.child.pid!));
+    await using three = cli.start('semaphore', ...args, '--timeout', '60s', '--', 'echo', 'my turn');
     await until(async () => (await keysOf('semaphore')).length === 4, 'the third stands in line');
     expect((await two.feed('\n').ended).status).toBe(7);
     expect(await three.ended).toMatchObject({ status: 0, stdout: 'my turn\n' });
@@ -67,7 +67,7 @@ describe('conclave semaphore', () => {
     });
     await using one = cli.start('semaphore', cli.name, ...waitingCommand);
     await one.printed('ready');
-    await using two = cli.start('semaphore', cli.name, '--timeout', '20s', '--', 'echo', 'my turn');
+    await using two = cli.start('semaphore', cli.name, '--timeout', '60s', '--', 'echo', 'my turn');
     await until(
       async () => (await keysOf('semaphore')).filter((key) => key.includes('/t/')).length === 2,
       'waits',
@@ -79,15 +79,15 @@ describe('conclave semaphore', () => {
 
   it('ends with 64 if the limit is another one, or none, or smaller than what is wanted', async () => {
     const refusals = [
-      [[], 'has no limit yet'],
+      [[], mentioning(cli.name, 'limit')],
       [['--limit', '2'], undefined],
-      [['--limit', '3'], 'the stored limit is 2, this program names 3'],
-      [['--permits', '3'], '3 permits are wanted'],
+      [['--limit', '3'], mentioning('limit', 2, 3)],
+      [['--permits', '3'], mentioning('permits', 2, 3)],
     ] as const;
     for (const [options, why] of refusals) {
       const { status, stderr } = await cli.run('semaphore', cli.name, ...options, '--', 'true');
       expect([options, status]).toEqual([options, why === undefined ? 0 : 64]);
-      expect(stderr).toContain(why ?? '');
+      expect(stderr).toMatch(why ?? /^$/);
     }
   });
 
@@ -97,7 +97,7 @@ describe('conclave semaphore', () => {
     await cli.revokeLeaseOf((await keysOf('semaphore')).find((key) => key.includes('/t/'))!);
     const { status, stderr } = await one.ended;
     expect(status).toBe(76);
-    expect(stderr).toContain('conclave: the permit is lost: SIGKILL to sh');
+    expect(stderr).toMatch(mentioning('SIGKILL', 'sh'));
   });
 });
 
@@ -108,7 +108,7 @@ describe('conclave lock with several names', () => {
     await both.printed('ready');
     const other = await cli.run('lock', c, b, '--try', '--', 'echo', 'ran');
     expect(other).toMatchObject({ status: 75, stdout: '' });
-    expect(other.stderr).toContain(`"${c}, ${b}" is taken by`);
+    expect(other.stderr).toMatch(mentioning(c, b, both.child.pid!));
     expect((await cli.run('lock', c, '--try', '--', 'echo', 'ran')).stdout).toBe('ran\n');
     expect((await cli.run('lock', a, '--try', '--', 'echo', 'ran')).status).toBe(75);
     expect((await both.feed('\n').ended).status).toBe(7);

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { compactJson, parseJson } from '../../src/cli/json.js';
+import { mentioning } from '../support/mentioning.js';
 import { usageMessageOf } from './refusal.js';
 
 describe('JSON that somebody types', () => {
@@ -13,30 +14,30 @@ describe('JSON that somebody types', () => {
   });
 
   it.each([
-    ['Hello', `a text needs double quotes, which a shell leaves only within single ones: '"Hello"'`],
-    ['{to:dan}', `it has no double quotes. A shell leaves them only within single ones: '{"to":"ada"}'`],
-    [`'{"to":"dan"}'`, 'it begins with a single quote, which this shell has left there. Write "{\\"to'],
+    ['Hello', `'"Hello"'`],
+    ['{to:dan}', `'{"to":"ada"}'`],
+    [`'{"to":"dan"}'`, '"{\\"to'],
     ['{"to":"dan",}', 'Expected double-quoted property name in JSON'],
     ['', 'Unexpected end of JSON input'],
-  ])('%j is not JSON: %s', async (typed, why) => {
-    expect(await usageMessageOf(() => parseJson(typed, 'VALUE'))).toContain(`VALUE is not JSON: ${why}`);
+  ])('%j is not JSON: %s', async (typed, hint) => {
+    expect(await usageMessageOf(() => parseJson(typed, 'VALUE'))).toMatch(mentioning('VALUE', hint));
   });
 
   it.each([
-    ['line 1', '[', "each line is a value of its own. jq -c '.[]' makes lines of an array"],
+    ['line 1', '[', "jq -c '.[]'"],
     ['line 2', 'Hello', "Unexpected token 'H'"],
     ['stdin', '{to:dan}', 'Expected property name'],
   ])('%s, where no shell has been, is told of %s: %s', async (what, saved, why) => {
-    expect(await usageMessageOf(() => parseJson(saved, what))).toContain(`${what} is not JSON: ${why}`);
+    expect(await usageMessageOf(() => parseJson(saved, what))).toMatch(mentioning(what, why));
   });
 
   it.each([
-    ['{"account": 9007199254740993}', '9007199254740993, which would become 9007199254740992.'],
-    ['[1152921504606846976]', '1152921504606846976, which would become 1152921504606847000.'],
-    ['-1e400', '-1e400, which would become -Infinity.'],
-  ])('%s is refused: a program would read another number', async (typed, why) => {
+    ['{"account": 9007199254740993}', ['9007199254740993', '9007199254740992']],
+    ['[1152921504606846976]', ['1152921504606846976', '1152921504606847000']],
+    ['-1e400', ['-1e400', '-Infinity']],
+  ])('%s is refused: a program would read another number', async (typed, numbers) => {
     const refusal = await usageMessageOf(() => parseJson(typed, 'VALUE'));
-    expect(refusal).toBe(`VALUE has the number ${why} Put it in double quotes, as a text`);
+    expect(refusal).toMatch(mentioning('VALUE', ...numbers));
   });
 });
 

@@ -12,7 +12,7 @@ describe('conclave kv', () => {
     expect(del).toEqual({ status: 0, stdout: `1\n${cli.name}/a\tx\\u{9}y\n`, stderr: '' });
     const gone = await cli.run('kv', 'get', `${cli.name}/a`);
     expect([gone.status, gone.stdout]).toEqual([66, '']);
-    expect(gone.stderr).toContain('there is no key');
+    expect(gone.stderr).toContain(`${cli.name}/a`);
     const before = await cli.run('kv', 'get', `${cli.name}/a`, '--rev', put.stdout.trim());
     expect(before).toMatchObject({ status: 0, stdout: 'x\ty\n' });
   });

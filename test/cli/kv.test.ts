@@ -4,6 +4,7 @@ import { parseTxn } from '../../src/cli/kv/parse-txn.js';
 import { bytesAsJson, printCells } from '../../src/cli/kv/printing.js';
 import { kvPut } from '../../src/cli/kv/put.js';
 import { compare, fromKey, get, prefix, put, range, remove } from '../../src/index.js';
+import { mentioning } from '../support/mentioning.js';
 import { refusalOf, usageMessageOf } from './refusal.js';
 
 describe('the keys that a kv command is about', () => {
@@ -18,12 +19,18 @@ describe('the keys that a kv command is about', () => {
   });
 
   it.each([
-    [[''], 'KEY is empty'],
-    [['', '--from-key'], 'KEY is empty'],
-    [['a', '--prefix', '--end', 'b'], '--prefix and --end cannot be used together'],
-    [['a', '--sort', 'size'], '--sort: expected key, version, create, mod, or value, got "size"'],
-  ])('%j is answered with: %s', async (args, text) => {
-    expect(await refusalOf(kvGet, args)).toContain(text);
+    [[''], ['KEY']],
+    [['', '--from-key'], ['KEY']],
+    [
+      ['a', '--prefix', '--end', 'b'],
+      ['--prefix', '--end'],
+    ],
+    [
+      ['a', '--sort', 'size'],
+      ['--sort', 'key', 'version', 'create', 'mod', 'value', '"size"'],
+    ],
+  ])('rejects %j and names %j', async (args, parts) => {
+    expect(await refusalOf(kvGet, args)).toMatch(mentioning(...parts));
   });
 });
 
@@ -36,11 +43,17 @@ describe('a key that is put', () => {
   });
 
   it.each([
-    [['a', 'b', '--lease', '7d'], '--lease: expected a whole number, 0 or more, got "7d"'],
-    [['a', 'b', '--ttl', '1500ms'], '--ttl: expected whole seconds, 1s or more, got "1500ms"'],
-    [['', 'b'], 'KEY is empty'],
-  ])('%j is answered with: %s', async (args, text) => {
-    expect(await refusalOf(kvPut, args)).toContain(text);
+    [
+      ['a', 'b', '--lease', '7d'],
+      ['--lease', '"7d"'],
+    ],
+    [
+      ['a', 'b', '--ttl', '1500ms'],
+      ['--ttl', '"1500ms"'],
+    ],
+    [['', 'b'], ['KEY']],
+  ])('rejects %j and names %j', async (args, parts) => {
+    expect(await refusalOf(kvPut, args)).toMatch(mentioning(...parts));
   });
 });
 
@@ -89,25 +102,25 @@ describe('a transaction in JSON', () => {
   });
 
   it.each([
-    ['', 'the transaction is not JSON'],
-    ['[]', 'the transaction: expected an object'],
-    ['{"than":[]}', 'does not know "than", only if, then, else'],
-    ['{"then":{}}', 'then: expected a list'],
-    ['{"then":[{"put":"a"}]}', 'then[0].value: expected text'],
-    ['{"then":[{"put":"a","value":1}]}', 'then[0].value: expected text'],
-    ['{"then":[{"get":"a"},{"put":"a","del":"b"}]}', 'then[1]: expected one of get, put and del, got 2'],
-    ['{"then":[{"put":"a","value":"b","prefix":true}]}', 'then[0]: does not know "prefix"'],
-    ['{"else":[{"get":""}]}', 'else[0]: key must not be empty'],
-    ['{"else":[{"get":"a","prefix":true,"end":"b"}]}', 'cannot be used together'],
-    ['{"else":[{"get":"a","prefix":"yes"}]}', 'else[0].prefix: expected true or false'],
-    ['{"if":[{"key":"a"}]}', 'if[0]: expected one of value, version'],
-    ['{"if":[{"key":"a","value":"1","version":1}]}', 'got 2'],
-    ['{"if":[{"key":"a","version":{"=>":1}}]}', 'if[0].version: expected one of = != < >'],
-    ['{"if":[{"key":"a","version":{">":1,"<":3}}]}', 'if[0].version: expected one of = != < >'],
-    ['{"if":[{"key":"a","version":1.5}]}', 'if[0].version: expected a whole number'],
-    ['{"if":[{"key":"a","version":9007199254740993}]}', 'the number 9007199254740993, which would become'],
-    ['{"if":[{"key":"a","value":{"base64":"_"}}]}', 'if[0].value: expected text'],
-  ])('%s is answered with: %s', async (text, complaint) => {
-    expect(await usageMessageOf(() => parseTxn(text))).toContain(complaint);
+    ['', ['JSON']],
+    ['[]', ['transaction', 'object']],
+    ['{"than":[]}', ['"than"', 'if', 'then', 'else']],
+    ['{"then":{}}', ['then:']],
+    ['{"then":[{"put":"a"}]}', ['then[0].value']],
+    ['{"then":[{"put":"a","value":1}]}', ['then[0].value']],
+    ['{"then":[{"get":"a"},{"put":"a","del":"b"}]}', ['then[1]', 'get', 'put', 'del']],
+    ['{"then":[{"put":"a","value":"b","prefix":true}]}', ['then[0]', '"prefix"']],
+    ['{"else":[{"get":""}]}', ['else[0]', 'key']],
+    ['{"else":[{"get":"a","prefix":true,"end":"b"}]}', ['else[0]', 'prefix', 'end']],
+    ['{"else":[{"get":"a","prefix":"yes"}]}', ['else[0].prefix']],
+    ['{"if":[{"key":"a"}]}', ['if[0]', 'value', 'version']],
+    ['{"if":[{"key":"a","value":"1","version":1}]}', ['if[0]', 'value', 'version', '2']],
+    ['{"if":[{"key":"a","version":{"=>":1}}]}', ['if[0].version', '!=']],
+    ['{"if":[{"key":"a","version":{">":1,"<":3}}]}', ['if[0].version', '!=']],
+    ['{"if":[{"key":"a","version":1.5}]}', ['if[0].version']],
+    ['{"if":[{"key":"a","version":9007199254740993}]}', ['9007199254740993', '9007199254740992']],
+    ['{"if":[{"key":"a","value":{"base64":"_"}}]}', ['if[0].value', 'base64']],
+  ])('rejects %s and names %j', async (text, parts) => {
+    expect(await usageMessageOf(() => parseTxn(text))).toMatch(mentioning(...parts));
   });
 });

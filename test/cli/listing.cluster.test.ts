@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Conclave, connect, type Hold } from '../../src/index.js';
+import { mentioning } from '../support/mentioning.js';
 import { until } from './conclave-program.js';
 import { commandLine, jsonLines } from './fixture.js';
 import { Terminal } from './terminal.js';
@@ -10,7 +11,7 @@ let hold: Hold;
 let next: Promise<Hold>;
 
 beforeEach(async () => {
-  nightly = await connect({ endpoints: cli.cluster.endpoints, holder: 'nightly' });
+  nightly = await connect({ endpoints: cli.cluster.endpoints, holder: 'nightly', sessionTtlMs: 60_000 });
   hold = await nightly.mutex('orders/42').acquire();
   next = cli.other.mutex('orders/42').acquire();
   await until(async () => (await nightly.mutex('orders/42').inspect()).waiters.length === 1, 'one waits');
@@ -41,11 +42,10 @@ it('ls shows who holds what, since when, with which token, and how many wait', a
 
 it('ls and inspect tell of two locks whose names look alike', async () => {
   const holds = [await nightly.mutex('caf\u00e9').acquire(), await nightly.mutex('cafe\u0301').acquire()];
-  const told = 'conclave: "caf\\u00e9" and "cafe\\u0301" look alike, and are different names\n';
+
   const said = [await cli.run('ls'), await cli.run('inspect', 'caf\u00e9')].map(({ stderr }) => stderr);
   for (const hold of holds) await hold.release();
-  expect(said[1]).toBe(told);
-  expect([told, told.replace(/(".*") and (".*") look/, '$2 and $1 look')]).toContain(said[0]);
+  for (const stderr of said) expect(stderr).toMatch(mentioning('caf\\u00e9', 'cafe\\u0301'));
 });
 
 it('ls --json prints an object per line, with large numbers as strings', async () => {
@@ -55,26 +55,25 @@ it('ls --json prints an object per line, with large numbers as strings', async (
 });
 
 it.each([
-  [['ls'], 'nobody holds anything, or waits for it,', 0],
-  [['ls', '--json'], 'nobody holds anything, or waits for it,', 0],
-  [['inspect', 'orders/42'], 'nobody holds "orders/42", or waits for it,', 0],
-  [['release', 'orders/42'], 'nobody holds "orders/42"', 0],
-  [['queue', 'list'], 'there is no queue', 0],
-  [['queue', 'stat', 'mails'], 'no job or worker is at the queue "mails"', 0],
-  [['queue', 'jobs', 'mails'], 'no job is ready at the queue "mails"', 0],
-  [['queue', 'dead', 'mails'], 'no job has failed for good at the queue "mails"', 0],
-  [['queue', 'schedules', 'mails'], 'there is no schedule at the queue "mails"', 0],
-  [['queue', 'show', 'mails', 'a'], 'there is no job "a", or nothing is remembered of it,', 66],
-  [['queue', 'cancel', 'mails', 'a'], 'there is no job "a", or it has ended,', 66],
-  [['queue', 'retry', 'mails', 'a'], 'there is no job "a" that failed for good', 66],
-  [['queue', 'unschedule', 'mails', 'a'], 'there is no schedule "a"', 66],
-  [['members', 'web'], 'nobody belongs to the group "web"', 0],
-  [['config', 'get', 'limits'], 'nothing is stored as "limits"', 66],
-])('conclave %j in another namespace says where there is something', async (command, text, expected) => {
+  [['ls'], [], 0],
+  [['ls', '--json'], [], 0],
+  [['inspect', 'orders/42'], ['"orders/42"'], 0],
+  [['release', 'orders/42'], ['"orders/42"'], 0],
+  [['queue', 'list'], [], 0],
+  [['queue', 'stat', 'mails'], ['"mails"'], 0],
+  [['queue', 'jobs', 'mails'], ['"mails"'], 0],
+  [['queue', 'dead', 'mails'], ['"mails"'], 0],
+  [['queue', 'schedules', 'mails'], ['"mails"'], 0],
+  [['queue', 'show', 'mails', 'a'], ['"a"'], 66],
+  [['queue', 'cancel', 'mails', 'a'], ['"a"'], 66],
+  [['queue', 'retry', 'mails', 'a'], ['"a"'], 66],
+  [['queue', 'unschedule', 'mails', 'a'], ['"a"'], 66],
+  [['members', 'web'], ['"web"'], 0],
+  [['config', 'get', 'limits'], ['"limits"'], 66],
+])('conclave %j in another namespace says where there is something', async (command, names, expected) => {
   const { status, stderr } = await cli.run(...command, '--namespace', 'elsewhere');
-  const where = `in the namespace elsewhere on ${cli.cluster.endpoints.join(', ')}`;
-  expect(stderr).toBe(
-    `conclave: ${text} ${where}; there is something in conclave (1 lock): choose by --namespace\n`,
+  expect(stderr).toMatch(
+    mentioning(...names, 'elsewhere', ...cli.cluster.endpoints, 'conclave (1 lock)', '--namespace'),
   );
   expect(status).toBe(expected);
 });
@@ -82,7 +81,7 @@ it.each([
 it('on a terminal ls also says for how long', async () => {
   await using terminal = new Terminal('ls', cli.cluster.endpoints);
   await terminal.ended;
-  expect(terminal.shown).toMatch(/ WAITERS +IN LINE FOR\s+mutex .* \d+ s\s*$/);
+  expect(terminal.shown).toMatch(/ WAITERS +[A-Z][A-Z ]+\s+mutex .* \d+ s\s*$/);
 });
 
 // operations.md: inspection
@@ -161,7 +160,7 @@ describe('with something of every kind', () => {
     expect(stdout.split('\n').filter((line) => !/^(PLACE|holds|1) /.test(line))).toEqual([
       'mutex orders/42',
       'rwlock orders/42',
-      'semaphore orders/42: 2 of 1 permits taken, over limit',
+      expect.stringMatching(/^semaphore orders\/42: \D*2\D+1\D+limit/),
       'election orders/42',
       '',
     ]);
@@ -189,8 +188,8 @@ describe('with something of every kind', () => {
       '--json',
     );
     expect(jsonLines(semaphore.stdout)).toMatchObject([{ kind: 'semaphore', limit: 1, used: 2 }]);
-    expect((await cli.run('inspect', 'unused', '--kind', 'semaphore')).stdout).toBe(
-      'semaphore unused: no limit yet\nfree\n',
+    expect((await cli.run('inspect', 'unused', '--kind', 'semaphore')).stdout).toMatch(
+      /^semaphore unused: \D+\nfree\n$/,
     );
   });
 });
@@ -200,5 +199,5 @@ it('prints a line for a ticket that another program has put', async () => {
   await cli.cluster.etcdctl('put', 'conclave/lock/foreign/694d', '');
   const { stdout } = await cli.run('ls');
   await cli.cluster.etcdctl('del', 'conclave/lock/foreign/694d');
-  expect(stdout).toMatch(/mutex +foreign +another program +\d+ +0/);
+  expect(stdout).toMatch(/mutex +foreign +[a-z][a-z ]+\d+ +0/);
 });

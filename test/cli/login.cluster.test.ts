@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Certificates } from '../support/rig/certificates.js';
 import { Cluster } from '../support/rig/cluster.js';
+import { mentioning } from '../support/mentioning.js';
 import { conclave, type Ended } from './conclave-program.js';
 
 const password = 'correct horse';
@@ -57,15 +58,13 @@ it.each([
 it('does not ask for a password where nobody could answer', async () => {
   const { status, stderr } = await ls(['--username', 'root']);
   expect(status).toBe(64);
-  expect(stderr).toBe(
-    'conclave: there is no terminal to ask for the password on: set CONCLAVE_PASSWORD or use --password-file\n',
-  );
+  expect(stderr).toMatch(mentioning('CONCLAVE_PASSWORD', '--password-file'));
 });
 
 it('ends with 77 for a wrong password, none, or one without permission', async () => {
   const wrong = await ls(['--username', 'root'], { CONCLAVE_PASSWORD: 'wrong' });
   expect(wrong.status).toBe(77);
-  expect(wrong.stderr).toMatch(/^conclave: .*wrong user name or password.*\n$/);
+  expect(wrong.stderr).toMatch(mentioning('--username', 'password'));
   expect((await ls([])).status).toBe(77);
   const guest = await ls(['--username', 'guest'], { CONCLAVE_PASSWORD: 'guest' });
   expect(guest.status).toBe(77);
@@ -81,5 +80,5 @@ it('ends with 77 for a certificate that nobody trusts', async () => {
 it('says which file cannot be read', async () => {
   const { status, stderr } = await ls(['--username', 'root', '--password-file', join(folder, 'missing')]);
   expect(status).toBe(64);
-  expect(stderr).toContain('conclave: --password-file: cannot read the file (ENOENT');
+  expect(stderr).toMatch(mentioning('--password-file', 'ENOENT'));
 });

@@ -3,9 +3,10 @@ import type { CheckContext } from '../../src/cli/doctor/finding.js';
 import { checkNames } from '../../src/cli/doctor/names.js';
 import { lookAlikes, lookAlikesOf } from '../../src/cli/look-alikes.js';
 import { World } from '../../src/testing/index.js';
+import { mentioning } from '../support/mentioning.js';
 
 const [composed, decomposed] = ['caf\u00e9', 'cafe\u0301'];
-const told = '"caf\\u00e9" and "cafe\\u0301" look alike, and are different names';
+const told = expect.stringMatching(mentioning('caf\\u00e9', 'cafe\\u0301')) as string;
 
 it('names that look alike are pointed out as they are spelled', () => {
   expect(lookAlikes([composed, 'cafe', decomposed, composed])).toEqual([told]);
@@ -26,6 +27,6 @@ it('they are two locks, and whoever looks at one is told of the other', async ()
 
   await client.mutex(composed).acquire({ timeoutMs: 0 });
   expect(await checkNames({ conclave: client } as unknown as CheckContext)).toMatchObject([
-    { verdict: 'warning', text: expect.stringContaining('look alike') as string },
+    { verdict: 'warning', text: told },
   ]);
 });

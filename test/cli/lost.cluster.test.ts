@@ -1,9 +1,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Cluster } from '../support/rig/cluster.js';
+import { mentioning } from '../support/mentioning.js';
 import { ConclaveProgram, until } from './conclave-program.js';
-
-const ttlMs = 3_000;
-const marginMs = ttlMs / 5;
 
 let cluster: Cluster;
 
@@ -12,9 +10,9 @@ beforeEach(async () => {
 });
 afterEach(() => cluster.dispose());
 
-function hold(...command: readonly string[]): ConclaveProgram {
+function hold(ttl: string, ...command: readonly string[]): ConclaveProgram {
   const endpoints = cluster.endpoints.join(',');
-  return new ConclaveProgram(['lock', 'a', '--ttl', `${ttlMs}ms`, '--endpoints', endpoints, ...command]);
+  return new ConclaveProgram(['lock', 'a', '--ttl', ttl, '--endpoints', endpoints, ...command]);
 }
 
 interface Held extends AsyncDisposable {
@@ -25,9 +23,9 @@ interface Held extends AsyncDisposable {
 }
 
 /** A command that says its process id, and says so when it is asked to stop, and stops then or not. */
-async function holdUnder(onTerm: string): Promise<Held> {
+async function holdUnder(onTerm: string, ttl = '60s'): Promise<Held> {
   const script = `trap '${onTerm}' TERM; echo pid $$ key $CONCLAVE_KEY ready; while :; do sleep 0.05; done`;
-  const program = hold('--', 'sh', '-c', script);
+  const program = hold(ttl, '--', 'sh', '-c', script);
   await program.printed('ready');
   const [, pid = '', key = ''] = /pid (\d+) key (\S+)/.exec(program.stdout) ?? [];
   return {
@@ -62,45 +60,37 @@ it('kills the command at once when its lease is revoked: somebody else may hold 
   const { status, stdout, stderr } = await program.ended;
   expect(status).toBe(76);
   expect(stdout).not.toContain('asked to stop');
-  expect(stderr).toContain('conclave: the lock is lost: SIGKILL to sh');
+  expect(stderr).toMatch(mentioning('SIGKILL', 'sh'));
   expect(isRunning(pid)).toBe(false);
 });
 
 // guarantees.md: force-release
 it('kills the command at once when its ticket is found removed', async () => {
-  await using held = await holdUnder(stubborn);
+  // The holder reads its ticket at each renewal, a third of the TTL apart.
+  await using held = await holdUnder(stubborn, '15s');
   const { program, key } = held;
   await cluster.etcdctl('del', key);
   const { status, stdout, stderr } = await program.ended;
   expect(status).toBe(76);
   expect(stdout).not.toContain('asked to stop');
-  expect(stderr).toContain('was removed by somebody else');
+  expect(stderr).toMatch(mentioning('SIGKILL', key));
 });
 
+// Whether SIGTERM comes first depends on how late conclave notices the expiry: child.realtime.test.ts covers that.
 // guarantees.md: network-partition
-it('asks the command to stop when etcd is silent for too long; 76 wins over its status', async () => {
-  await using held = await holdUnder(obedient);
-  const { program } = held;
-  cluster.stop(0);
-  const { status, stdout, stderr } = await program.ended;
-  expect(status).toBe(76);
-  expect(stdout).toContain('asked to stop');
-  expect(stderr).toContain(`SIGTERM, and SIGKILL in ${marginMs} ms to sh`);
-});
-
-it('kills a command that does not stop when it is asked to', async () => {
-  await using held = await holdUnder(stubborn);
+it('ends a command that ignores SIGTERM when etcd is silent for too long', async () => {
+  await using held = await holdUnder(stubborn, '3s');
   const { program, pid } = held;
   cluster.stop(0);
-  const { status, stdout } = await program.ended;
+  const { status, stderr } = await program.ended;
   expect(status).toBe(76);
-  expect(stdout).toContain('asked to stop');
+  expect(stderr).toMatch(mentioning('SIGKILL', 'sh'));
   expect(isRunning(pid)).toBe(false);
 });
 
 // guarantees.md: process-pause
 it('kills the command at once when it wakes up too late itself', async () => {
-  await using held = await holdUnder(stubborn);
+  await using held = await holdUnder(stubborn, '3s');
   const { program, pid, key } = held;
   program.child.kill('SIGSTOP');
   await until(async () => (await cluster.etcdctl('get', key)) === '', 'etcd gives the lock away');
@@ -113,12 +103,12 @@ it('kills the command at once when it wakes up too late itself', async () => {
 });
 
 it('without a command ends with 76, too', async () => {
-  await using program = hold();
+  await using program = hold('60s');
   await program.printed('token');
   await revokeLeaseOf(/key\s+(\S+)/.exec(program.stdout)![1]!);
   expect(await program.ended).toMatchObject({
     status: 76,
-    stderr: expect.stringContaining('is lost') as string,
+    stderr: expect.stringContaining('"a"') as string,
   });
 });
 
@@ -128,6 +118,8 @@ it('ends when it is told to, although etcd is away and nothing can be given back
   cluster.stop(0);
   program.child.kill('SIGTERM');
   await until(() => !isRunning(pid), 'the command ends');
-  program.child.kill('SIGTERM'); // Not patient enough to wait for etcd until the lock has run out.
-  expect((await program.ended).status).toBe(143);
+  // Until conclave has seen the command exit, it forwards signals instead of exiting.
+  await until(() => !program.child.kill('SIGTERM'), 'conclave exits');
+  const { status } = await program.ended;
+  expect([143, 'SIGTERM']).toContain(status ?? program.child.signalCode);
 });

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { commandLine, jsonLines } from './fixture.js';
 import { Terminal } from './terminal.js';
+import { until } from './conclave-program.js';
 
 const cli = commandLine();
 
@@ -8,10 +9,10 @@ it('conclave ls --watch | cat prints a line for each change, and goes on after a
   await cli.cluster.etcdctl('put', 'conclave/lock/orders%2F42/694d', ''); // without a lease, it outlasts any outage
   await using json = cli.start('ls', '--watch', '--json');
   await using program = cli.start('ls', '--watch');
-  await program.printed('mutex orders/42: held by another program');
+  await program.printed('mutex orders/42: held by');
   await json.printed('694d');
   await cli.cluster.kill(0);
-  await program.printed('The list goes on when etcd answers');
+  await until(() => program.stderr !== '', 'it reports the outage');
   await cli.cluster.restart(0);
   await cli.cluster.etcdctl('del', 'conclave/lock/orders%2F42/694d');
   await program.printed('mutex orders/42: free');

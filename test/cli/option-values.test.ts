@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { parseDuration, parseTimeout } from '../../src/cli/option-values.js';
+import { mentioning } from '../support/mentioning.js';
 
 it.each([
   ['0', 0],
@@ -22,25 +23,21 @@ it.each([
 });
 
 it.each(['15', '1.5'])('%s is refused, since its unit can only be guessed', (text) => {
-  expect(() => parseDuration(text, '--ttl')).toThrow(
-    `--ttl: ${text} has no unit: write ${text}s or ${text}ms`,
-  );
+  expect(() => parseDuration(text, '--ttl')).toThrow(mentioning('--ttl', `${text}s`, `${text}ms`));
 });
 
 it.each(['', 's', '-1s', '1s30', '1w', '1,5s', '1mss', 'Infinity', '1e3s', '0x10s'])(
   '%j is no duration',
   (text) => {
-    expect(() => parseDuration(text, '--timeout')).toThrow(
-      '--timeout: expected a duration such as 500ms, 15s or 1m30s',
-    );
+    expect(() => parseDuration(text, '--timeout')).toThrow(mentioning('--timeout', JSON.stringify(text)));
   },
 );
 
 it('0.5ms is finer than what is counted', () => {
-  expect(() => parseDuration('0.5ms', '--timeout')).toThrow('--timeout: expected whole milliseconds');
+  expect(() => parseDuration('0.5ms', '--timeout')).toThrow(mentioning('--timeout', '"0.5ms"'));
 });
 
 it('30d is a duration, but more than a timer can wait', () => {
   expect(parseDuration('30d', '--delay')).toBe(2_592_000_000);
-  expect(() => parseTimeout('30d', '--timeout')).toThrow('--timeout: expected 24 days at most, got "30d"');
+  expect(() => parseTimeout('30d', '--timeout')).toThrow(mentioning('--timeout', 24, '"30d"'));
 });

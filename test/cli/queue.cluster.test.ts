@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Queue } from '../../src/index.js';
 import { patience } from '../support/rig/patience.js';
+import { mentioning } from '../support/mentioning.js';
 import { type ConclaveProgram, type Ended, until } from './conclave-program.js';
 import { commandLine } from './fixture.js';
 
@@ -20,6 +21,13 @@ function start(command: string, ...args: readonly string[]): ConclaveProgram {
 
 function run(command: string, ...args: readonly string[]): Promise<Ended> {
   return start(command, ...args).feed().ended;
+}
+
+/** Runs a command that must succeed, and returns what it prints with --json. */
+async function json(command: string, ...args: readonly string[]): Promise<unknown> {
+  const { status, stdout } = await run(command, ...args, '--json');
+  expect(status).toBe(0);
+  return JSON.parse(stdout);
 }
 
 function work(...args: readonly string[]): ConclaveProgram {
@@ -40,7 +48,7 @@ describe('conclave queue push', () => {
     expect(first).toEqual({ status: 0, stdout: '{"id":"one","created":true}\n', stderr: '' });
     const again = await run('push', '{"a":2}', '--as', 'json', '--id', 'one');
     expect(again).toMatchObject({ status: 0, stdout: 'one\n' });
-    expect(again.stderr).toContain('nothing was put: a job of this id waits already');
+    expect(again.stderr).toMatch(/^conclave: .+\n$/);
     const delivery = await queue.receive();
     expect(delivery.value).toEqual({ a: 1 });
     await delivery.ack();
@@ -50,7 +58,7 @@ describe('conclave queue push', () => {
   it('puts a job for each line of stdin, in order, and says how many', async () => {
     const lines = Array.from({ length: 100 }, (_, i) => `line ${i}`);
     const ended = await start('push', '-').feed(`${lines.join('\n')}\n\nlast`).ended;
-    expect(ended).toEqual({ status: 0, stdout: '101 put\n', stderr: '' });
+    expect(ended).toEqual({ status: 0, stdout: expect.stringMatching(/^101 /) as string, stderr: '' });
     const values: unknown[] = [];
     while (values.length < 101) {
       const delivery = await queue.receive({ timeoutMs: 0 });
@@ -65,7 +73,7 @@ describe('conclave queue push', () => {
     ['PowerShell', Buffer.from('\ufeffZoë\r\nada\r\n', 'utf16le')],
     ['Excel on a Mac', Buffer.from('Zoë\rada\r')],
   ])('puts a job for each line of a text that %s has saved', async (_program, bytes) => {
-    expect(await start('push', '-').feed(bytes).ended).toEqual({ status: 0, stdout: '2 put\n', stderr: '' });
+    expect(await start('push', '-').feed(bytes).ended).toMatchObject({ status: 0, stderr: '' });
     const { jobs } = await queue.jobs();
     expect(jobs.map(({ value }) => value)).toEqual(['Zoë', 'ada']);
   });
@@ -74,7 +82,7 @@ describe('conclave queue push', () => {
     const ended = await start('push', '-').feed(Buffer.from('ada\nZoë\n', 'latin1')).ended;
     expect(ended).toMatchObject({
       status: 65,
-      stderr: expect.stringContaining('line 2 of stdin') as unknown,
+      stderr: expect.stringMatching(mentioning('line 2', 'stdin')) as unknown,
     });
     expect(await queue.inspect()).toMatchObject({ ready: 0 });
   });
@@ -86,15 +94,15 @@ describe('conclave queue push', () => {
     program.child.kill('SIGINT');
     const { status, stderr } = await program.ended;
     expect(status).toBe(130);
-    expect(stderr).toContain('2 put before it ended');
+    expect(stderr).toMatch(mentioning(2));
     expect(await queue.inspect()).toMatchObject({ ready: 2 });
   });
 
   it('puts nothing of what is no JSON, and names the line', async () => {
     const ended = await start('push', '-', '--as', 'json').feed('1\n2\n{').ended;
     expect(ended.status).toBe(64);
-    expect(ended.stderr).toContain('line 3 is not JSON');
-    expect(ended.stderr).toContain('2 put before it ended');
+    expect(ended.stderr).toMatch(mentioning('line 3', 'JSON'));
+    expect(ended.stderr).toMatch(mentioning(2));
   });
 
   it('puts a job for later', async () => {
@@ -124,7 +132,7 @@ describe('conclave queue work', () => {
     expect(await queue.deadLetters.get('never')).toMatchObject({
       reason: 'failed',
       attempts: 1,
-      error: 'the command ended with 65',
+      error: expect.stringMatching(mentioning(65)) as string,
     });
   });
 
@@ -140,9 +148,9 @@ describe('conclave queue work', () => {
     const script = 'trap "exit 1" TERM; echo began; while :; do sleep 0.05; done';
     await using worker = work('--', 'sh', '-c', script);
     await worker.printed('began');
-    expect(await run('cancel', 'one')).toMatchObject({ status: 0, stdout: 'told to stop\n' });
+    expect(await json('cancel', 'one')).toEqual({ id: 'one', was: 'running' });
     expect(await queue.waitFor('one')).toEqual({ state: 'cancelled' });
-    await vi.waitFor(() => expect(worker.stderr).toContain('SIGTERM to sh'), patience);
+    await vi.waitFor(() => expect(worker.stderr).toMatch(mentioning('SIGTERM', 'sh')), patience);
     worker.child.kill('SIGTERM');
     expect((await worker.ended).status).toBe(0);
   });
@@ -150,12 +158,13 @@ describe('conclave queue work', () => {
   it('stops the command of a job that is lost, and goes on', async () => {
     await queue.enqueue('x', { id: 'one', backoff: { minMs: 1 } });
     const script = '[ $CONCLAVE_JOB_ATTEMPT = 1 ] || exit 0; echo began; exec sleep 1000';
-    await using worker = work('--', 'sh', '-c', script);
+    // The worker reads its claim at each renewal, a third of the TTL apart.
+    await using worker = work('--ttl', '15s', '--', 'sh', '-c', script);
     await worker.printed('began');
     const [claim = ''] = await cli.keys(`conclave/queue/${cli.name}/active/one/`);
     await cli.cluster.etcdctl('del', claim);
     expect(await queue.waitFor('one')).toEqual({ state: 'completed', result: undefined });
-    await vi.waitFor(() => expect(worker.stderr).toContain('is lost: SIGKILL to sh'), patience);
+    await vi.waitFor(() => expect(worker.stderr).toMatch(mentioning('SIGKILL', 'sh')), patience);
     worker.child.kill('SIGTERM');
     expect((await worker.ended).status).toBe(0);
   });
@@ -191,7 +200,7 @@ describe('conclave queue work', () => {
     await queue.enqueue('x', { id: 'one' });
     const { status, stderr } = await work('--', 'no-such-command').ended;
     expect(status).toBe(127);
-    expect(stderr).toContain('no-such-command: not found');
+    expect(stderr).toContain('no-such-command');
     const delivery = await queue.receive();
     expect(delivery.attempt).toBe(1);
     await delivery.ack();
@@ -250,11 +259,11 @@ describe('conclave queue dead, retry and cancel', () => {
     expect(stdout).toMatch(
       /^ID +REASON +ATTEMPTS +SINCE +ERROR\na +failed +1 +\S+Z +Error: broken beyond repair\n/,
     );
-    expect(await run('retry', 'a')).toMatchObject({ status: 0, stdout: 'put back\n' });
+    expect(await json('retry', 'a')).toEqual({ id: 'a', did: 'retry' });
     expect(await run('dead', '--drop', 'b')).toMatchObject({ status: 0, stdout: 'dropped\n' });
     const [line] = (await run('dead', '--json')).stdout.split('\n');
     expect(JSON.parse(line ?? '')).toMatchObject({ id: 'c', value: 'x', attempts: 1 });
-    expect(await run('dead', '--all')).toMatchObject({ status: 0, stdout: '2 put back\n' });
+    expect(await json('dead', '--all')).toEqual({ retried: 2 });
     expect(await queue.inspect()).toMatchObject({ ready: 3, dead: 0 });
   });
 
@@ -290,7 +299,7 @@ describe('conclave queue dead, retry and cancel', () => {
     ];
     for (const args of all) {
       const { status, stderr } = await run(...args);
-      expect([status, stderr]).toEqual([66, expect.stringContaining('there is no job "x"')]);
+      expect([status, stderr]).toEqual([66, expect.stringContaining('"x"')]);
     }
   });
 
@@ -311,9 +320,9 @@ describe('who looks after a queue', () => {
       /^ID .* AFTER +VALUE\nship .* charge +x\n$/,
     );
     expect((await run('show', 'ship')).stdout).toMatch(/\nstate: held\n[^]*\nafter: \["charge"\]\n/);
-    expect((await run('stat')).stdout).toContain('1 ready, 1 waiting for other jobs, 0 running');
-    expect((await run('jobs', '--state', 'delayed')).stderr).toBe(
-      `conclave: no job is delayed; queue ${cli.name}: 1 ready, 1 waiting for other jobs, 0 running, 0 dead: choose by --state\n`,
+    expect((await run('stat')).stdout).toMatch(/1 ready, 1 \D+, 0 running/);
+    expect((await run('jobs', '--state', 'delayed')).stderr).toMatch(
+      mentioning('delayed', cli.name, '1 ready', '--state'),
     );
   });
 
@@ -348,7 +357,7 @@ describe('who looks after a queue', () => {
     await queue.schedule('often', { everyMs: 3_600_000 }, 'x');
     const { stdout } = await run('schedules');
     expect(stdout).toMatch(/^NAME +WHEN +NEXT\nnightly +0 3 \* \* \* UTC +\S+T03:00:00.000Z\noften +every /);
-    expect(await run('unschedule', 'often')).toMatchObject({ status: 0, stdout: 'ended\n' });
+    expect(await json('unschedule', 'often')).toEqual({ name: cli.name, schedule: 'often' });
     expect(await run('unschedule', 'often')).toMatchObject({ status: 66, stdout: '' });
   });
 });

@@ -2,6 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { queuePush } from '../../src/cli/queue/push.js';
 import { queueWork } from '../../src/cli/queue/work.js';
 import { progressBar, StatusLine, type Terminal } from '../../src/cli/status-line.js';
+import { mentioning } from '../support/mentioning.js';
 import { refusalOf } from './refusal.js';
 
 describe('queue push', () => {
@@ -22,10 +23,7 @@ describe('queue push', () => {
   });
 
   it.each([
-    [
-      ['{"to":"dan"}'],
-      /^conclave: VALUE looks like JSON, .* For an object add --as json, for a text --as text\n$/,
-    ],
+    [['{"to":"dan"}'], mentioning('VALUE', '--as json', '--as text')],
     [['{"to":"dan"}', '--as', 'text'], /^$/],
     [['{"to":"dan"}', '--as', 'json'], /^$/],
     [['dan {admin}'], /^$/],
@@ -38,12 +36,21 @@ describe('queue push', () => {
   });
 
   it.each([
-    [['q', '-', '--id', 'a'], '--id is for one job'],
-    [['q', 'a', '--as', 'xml'], '--as: expected text or json, got "xml"'],
-    [['q', 'a', '--as', 'json'], 'VALUE is not JSON'],
-    [['q', 'a', '--priority', '10'], '--priority: expected a whole number from 0 to 9, got "10"'],
-  ])('%j is answered with: %s', async (args, text) => {
-    expect(await refusalOf(queuePush, args)).toContain(text);
+    [['q', '-', '--id', 'a'], ['--id']],
+    [
+      ['q', 'a', '--as', 'xml'],
+      ['--as', 'text', 'json', '"xml"'],
+    ],
+    [
+      ['q', 'a', '--as', 'json'],
+      ['VALUE', 'JSON'],
+    ],
+    [
+      ['q', 'a', '--priority', '10'],
+      ['--priority', '0', '9', '"10"'],
+    ],
+  ])('rejects %j and names %j', async (args, parts) => {
+    expect(await refusalOf(queuePush, args)).toMatch(mentioning(...parts));
   });
 });
 

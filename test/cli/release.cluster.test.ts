@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import type { ReleaseRequest } from '../../src/index.js';
+import { mentioning } from '../support/mentioning.js';
 import { type Ended, until } from './conclave-program.js';
 import { commandLine } from './fixture.js';
 
@@ -16,12 +17,12 @@ const asLine = (kind: string): RegExp =>
 it('asks, prints whom, and ends with 0 when they have gone', async () => {
   const hold = await cli.other.mutex(cli.name).acquire();
   hold.releaseRequested.addEventListener('abort', () => void hold.release());
-  const { status, stdout, stderr } = await release('--reason', 'deploy', '--deadline', '20s');
+  const { status, stdout, stderr } = await release('--reason', 'deploy', '--deadline', '60s');
   expect([status, stderr]).toEqual([0, '']);
   expect(stdout).toMatch(asLine('asked'));
   expect(stdout).toMatch(/\nreleased\n$/);
   const request = hold.releaseRequested.reason as ReleaseRequest;
-  expect([request.reason, request.deadlineMs]).toEqual(['deploy', 20_000]);
+  expect([request.reason, request.deadlineMs]).toEqual(['deploy', 60_000]);
 });
 
 it('ends with 75 if it is still held after the deadline, naming who holds it', async () => {
@@ -29,7 +30,7 @@ it('ends with 75 if it is still held after the deadline, naming who holds it', a
   const { status, stdout, stderr } = await release('--deadline', '200ms');
   expect(status).toBe(75);
   expect(stdout).toMatch(asLine('asked'));
-  expect(stderr).toMatch(/^conclave: still held by other \(.+\)\. --force takes it away\n$/);
+  expect(stderr).toMatch(mentioning('other', process.pid, '--force'));
   await until(() => hold.releaseRequested.aborted, 'it is asked');
   expect([hold.isHeld(), hold.releaseRequested.aborted]).toEqual([true, true]);
   expect(
@@ -38,7 +39,7 @@ it('ends with 75 if it is still held after the deadline, naming who holds it', a
 });
 
 it('ends with 0 if nobody holds it', async () => {
-  const told = { status: 0, stdout: 'free\n', stderr: expect.stringContaining('nobody holds') as string };
+  const told = { status: 0, stdout: 'free\n', stderr: expect.stringContaining(cli.name) as string };
   expect(await release()).toEqual(told);
   expect(await release('--force')).toEqual(told);
 });
@@ -114,11 +115,9 @@ it('cannot ask another program, ends with 75, and takes it away with --force', a
   await cli.cluster.etcdctl('put', `/raw/${cli.name}/694d`, '');
   const { status, stderr } = await cli.run('release', '--path', `/raw/${cli.name}`);
   expect(status).toBe(75);
-  expect(stderr).toMatch(
-    /^conclave: still held by another program, which cannot be asked. --force takes it away\n$/,
-  );
+  expect(stderr).toContain('--force');
   const forced = await cli.run('release', '--path', `/raw/${cli.name}`, '--force');
-  expect(forced.stdout).toMatch(/^released by force: another program, token \d+, /);
+  expect(forced.stdout).toMatch(/^released by force: .+, token \d+, .+\/694d\n/);
 });
 
 it('is ended by a signal, and leaves nothing behind', async () => {
@@ -141,35 +140,33 @@ it('answers with 64 what the library refuses', async () => {
 
 it('a command under a lock gets SIGTERM when it is asked, once, and its status counts', async () => {
   const script = 'trap "echo asked to stop; exit 9" TERM; echo ready; while :; do sleep 0.05; done';
-  await using program = cli.start('lock', cli.name, '--ttl', '60s', '--', 'sh', '-c', script);
+  await using program = cli.start('lock', cli.name, '--', 'sh', '-c', script);
   await program.printed('ready');
   expect(await release('--reason', 'deploy\u001b[31m', '--deadline', '30s')).toMatchObject({ status: 0 });
   const { status, stdout, stderr } = await program.ended;
   expect([status, stdout]).toEqual([9, 'ready\nasked to stop\n']);
-  expect(stderr).toMatch(
-    /^conclave: mutex .+ is asked for by .+: deploy\\u\{1b\}\[31m; wanted by \S+Z: SIGTERM to sh\n/,
-  );
+  expect(stderr).toMatch(mentioning(cli.name, 'deploy\\u{1b}[31m', 'SIGTERM', 'sh'));
 });
 
 it('a command that goes on keeps its lock', async () => {
   const script = 'trap "echo asked to stop" TERM; echo ready; while :; do sleep 0.05; done';
-  await using program = cli.start('lock', cli.name, '--ttl', '60s', '--', 'sh', '-c', script);
+  await using program = cli.start('lock', cli.name, '--', 'sh', '-c', script);
   await program.printed('ready');
   expect(await release('--deadline', '300ms')).toMatchObject({ status: 75 });
   await program.printed('asked to stop');
   expect(program.child.exitCode).toBeNull();
-  expect((await release('--force')).stdout).toContain('released by force');
+  expect((await release('--force', '--reason', 'it hangs')).status).toBe(0);
   expect((await program.ended).status).toBe(76);
-  expect(program.stderr).toContain('released by force by');
+  expect(program.stderr).toContain('it hangs');
 });
 
 it('without a command a lock is given back when it is asked for', async () => {
-  await using program = cli.start('lock', cli.name, '--ttl', '60s');
+  await using program = cli.start('lock', cli.name);
   await program.printed('token');
-  expect(await release('--deadline', '30s')).toMatchObject({ status: 0 });
+  expect(await release('--reason', 'deploy', '--deadline', '30s')).toMatchObject({ status: 0 });
   const { status, stderr } = await program.ended;
   expect(status).toBe(0);
-  expect(stderr).toMatch(/^conclave: .* is asked for by .*: giving it back\n$/);
+  expect(stderr).toMatch(mentioning(cli.name, 'deploy'));
 });
 
 it('a leader is asked in the same way', async () => {

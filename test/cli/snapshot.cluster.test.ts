@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 
 import { refusingEndpoint } from '../support/rig/ports.js';
+import { mentioning } from '../support/mentioning.js';
 import type { Ended } from './conclave-program.js';
 import { commandLine } from './fixture.js';
 
@@ -24,9 +25,7 @@ function snapshot(...args: string[]): Promise<Ended> {
 it('save writes a snapshot, and says how large it is', async () => {
   const { status, stdout, stderr } = await snapshot('save', file);
   expect([status, stderr]).toEqual([0, '']);
-  expect(stdout).toBe(
-    `${file}: ${statSync(file).size} bytes from ${cli.cluster.endpoints[0]!}, checksum right\n`,
-  );
+  expect(stdout).toMatch(mentioning(file, statSync(file).size, cli.cluster.endpoints[0]!));
   expect(readdirSync(directory)).toEqual(['backup.db']);
 });
 
@@ -34,7 +33,7 @@ it('save does not overwrite a file, unless it is forced; with --json it prints o
   writeFileSync(file, 'precious');
   const refused = await snapshot('save', file);
   expect(refused).toMatchObject({ status: 73, stdout: '' });
-  expect(refused.stderr).toContain('--force replaces it');
+  expect(refused.stderr).toContain('--force');
   expect(readFileSync(file, 'utf8')).toBe('precious');
   const { stdout } = await snapshot('save', file, '--force', '--json');
   const { size } = statSync(file);
@@ -53,4 +52,4 @@ it('save wants a file, and etcd', async () => {
   expect((await snapshot('save', file, 'more')).status).toBe(64);
   const { status } = await snapshot('save', file, '--endpoints', await refusingEndpoint());
   expect([status, readdirSync(directory)]).toEqual([69, []]);
-}, 40_000);
+});

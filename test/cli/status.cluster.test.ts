@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { mentioning } from '../support/mentioning.js';
 import { conclave, until } from './conclave-program.js';
 import { commandLine, jsonLines } from './fixture.js';
 import { Terminal } from './terminal.js';
@@ -8,7 +9,8 @@ const cli = commandLine();
 it('says that an empty store is empty', async () => {
   const { status, stdout, stderr } = await cli.run('status');
   expect([status, stderr]).toEqual([0, '']);
-  expect(stdout).toMatch(/answers; namespace conclave\nNothing unusual\.\nNo lock, /);
+  expect(stdout).toMatch(mentioning(...cli.cluster.endpoints, 'conclave'));
+  expect(stdout).not.toMatch(/^(CRITICAL|warning)/m);
 });
 
 it('shows all namespaces or the named ones, and ends with 1 if work stands still there', async () => {
@@ -19,9 +21,7 @@ it('shows all namespaces or the named ones, and ends with 1 if work stands still
 
   const all = await cli.run('status');
   expect(all.status).toBe(1);
-  expect(all.stdout).toMatch(
-    /CRITICAL {2}\[billing\] mails .*paused by other[^]*orders\/42 +conclave +other/,
-  );
+  expect(all.stdout).toMatch(/CRITICAL {2}\[billing\] .*mails[^]*orders\/42 +conclave +other/);
 
   const one = await cli.run('status', '--only', 'conclave', '--json');
   expect(one.status).toBe(0);
@@ -43,9 +43,14 @@ it('ends with 69 while etcd is away; --watch shows what was, and goes on', async
   await using watching = cli.start('status', '--watch');
   await watching.printed('deploy');
 
+  const shownBefore = watching.stdout.length;
   await cli.cluster.kill(0);
   const once = conclave(['status', '--endpoints', cli.cluster.endpoints.join()]);
-  await until(() => /is away[^]*deploy/.test(watching.stdout), 'shows what was');
+  // The outage is the only problem that is about no namespace.
+  await until(
+    () => /^CRITICAL {2}[^[][^]*deploy/m.test(watching.stdout.slice(shownBefore)),
+    'shows what was',
+  );
   expect(await once).toMatchObject({ status: 69, stdout: '' });
 
   await cli.cluster.restart(0);

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { reportOf, type Room } from '../../src/cli/status/report.js';
 import { sceneForEach, times } from '../overview/scene.js';
+import { mentioning } from '../support/mentioning.js';
 
 const scene = sceneForEach();
 const pipe: Room = { width: Infinity, height: Infinity };
@@ -67,14 +68,17 @@ it.each([0, 1, 60])('fits any screen with %d problems, and counts what it leaves
     const lines = await report(room);
     expect(lines.length).toBeLessThanOrEqual(room.height);
     expect(lines.filter(({ length }) => length > room.width)).toEqual([]);
-    expect(lines.join('\n')).toMatch(/and \d+ more|No room for 50 locks/);
+    // Either all 50 locks are counted, or those below the last row.
+    const shown = lines.filter((line) => line.startsWith('long')).length;
+    expect(lines.join('\n')).toMatch(mentioning(50 - shown));
   }
 });
 
 it('leaves out advice before a problem or a table', async () => {
   await scene.plant(times(12, (i) => `conclave/gate/${i}`));
-  const text = (await report(terminal)).join('\n');
-  expect([/^warning/gm, /Open it/g, /^GATE/gm].map((part) => text.match(part)?.length)).toEqual([12, 4, 1]);
+  const text = (await report({ width: 200, height: 22 })).join('\n');
+  // Advice is the indented line below its problem.
+  expect([/^warning/gm, /^ +\S/gm, /^GATE/gm].map((part) => text.match(part)?.length)).toEqual([12, 4, 1]);
 });
 
 it('lets ages stand still while etcd is away', async () => {
@@ -85,6 +89,6 @@ it('lets ages stand still while etcd is away', async () => {
   await scene.world.advance(45_000);
 
   const lines = await report(pipe);
-  expect(lines[0]).toBe('etcd at member-1 is away; this is how it was 45 s ago');
+  expect(lines[0]).toMatch(mentioning('member-1', '45 s'));
   expect(lines.at(-1)).toBe('backup  api     30 s');
 });

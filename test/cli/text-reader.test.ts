@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { readText, TextReader } from '../../src/cli/text-reader.js';
+import { mentioning } from '../support/mentioning.js';
 
 const text = 'Zoë\r\n€ 😀\n';
 const utf16 = Buffer.from(`\ufeff${text}`, 'utf16le');
@@ -29,13 +30,13 @@ it('of one character, or none, is text', () => {
 });
 
 it.each([
-  ['Latin-1', Buffer.from('a\nb\nZoë\n', 'latin1'), 'line 3 of stdin is not UTF-8. Convert it first'],
+  ['Latin-1', Buffer.from('a\nb\nZoë\n', 'latin1'), mentioning('line 3', 'stdin', 'UTF-8', 'iconv')],
   [
     'UTF-8 that ends within a character',
     Buffer.from('a\nZoë').subarray(0, -1),
-    'line 2 of stdin is not UTF-8',
+    mentioning('line 2', 'stdin', 'UTF-8'),
   ],
-  ['UTF-16 without a mark', utf16.subarray(2), 'stdin seems to be UTF-16 without a byte order mark'],
+  ['UTF-16 without a mark', utf16.subarray(2), mentioning('stdin', 'UTF-16')],
 ])('%s is refused by name, instead of being stored as something else', (_name, bytes, message) => {
   expect(() => readText(bytes, 'stdin')).toThrow(message);
 });
@@ -43,5 +44,5 @@ it.each([
 it('the line that cannot be read is counted over all that has come', () => {
   const reader = new TextReader('stdin');
   reader.read(Buffer.from('a\nb\n'));
-  expect(() => reader.read(Buffer.from('c\n\xff\n', 'latin1'))).toThrow('line 4 of stdin');
+  expect(() => reader.read(Buffer.from('c\n\xff\n', 'latin1'))).toThrow(mentioning('line 4', 'stdin'));
 });

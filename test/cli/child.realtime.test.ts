@@ -1,0 +1,64 @@
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import type { Context } from '../../src/cli/command.js';
+import { failureOf } from '../../src/cli/failure.js';
+import { runHolding } from '../../src/cli/hold.js';
+import { World } from '../../src/testing/index.js';
+
+const ttlMs = 5_000;
+const context = {
+  signals: { interruption: () => new AbortController().signal, handTo() {}, exitAtOnce() {} },
+} as unknown as Context;
+
+/**
+ * Runs a real command under a lock, and cuts the holder off until the lock has expired. Timers are fake from then on.
+ *
+ * @param onTerm the shell code that the command runs on SIGTERM
+ * @returns the exit status of conclave, and the signals that it has sent
+ */
+async function expireUnder(onTerm: string): Promise<{ status: Promise<number>; sent: () => unknown[] }> {
+  const folder = mkdtempSync(join(tmpdir(), 'conclave-'));
+  const world = await World.open();
+  onTestFinished(async () => {
+    vi.useRealTimers();
+    vi.restoreAllMocks();
+    rmSync(folder, { recursive: true });
+    await world[Symbol.asyncDispose]();
+  });
+  const client = await world.client({ sessionTtlMs: ttlMs });
+  const ready = join(folder, 'ready');
+  const child = ['sh', '-c', `trap "${onTerm}" TERM; : >"$0"; while :; do sleep 0.05; done 2>&-`, ready];
+  const status = runHolding(
+    { name: 'a', noun: 'lock', acquire: (wait) => client.mutex('a').acquire(wait), holders: async () => [] },
+    { options: { ttl: ttlMs, timeout: undefined, try: false }, child },
+    context,
+  ).catch((error: unknown) => failureOf(error).status);
+  while (!existsSync(ready)) await delay(5);
+
+  vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const kill = vi.spyOn(process, 'kill');
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  world.partition(client);
+  await world.advance(ttlMs);
+  return { status, sent: () => kill.mock.calls.map(([, signal]) => signal).filter((signal) => signal !== 0) };
+}
+
+it('a command whose lock has run out gets SIGTERM, and SIGKILL a fifth of the TTL later', async () => {
+  const { status, sent } = await expireUnder('');
+  vi.advanceTimersByTime(ttlMs / 5 - 1);
+  expect(sent()).toEqual(['SIGTERM']);
+  vi.advanceTimersByTime(1);
+  expect(sent()).toEqual(['SIGTERM', 'SIGKILL']);
+  expect(await status).toBe(76);
+});
+
+// guarantees.md: network-partition
+it('a command that exits on SIGTERM is not killed, and 76 replaces its status', async () => {
+  const { status, sent } = await expireUnder('exit 0');
+  expect(await status).toBe(76);
+  vi.advanceTimersByTime(ttlMs);
+  expect(sent()).toEqual(['SIGTERM']);
+});

@@ -1,0 +1,68 @@
+import { describe, expect, it } from 'vitest';
+import { refusingEndpoint } from '../support/rig/ports.js';
+import { mentioning } from '../support/mentioning.js';
+import { conclave } from './conclave-program.js';
+
+// Nothing listens here: what is wrong with a command line is found before anything is opened.
+const env = { CONCLAVE_ENDPOINTS: await refusingEndpoint() };
+
+describe('a command line that cannot be understood ends with 64, and', () => {
+  it.each([
+    [['--json', 'ls'], ['conclave --help']],
+    [
+      ['queue', 'pull', 'q'],
+      ['"queue pull"', 'conclave queue --help', 'queue push'],
+    ],
+    [
+      ['lcok', 'a'],
+      ['"lcok"', 'conclave --help', 'lock'],
+    ],
+    [
+      ['lock', 'a', '--tll', '5s'],
+      ['--tll', 'conclave lock --help', '--ttl'],
+    ],
+    [
+      ['ls', '--password-file', 'x'],
+      ['--password-file', '--username'],
+    ],
+  ])('%j names %j', async (args, parts) => {
+    const { status, stdout, stderr } = await conclave(args, env);
+    expect([status, stdout]).toEqual([64, '']);
+    expect(stderr).toMatch(/^conclave: .+\n$/);
+    expect(stderr).toMatch(mentioning(...parts));
+  });
+
+  it.each([[[]], [['barrier', '--json']]])('%j with what there is', async (args) => {
+    const { status, stdout, stderr } = await conclave(args, env);
+    expect([status, stdout]).toEqual([64, '']);
+    expect(stderr).toContain('Usage: conclave');
+  });
+});
+
+it.each([
+  [['help'], 'Usage: conclave COMMAND'],
+  [['help', 'lock'], 'Usage: conclave lock NAME...'],
+  [['lock', 'a', '-h'], 'Usage: conclave lock NAME...'],
+  [['queue', '--help'], 'Usage: conclave queue COMMAND'],
+  [['queue', 'push', 'q', '--help'], 'Usage: conclave queue push NAME'],
+])('%j explains itself', async (args, usage) => {
+  const { status, stdout, stderr } = await conclave(args, env);
+  expect([status, stderr]).toEqual([0, '']);
+  expect(stdout).toContain(usage);
+});
+
+it('says its version', async () => {
+  expect((await conclave(['--version'])).stdout).toMatch(/^\d+\.\d+\.\d+\n$/);
+});
+
+it.each([
+  [{ CONCLAVE_NAMESPACE: '/shop' }, ['CONCLAVE_NAMESPACE', '"/shop"']],
+  [{ CONCLAVE_ENDPOINTS: env.CONCLAVE_ENDPOINTS.replace('http', 'ftp') }, ['CONCLAVE_ENDPOINTS']],
+  [{ CONCLAVE_CA_FILE: './missing' }, ['CONCLAVE_CA_FILE', 'ENOENT']],
+  [{ CONCLAVE_PASSWORD_FILE: './missing' }, ['CONCLAVE_PASSWORD_FILE', '--username']],
+  [{ CONCLAVE_USERNAME: 'a', CONCLAVE_PASSWORD_FILE: './missing' }, ['CONCLAVE_PASSWORD_FILE', 'ENOENT']],
+])('%j conclave ls names the variable that is wrong', async (variables, parts) => {
+  const { status, stderr } = await conclave(['ls'], { ...env, ...variables });
+  expect(stderr).toMatch(mentioning(...parts));
+  expect(status).toBe(64);
+});
