@@ -68,9 +68,7 @@ async function follow(block: string, env?: Readonly<Record<string, string>>): Pr
 
 it('the doctor finds nothing wrong with what the file starts', async () => {
   await follow('start');
-  const report = await conclave.run('doctor');
-  expect(report).toMatch(/^ok +members +3 with a vote/m);
-  expect(report.match(/^(problem|warning).*/gm)).toBeNull();
+  await conclave.expectHealthy();
 });
 
 it('what a snapshot has is there after the restore of the README, and tokens go on above those from before', async () => {

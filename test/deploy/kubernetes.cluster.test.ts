@@ -64,9 +64,7 @@ async function start(pod: PodSpec): Promise<Running[]> {
 }
 
 it('the doctor finds nothing wrong with what the manifests start', async () => {
-  const report = await conclave.run('doctor');
-  expect(report).toMatch(/^ok +members +3 with a vote/m);
-  expect(report.match(/^(problem|warning).*/gm)).toBeNull();
+  await conclave.expectHealthy();
 });
 
 it('conclave ui passes its probe, and gives metrics to another host only with its token', async () => {

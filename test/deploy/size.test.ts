@@ -1,11 +1,9 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect, it } from 'vitest';
 
 import { type Conclave, prefix } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { root } from '../project/program.js';
 import { figure } from '../support/rig/figure.js';
+import { idOf, tableIn } from '../project/tables.js';
 
 /** With `CONCLAVE_CLIENTS=10000` it takes minutes, and some gigabytes. */
 const clients = Number(process.env['CONCLAVE_CLIENTS'] ?? 100);
@@ -18,12 +16,12 @@ const never = (): Promise<void> => new Promise(() => {});
 /** Who wants the same lock, works on the same queue, or is in the same group. */
 const processesOfService = 50;
 
-/** What a client does all the time, by its row in docs/reference/size.md. */
+/** What a client does all the time, by the id of its row in docs/reference/size.md. */
 const occupations: Readonly<Record<string, (client: Conclave, service: number, index: number) => unknown>> = {
-  'holds a lock of its own': (client, _, index) => client.mutex(`own ${index}`).acquire(),
-  'waits for a lock that others want, too': (client, service) => client.mutex(`wanted ${service}`).run(never),
-  'waits for jobs': (client, service) => client.queue(`jobs ${service}`).work(never),
-  'is in a group': (client, service) => client.group(`members ${service}`).join('http://10.0.0.1:8080'),
+  holder: (client, _, index) => client.mutex(`own ${index}`).acquire(),
+  waiter: (client, service) => client.mutex(`wanted ${service}`).run(never),
+  worker: (client, service) => client.queue(`jobs ${service}`).work(never),
+  member: (client, service) => client.group(`members ${service}`).join('http://10.0.0.1:8080'),
 };
 
 /** For each client: a minute, or at any time. */
@@ -63,18 +61,12 @@ async function costOf(names: readonly string[], count: number): Promise<Cost> {
   };
 }
 
-/** The table of docs/reference/size.md, by the names of its rows. */
+/** The table of docs/reference/size.md, by the ids of its rows. */
 function documentedCosts(): ReadonlyMap<string, Cost> {
-  const text = readFileSync(join(root, 'docs/reference/size.md'), 'utf8');
-  const rows = text.match(/^\| .* (\| \d+ ){5}\|$/gm) ?? [];
   return new Map(
-    rows.map((row) => {
-      const [name = '', ...cells] = row
-        .split('|')
-        .slice(1, -1)
-        .map((cell) => cell.trim());
-      const [requests = 0, renewals = 0, watches = 0, keys = 0, bytes = 0] = cells.map(Number);
-      return [name, { requests, renewals, watches, keys, bytes }];
+    tableIn('docs/reference/size.md', 'idle-cost-table').map((row) => {
+      const [requests = 0, renewals = 0, watches = 0, keys = 0, bytes = 0] = row.slice(1).map(Number);
+      return [idOf(row), { requests, renewals, watches, keys, bytes }];
     }),
   );
 }

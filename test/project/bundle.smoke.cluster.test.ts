@@ -23,7 +23,7 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   cluster = await Cluster.start();
-}, 30_000);
+});
 
 afterAll(async () => {
   consumer.remove();
@@ -46,6 +46,6 @@ it.each<[Format, string]>([
       logLevel: 'silent',
     });
     const printed = await consumer.node(name, cluster.endpoints[0]!);
-    expect(printed).toMatch(/^bigint\nUNSUPPORTED administering etcd needs npm etcd3, .*--external:etcd3/);
+    expect(printed).toMatch(/^bigint\nUNSUPPORTED .*--external:etcd3/);
   },
 );

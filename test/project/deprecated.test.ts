@@ -12,6 +12,9 @@ import {
   type Roll,
   type Trip,
 } from '../../src/index.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
+
+useVirtualClock();
 
 // The type checker fails where a former name is no longer the same type: `npm run check`.
 it('a program may go on with the former names of types', async () => {

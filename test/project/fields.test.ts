@@ -1,6 +1,9 @@
 import { expect, expectTypeOf, it } from 'vitest';
 import { z } from 'zod';
 import * as api from '../../src/index.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
+
+useVirtualClock();
 
 interface Flags {
   readonly dark: boolean;

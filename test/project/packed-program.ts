@@ -10,14 +10,14 @@ export class PackedProgram implements AsyncDisposable {
   readonly #consumer = new Consumer();
   readonly #running: ConclaveProgram[] = [];
 
-  constructor(page: string, endpoint: string) {
+  constructor(page: string, endpoint: string, sessionTtlMs = 3_000) {
     const snippets = snippetsOf(page, readFileSync(join(root, page), 'utf8'));
     const { code } = snippets.find(({ language }) => language === 'js')!;
     const usual = "'http://127.0.0.1:2379'";
     if (!code.includes(usual)) throw new Error(`${page} does not connect to ${usual}`);
     this.#consumer.write(
       'main.mjs',
-      code.replace(usual, `{ endpoints: ['${endpoint}'], sessionTtlMs: 3000 }`),
+      code.replace(usual, `{ endpoints: ['${endpoint}'], sessionTtlMs: ${sessionTtlMs} }`),
     );
   }
 

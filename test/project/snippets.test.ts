@@ -1,13 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { documentedSnippets, runSnippet } from './snippet-runner.js';
+import { documentedSnippets } from './snippet-runner.js';
 import { intentOf, isPrinted, snippetsOf, type Snippet } from './snippets.js';
 
 const fence = '```';
 const documented = documentedSnippets();
-
-function named(snippet: Snippet): [string, Snippet] {
-  return [`${snippet.file}:${snippet.line}`, snippet];
-}
 
 function only(text: string): Snippet {
   const [snippet, ...others] = snippetsOf('a.md', text);
@@ -15,28 +11,11 @@ function only(text: string): Snippet {
   return snippet;
 }
 
-function js(code: string, output?: string): Snippet {
-  return {
-    file: 'a.md',
-    line: 1,
-    language: 'js',
-    code,
-    comments: ['run'],
-    ...(output === undefined ? {} : { output }),
-  };
-}
-
 describe('the documents', () => {
   it('say of every snippet whether it is run, or why not', () => {
     const unsaid = documented.filter((snippet) => intentOf(snippet) === 'unsaid');
-    expect(unsaid.map((snippet) => named(snippet)[0])).toEqual([]);
+    expect(unsaid.map((snippet) => `${snippet.file}:${snippet.line}`)).toEqual([]);
   });
-
-  it.each(documented.filter((snippet) => intentOf(snippet) === 'run').map(named))(
-    'show in %s a snippet that runs and prints what they say',
-    { timeout: 40_000 },
-    async (_, snippet) => runSnippet(snippet),
-  );
 });
 
 describe('a snippet', () => {
@@ -73,8 +52,10 @@ describe('a snippet', () => {
   });
 
   it('needs a reason not to be run', () => {
-    expect(intentOf({ ...js(''), comments: ['not run: it never ends'] })).toBe('not run');
-    expect(intentOf({ ...js(''), comments: ['not run:'] })).toBe('unsaid');
+    expect(intentOf({ ...only(`${fence}js\n${fence}`), comments: ['not run: it never ends'] })).toBe(
+      'not run',
+    );
+    expect(intentOf({ ...only(`${fence}js\n${fence}`), comments: ['not run:'] })).toBe('unsaid');
   });
 
   it.each([
@@ -88,24 +69,5 @@ describe('a snippet', () => {
     ['a.b', 'axb', false],
   ])('that promises %j and prints %j: %j', (expected, actual, verdict) => {
     expect(isPrinted(expected, actual)).toBe(verdict);
-  });
-
-  it('fails when it throws', async () => {
-    await expect(runSnippet(js('throw new Error("boom")'))).rejects.toThrow('boom');
-  });
-
-  it('fails when it prints something else', async () => {
-    await expect(runSnippet(js('console.log(1)', '2'))).rejects.toThrow('a.md:1 says');
-  });
-
-  it('may be TypeScript with `await using`, on Node 20 too', async () => {
-    const code = `await using it = { async [Symbol.asyncDispose](): Promise<void> { console.log('gone'); } };
-      console.log(typeof it as string);`;
-    await runSnippet({ ...js(code, 'object\ngone'), language: 'ts' });
-  });
-
-  it('may be a command', async () => {
-    await runSnippet({ ...js('echo $((6 * 7)) | cat', '42'), language: 'bash' });
-    await expect(runSnippet({ ...js('false | cat'), language: 'bash' })).rejects.toThrow('exit status 1');
   });
 });

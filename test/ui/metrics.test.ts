@@ -118,7 +118,7 @@ it('describes each metric, and names it as Prometheus wants it', async () => {
 it('has the metrics and labels of the manual', async () => {
   const metrics = parseMetrics(await new Metrics(MadeUpStore.withOneOfEach()).text());
   const actual = [...metrics].map(([name, { samples }]) => [name, Object.keys(samples[0]!.labels)] as const);
-  const documented = documentedTable('metric').flatMap(([names = '', labels = '']) =>
+  const documented = documentedTable('ui-metric-table').flatMap(([names = '', labels = '']) =>
     wordsIn(names).map((name) => [name, wordsIn(labels)] as const),
   );
   expect(new Map(documented)).toEqual(new Map(actual));

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { root, run } from '../program.js';
-import { table } from './table.js';
+import { tables } from './table.js';
 
 it('the bench plays each scenario of queues with all who are there', { timeout: 180_000 }, async () => {
   const said = await run(process.execPath, ['bench/main.js', 'queue', '--tiny'], {
@@ -8,11 +8,12 @@ it('the bench plays each scenario of queues with all who are there', { timeout: 
     timeoutMs: 170_000,
   });
 
-  const rates = table(said, 'a second');
+  const [rates = [], costs = []] = tables(said);
   expect(rates).toHaveLength(7);
   for (const [, rate] of rates) expect(rate).toMatch(/^[1-9][\d,.]* ± 0 %$/);
-  for (const [, cost] of table(said, 'of each')) expect(cost).toMatch(/, [\d.]+ requests$/);
-  const [, heading = ''] = /^\| a second \| Conclave \|(.*)$/m.exec(said) ?? [];
+  expect(costs).not.toHaveLength(0);
+  for (const [, cost] of costs) expect(cost).toMatch(/, [\d.]+ requests$/);
+  const [, heading = ''] = /^\| .+? \| Conclave \|(.*)$/m.exec(said) ?? [];
   for (const peer of ['BullMQ', 'pg-boss', 'graphile-worker'])
-    expect(heading.includes(peer), peer).toBe(!said.includes(`left out: ${peer}: needs `));
+    expect(heading.includes(peer), peer).toBe(!said.includes(`: ${peer}: `));
 });

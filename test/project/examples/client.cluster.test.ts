@@ -17,7 +17,7 @@ const key2 = kv('/test/key2', 'Hello World!');
 const output: Readonly<Record<string, readonly string[]>> = {
   connect: [
     String.raw`connected to .+, one of 1`,
-    String.raw`err: UnavailableError: cannot connect to http://127\.0\.0\.1:1, http://127\.0\.0\.1:2: .+`,
+    String.raw`err: UnavailableError: .*127\.0\.0\.1:1\b.*127\.0\.0\.1:2\b.*`,
   ],
   put: [`PutResponse: ${header} prev_kv:undefined`, `PutResponse: ${header} prev_kv:"Hello etcd!"`],
   get: [
@@ -35,18 +35,14 @@ const output: Readonly<Record<string, readonly string[]>> = {
   delete: [
     'deleted: 1',
     String.raw`deleted: 2 prev_kvs: \[${kv('/delete/key2', 'Hello etcd!')} ${kv('/delete/key3', 'Hello etcd!')}\]`,
-    'err: CompactedError: get "/delete/": .+ compacted away',
+    'err: CompactedError: .*"/delete/".*',
   ],
   lease: [
     'granted: 2 s',
     String.raw`(/test/vanish = vanish in 2s, \d s left\n)+vanished: Count: 0`,
-    String.raw`err: NotFoundError: put "/test/vanish": the lease does not exist \(expired or revoked\)`,
+    'err: NotFoundError: .*"/test/vanish".*',
   ],
-  'keep-alive': [
-    'renewed once: 2 s',
-    String.raw`(renewed: 2 s, 1 key\n){5}err: NotFoundError: lease .+`,
-    '0 keys',
-  ],
+  'keep-alive': ['renewed once: 2 s', String.raw`(renewed: 2 s, 1 key\n){5}err: NotFoundError: .+`, '0 keys'],
   op: [`put: ${header}`, String.raw`get: ${header} \[${kv('put-key', '123')}\]`, `put: ${header}`],
   txn: [
     `TxnResponse: ${header} succeeded:false`,

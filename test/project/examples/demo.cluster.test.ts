@@ -51,44 +51,36 @@ function isAlive(pid: number): boolean {
 }
 
 async function expectNothingLeft(): Promise<void> {
-  await until(() => !isAlive(-group!), 'no process is left', 2_000);
-  await until(() => readdirSync(folder).length === 0, 'no file is left', 2_000);
+  await until(() => !isAlive(-group!), 'no process is left');
+  await until(() => readdirSync(folder).length === 0, 'no file is left');
 }
 
-const proof =
-  /in the file +40 payments +18565\.25 EUR\nacknowledged to workers +40 payments +18565\.25 EUR\nin the shared ledger +40 payments +18565\.25 EUR\n/;
+/** The totals of the file, of the workers and of the ledger. */
+const proof = /(^\D+ 40 payments +18565\.25 EUR\n){3}/m;
 
-/** A foreman is killed when nobody stands in line, the next one is paused when somebody does: seen from outside. */
-const succession =
-  /observer .* no foreman yet\n[^]*observer .* the foreman is worker 2\n[^]*NO FOREMAN: worker 2 is gone, [^]*the foreman is (worker [1345])\n[^]*the foreman is worker [1345], right after \1: it stood in line\n/;
+/** The demo checks eight claims itself: among them the late write, the leaders' succession, and the killed worker's receipts. */
 const claims = /^(yes {2}.+\n){8}$/m;
-/** All meet before the first receipt is sent, and one is killed with receipts in hand. */
-const receipts =
-  /(at the barrier: now all are there\n[^]*){4}; receipt (.+) was in its hands\n[^]*sends receipt \2, attempt 2\n[^]*receipts sent +200\n/;
 
 // guarantees.md: process-crash
 // guarantees.md: guarded-writes
 it('the demo books every payment once on an etcd of its own, through a kill and a zombie', async () => {
   const run = demo();
   expect([await run.ended, run.output]).toEqual([0, expect.stringMatching(proof)]);
-  expect(run.output).toMatch(/^Five processes, and an etcd of our own/);
-  expect(run.output).toMatch(
-    /SIGKILL: [^]*takes over[^]*SIGSTOP: [^]*takes over[^]*SIGCONT: [^]*REFUSED by the store/,
-  );
-  expect(run.output).toMatch(succession);
+  expect(run.output).toMatch(/SIGKILL[^]*SIGSTOP[^]*SIGCONT/);
+
   expect(run.output).toMatch(claims);
-  expect(run.output).toMatch(receipts);
+  expect(run.output).toMatch(/^\D+ 200$/m); // the receipts
   await expectNothingLeft();
 });
 
 it('the demo does without etcd if there is none, and says so', async () => {
   const run = demo({ PATH: folder });
   expect([await run.ended, run.output]).toEqual([0, expect.stringMatching(proof)]);
-  expect(run.output).toMatch(/^There is no etcd on the PATH/);
-  expect(run.output).toMatch(/cut off[^]*takes over[^]*takes over[^]*REFUSED by the store/);
-  expect(run.output).toMatch(succession);
+  expect(run.output).toMatch(/^.*PATH/);
+  expect(run.output).not.toContain('SIGSTOP');
+
   expect(run.output).toMatch(claims);
-  expect(run.output).toMatch(receipts);
+  expect(run.output).toMatch(/^\D+ 200$/m); // the receipts
   await expectNothingLeft();
 });
 

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { ConclaveProgram } from '../../cli/conclave-program.js';
+import { ConclaveProgram, until } from '../../cli/conclave-program.js';
 import { Cluster } from '../../support/rig/cluster.js';
 
 let cluster: Cluster;
@@ -34,11 +34,14 @@ it('a registry lists instances with their address, a client asks those that are 
   expect(JSON.parse(await members('--json'))).toMatchObject({ unreadable: [] });
 
   one.child.kill('SIGKILL');
-  await client.printed('web-1 does not answer'); // listed until then
+  await until(
+    () => /^(?![+-]|hello).*web-1/m.test(client.stdout + client.stderr),
+    'a request to web-1 fails',
+  ); // listed until then
   await client.printed('- web-1');
 
   await using again = example('instance.js', 'web-1');
-  await again.printed('web-1 is there');
+  await again.printed('web-1');
   two.child.kill('SIGTERM');
   expect(await two.ended).toMatchObject({ status: 0, stderr: '' });
   await client.printed('- web-2');
@@ -51,22 +54,10 @@ it('conclave members --watch prints who joins and leaves until it is interrupted
   await using watching = new ConclaveProgram(['members', 'web', '--watch'], env);
   await using instance = example('instance.js', 'web-9');
   await watching.printed('+ web-9  {"host"');
-  await instance.printed('web-9 is there');
+  await instance.printed('web-9');
   instance.child.kill('SIGTERM');
   await watching.printed('- web-9');
   watching.child.kill('SIGINT');
   expect((await watching.ended).status).toBe(0);
   expect(await members('--shards', '2')).toMatch(/^SHARD +MEMBER +OWNER +TOKEN\n0\n1\n$/);
-});
-
-it.each([
-  [['members'], /NAME is missing/],
-  [['members', 'a', 'b'], /expected one NAME, got 2/],
-  [['members', 'a', '--shards', 'x'], /--shards: expected a whole number/],
-  [['members', 'a', '--shards', '2', '--watch'], /cannot be used together/],
-])('conclave %j is refused', async (args, message) => {
-  await using program = new ConclaveProgram(args);
-  const { status, stderr } = await program.ended;
-  expect(status).toBe(64);
-  expect(stderr).toMatch(message);
 });

@@ -3,6 +3,7 @@ import type { Conclave } from '../../../src/index.js';
 import { put } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
+import { idOf } from '../tables.js';
 import { documentedTable } from './document.js';
 
 const names = (count: number): string[] => Array.from({ length: count }, (_, i) => `n${i}`);
@@ -10,18 +11,17 @@ const names = (count: number): string[] => Array.from({ length: count }, (_, i) 
 const json = (bytes: number): string => 'x'.repeat(bytes - 2);
 const hourly = { everyMs: 3_600_000 };
 
-/** Each limit, by what it limits: takes or makes `count`, or rejects. */
+/** Each limit, by the id of its row: takes or makes `count`, or rejects. */
 const uses: Readonly<Record<string, (client: Conclave, count: number) => unknown>> = {
-  'bytes of a name, escaped (an umlaut is 6)': (client, count) =>
-    client.mutex(`${'ü'.repeat(80)}${'x'.repeat(count - 480)}`).tryAcquire(),
-  'names of a multi-lock': (client, count) => client.multiLock(names(count)).tryAcquire(),
-  'names of a multi-lock with `lockDelayMs`': (client, count) =>
+  'name-bytes': (client, count) => client.mutex(`${'ü'.repeat(80)}${'x'.repeat(count - 480)}`).tryAcquire(),
+  'multi-lock-names': (client, count) => client.multiLock(names(count)).tryAcquire(),
+  'delayed-multi-lock-names': (client, count) =>
     client.multiLock(names(count), { lockDelayMs: 1_000 }).tryAcquire(),
-  'parties of a barrier': (client, count) => client.cyclicBarrier('b', { parties: count }),
-  'shards of a group': (client, count) => client.group('g').shards(count).inspect(),
-  "bytes of a job's value, as JSON": (client, count) => client.queue('q').enqueue(json(count)),
-  "bytes of a schedule's value": (client, count) => client.queue('s').schedule('n', hourly, json(count)),
-  'operations in one transaction (`--max-txn-ops` of etcd)': (client, count) =>
+  'barrier-parties': (client, count) => client.cyclicBarrier('b', { parties: count }),
+  'group-shards': (client, count) => client.group('g').shards(count).inspect(),
+  'job-bytes': (client, count) => client.queue('q').enqueue(json(count)),
+  'schedule-bytes': (client, count) => client.queue('s').schedule('n', hourly, json(count)),
+  'txn-operations': (client, count) =>
     client.store.txn({ then: names(count).map((name) => put(`k/${name}`, '')) }),
 };
 
@@ -30,9 +30,11 @@ it('each limit of docs/reference/operations.md is one: that much is taken, and o
   await using world = await World.open();
   world.allowKeys('k/');
   const client = await world.client();
-  const rows = documentedTable('what');
-  expect(rows.map(([what]) => what)).toEqual(Object.keys(uses));
-  for (const [what = '', limit = '', refusal = ''] of rows) {
+  const rows = documentedTable('limit-table');
+  expect(rows.map(idOf)).toEqual(Object.keys(uses));
+  for (const row of rows) {
+    const what = idOf(row);
+    const [, limit = '', refusal = ''] = row;
     const use = async (count: number): Promise<unknown> => uses[what]?.(client, count);
     const most = Number(limit.replaceAll(',', ''));
 

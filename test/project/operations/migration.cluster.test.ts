@@ -10,7 +10,7 @@ let etcd3: Etcd3;
 
 beforeAll(async () => {
   cluster = await Cluster.start();
-  conclave = await connect({ endpoints: cluster.endpoints });
+  conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
   etcd3 = new Etcd3({ hosts: [...cluster.endpoints] });
 });
 afterAll(async () => {
@@ -21,7 +21,7 @@ afterAll(async () => {
 
 // migration.md: from-etcd3
 it('a lock of etcd3 and a mutex of Conclave do not exclude each other, whatever they are called', async () => {
-  const theirs = await etcd3.lock('jobs').ttl(10).acquire();
+  const theirs = await etcd3.lock('jobs').ttl(60).acquire();
   const mine = await conclave.mutex('jobs').tryAcquire();
   const onTheirKey = await conclave.mutex({ path: 'jobs' }).tryAcquire();
   expect([mine?.isHeld(), onTheirKey?.isHeld()]).toEqual([true, true]);

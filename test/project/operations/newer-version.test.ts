@@ -6,10 +6,12 @@ import { outcome } from '../../lock/observe.js';
 /** What a program of a later format may have written there. */
 const later = JSON.stringify({ v: 2, holder: { name: 'later', host: 'h', pid: 1, ns: 'conclave' } });
 const ticket = '7d3a5c90b1e4f-1';
+const formats = /format 2\D+1\b/;
+
 /** Of the error: which format was found, and which this version reads. */
 const both = {
   code: 'CONFLICT',
-  message: expect.stringContaining('(format 2; this one reads 1): update this program') as string,
+  message: expect.stringMatching(formats) as string,
 };
 
 /** Puts it at `key`, and gives what becomes of `work` to `check`; then nothing of it is left. */
@@ -144,7 +146,7 @@ describe('what a newer version has written', () => {
     const dead = await planted('conclave/queue/q/dead/x', (client) =>
       all(client.queue('q').deadLetters.list()),
     );
-    const error = expect.stringContaining('format 2; this one reads 1') as string;
+    const error = expect.stringMatching(formats) as string;
     expect(dead).toMatchObject([{ id: 'x', error }]);
   });
 

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Conclave } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { idOf } from '../tables.js';
 import { documentedTable } from './document.js';
 
 interface Scene {
@@ -14,16 +15,16 @@ interface Scene {
 type Operation = (scene: Scene) => Promise<() => Promise<unknown>>;
 
 const operations: Readonly<Record<string, Operation>> = {
-  'a free lock: acquire': async ({ one }) => Promise.resolve(() => one.mutex('m').acquire()),
+  'acquire-free': async ({ one }) => Promise.resolve(() => one.mutex('m').acquire()),
   release: async ({ one }) => {
     const hold = await one.mutex('m').acquire();
     return () => hold.release();
   },
-  'tryAcquire of a lock that is taken': async ({ one, other }) => {
+  'try-acquire-held': async ({ one, other }) => {
     await other.mutex('m').acquire();
     return () => one.mutex('m').tryAcquire();
   },
-  'a lock that others hold: to stand in line, until it is granted': async ({ world, one, other }) => {
+  'acquire-contended': async ({ world, one, other }) => {
     const hold = await other.mutex('m').acquire();
     return async () => {
       const acquiring = one.mutex('m').acquire();
@@ -32,18 +33,18 @@ const operations: Readonly<Record<string, Operation>> = {
       await acquiring;
     };
   },
-  'enqueue, of one job or of 40 at a time': async ({ one }) => {
+  enqueue: async ({ one }) => {
     await one.queue('q').enqueue('before');
     const jobs = Array.from({ length: 40 }, (_, value) => ({ value }));
     return () => one.queue('q').enqueueAll(jobs);
   },
-  'the same, while jobs of other processes wait, or with `maxSize`': async ({ one, other }) => {
+  'enqueue-contended': async ({ one, other }) => {
     const queue = one.queue('q');
     await queue.enqueue('before');
     await other.queue('q').enqueue('by another');
     return () => queue.enqueue('after');
   },
-  'receive, of one job or of the next 16 at a time': async ({ one, world }) => {
+  receive: async ({ one, world }) => {
     const queue = one.queue('q');
     await queue.enqueueAll(Array.from({ length: 17 }, (_, value) => ({ value })));
     await (await queue.receive()).ack();
@@ -56,24 +57,25 @@ const operations: Readonly<Record<string, Operation>> = {
     await world.settle();
     return () => delivery.ack();
   },
-  'counter.add': async ({ one }) => {
+  'counter-add': async ({ one }) => {
     const counter = one.counter('c');
     await counter.add();
     return () => counter.add();
   },
 };
 
-const openingASession = 'the session, with the first call that needs it';
 /** Made by the other client of the scene. */
 const byOthers: Readonly<Record<string, number>> = {
-  'a lock that others hold: to stand in line, until it is granted': 1,
+  'acquire-contended': 1,
 };
 
 // operations.md: costs
 it('each operation costs what docs/reference/operations.md says', async () => {
-  const rows = documentedTable('operation');
-  expect(rows.map(([what]) => what)).toEqual([openingASession, ...Object.keys(operations)]);
-  for (const [what = '', requests, revisions] of rows) {
+  const rows = documentedTable('cost-table');
+  expect(rows.map(idOf)).toEqual(['open-session', ...Object.keys(operations)]);
+  for (const row of rows) {
+    const what = idOf(row);
+    const [, requests, revisions] = row;
     await using world = await World.open();
     const options = { sessionTtlMs: 600_000 };
     const [one, other] = [await world.client(options), await world.client(options)];

@@ -13,9 +13,10 @@ import { freePorts } from '../../support/rig/ports.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'conclave-restore-'));
 const snapshot = join(folder, 'snapshot.db');
-const sessionTtlMs = 2_000;
+const sessionTtlMs = 60_000;
 /** The lock was held when the snapshot was saved. */
 let hold: Hold;
+let lease: bigint;
 /** The largest token that was given after that. */
 let latestToken: bigint;
 
@@ -23,6 +24,7 @@ beforeAll(async () => {
   await using cluster = await Cluster.start();
   await using conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs });
   hold = await conclave.mutex('m').acquire();
+  lease = (await conclave.store.get(hold.key)).kvs[0]!.lease;
   await cluster.etcdctl('snapshot', 'save', snapshot);
   await hold.release();
   for (let i = 0; i < 20; i++)
@@ -58,6 +60,7 @@ async function restored(
 it('after a restore what was released is held again until its lease ends, and tokens begin below those given since', async () => {
   await restored({ version: 'installed', flags: [] }, async (conclave) => {
     expect((await conclave.mutex('m').inspect()).holder).toMatchObject({ key: hold.key });
+    await conclave.store.lease.revoke(lease);
     const next = await conclave.mutex('m').acquire({ timeoutMs: 30_000 });
     expect(next.fencingToken).toBeGreaterThan(hold.fencingToken);
     expect(next.fencingToken).toBeLessThan(latestToken);
@@ -72,6 +75,7 @@ it('after a restore with --bump-revision tokens go on above all that were given 
   if (reason !== undefined) context.skip(reason);
   const flags = ['--bump-revision=1000000000', '--mark-compacted'];
   await restored({ version: '3.5', flags }, async (conclave) => {
+    await conclave.store.lease.revoke(lease);
     const next = await conclave.mutex('m').acquire({ timeoutMs: 30_000 });
     expect(next.fencingToken).toBeGreaterThan(latestToken);
     await next.release();

@@ -17,7 +17,7 @@ let conclave: Conclave;
 
 beforeAll(async () => {
   cluster = await Cluster.start({ flags });
-  conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 5_000 });
+  conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
 });
 afterAll(async () => {
   await conclave.close();
@@ -40,7 +40,7 @@ it('the doctor finds no problem with an etcd that was set up like that', async (
 
 // operations.md: etcd-setup
 it('who holds, who waits and a queue go on while etcd is compacted and defragmented', async () => {
-  const other = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 5_000 });
+  const other = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
   try {
     const hold = await conclave.mutex('busy').acquire();
     const waiting = other.mutex('busy').acquire();
@@ -76,7 +76,7 @@ it('a request that is too large for etcd is refused as such, and nothing is done
 // operations.md: runbooks
 it('an etcd that is over its quota serves again after the commands of docs/reference/operations.md, and the hold from before still stands', async () => {
   await using full = await Cluster.start({ flags: ['--quota-backend-bytes=4000000'] });
-  const client = await connect({ endpoints: full.endpoints, sessionTtlMs: 5_000 });
+  const client = await connect({ endpoints: full.endpoints, sessionTtlMs: 60_000 });
   const folder = programFolder();
   try {
     const hold = await client.mutex('held').acquire();

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Conclave, Queue, QueueState } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
+import { idOf } from '../tables.js';
 import { documentedTable } from './document.js';
 
 interface Symptom {
@@ -11,9 +12,9 @@ interface Symptom {
 
 const queueOf = (client: Conclave): Queue => client.queue('q', { attempts: 2 });
 
-/** By the first cell of the table. */
+/** By the id of their row. */
 const symptoms: Readonly<Record<string, Symptom>> = {
-  '`paused`': {
+  paused: {
     cause: async (world, client) => {
       await queueOf(client).pause();
       await queueOf(client).enqueue('x');
@@ -25,18 +26,18 @@ const symptoms: Readonly<Record<string, Symptom>> = {
     },
     shows: { isPaused: true, ready: 1 },
   },
-  'jobs ready, no workers, nothing running': {
+  'no-workers': {
     cause: (_, client) => queueOf(client).enqueue('x'),
     shows: { ready: 1, workers: 0, running: [] },
   },
-  'jobs ready, all workers run something': {
+  'busy-workers': {
     cause: async (world, client) => {
       await queueOf(client).enqueueAll([{ value: 'x' }, { value: 'y' }]);
       await world.run(queueOf(client).receive());
     },
     shows: { ready: 1, workers: 0, running: [{ isOrphan: false }] },
   },
-  'jobs delayed': {
+  delayed: {
     cause: async (world, client) => {
       await queueOf(client).enqueue('x', { delayMs: 3_600_000 });
       await queueOf(client).enqueue('y');
@@ -44,7 +45,7 @@ const symptoms: Readonly<Record<string, Symptom>> = {
     },
     shows: { ready: 0, delayed: 2 },
   },
-  'jobs grouped': {
+  grouped: {
     cause: async (world, client) => {
       await queueOf(client).enqueue('x', { group: 'ann' });
       await queueOf(client).enqueue('y', { group: 'ann' });
@@ -52,7 +53,7 @@ const symptoms: Readonly<Record<string, Symptom>> = {
     },
     shows: { ready: 0, grouped: 1, running: [{ isOrphan: false }] },
   },
-  'jobs that wait for others': {
+  held: {
     cause: async (world, client) => {
       await queueOf(client).enqueueFlow([
         { id: 'charge', value: 'x' },
@@ -63,7 +64,7 @@ const symptoms: Readonly<Record<string, Symptom>> = {
     },
     shows: { ready: 0, held: 1, dead: 1 },
   },
-  'a job runs, marked as lost': {
+  orphaned: {
     cause: async (world, client) => {
       const worker = await world.client();
       await queueOf(client).enqueue('x');
@@ -74,7 +75,7 @@ const symptoms: Readonly<Record<string, Symptom>> = {
     },
     shows: { ready: 0, running: [{ isOrphan: true }] },
   },
-  'only dead letters': {
+  dead: {
     cause: async (world, client) => {
       await queueOf(client).enqueue('x');
       await (await world.run(queueOf(client).receive())).fail(new Error('no'));
@@ -85,8 +86,8 @@ const symptoms: Readonly<Record<string, Symptom>> = {
 
 // operations.md: runbooks
 it('a queue that does not move shows why, in each of the ways of docs/reference/operations.md', async () => {
-  const rows = documentedTable('it shows');
-  expect(rows.map(([shown]) => shown)).toEqual(Object.keys(symptoms));
+  const rows = documentedTable('stuck-queue-table');
+  expect(rows.map(idOf)).toEqual(Object.keys(symptoms));
   for (const { cause, shows } of Object.values(symptoms)) {
     await using world = await World.open();
     const client = await world.client();

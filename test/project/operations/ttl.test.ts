@@ -91,7 +91,7 @@ async function replacedAfter(sessionTtlMs: number, meanwhile?: (world: World) =>
 
 // operations.md: ttl
 it('a hold is told of its loss, survives pauses, and is replaced as the table of docs/reference/operations.md says', async () => {
-  const rows = documentedTable('TTL');
+  const rows = documentedTable('ttl-table');
   expect(rows.length).toBeGreaterThan(3);
   for (const row of rows) {
     const [ttl, margin, told, pause, replaced] = row.map(toMs) as [number, number, number, number, number];
@@ -107,7 +107,7 @@ it('a hold is told of its loss, survives pauses, and is replaced as the table of
 
 // operations.md: ttl
 it('pauses in a row cost no hold if each is as long as the table of docs/reference/operations.md says, or half as long without time between them', async () => {
-  for (const row of documentedTable('TTL')) {
+  for (const row of documentedTable('ttl-table')) {
     const [ttl, , , pause] = row.map(toMs) as [number, number, number, number];
     expect(await survivesInARow(ttl, pause - 20, 50)).toBe(true);
     for (const share of [0.1, 0.3, 0.6])
@@ -141,7 +141,7 @@ it.each([
 
 // operations.md: ttl
 it('a process that ends in order keeps nobody waiting, whatever the TTL', async () => {
-  for (const [ttl] of documentedTable('TTL')) {
+  for (const [ttl] of documentedTable('ttl-table')) {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: toMs(ttl) });
     await justRenewed(world, client);

@@ -13,7 +13,7 @@ let other: Conclave;
 
 beforeAll(async () => {
   cluster = await Cluster.start({ members: 3 });
-  const options = { endpoints: cluster.endpoints, sessionTtlMs: 15_000 };
+  const options = { endpoints: cluster.endpoints, sessionTtlMs: 60_000 };
   [holder, other] = await Promise.all([connect(options), connect(options)]);
 });
 afterAll(async () => {

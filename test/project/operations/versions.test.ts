@@ -4,11 +4,12 @@ import { expect, it } from 'vitest';
 import { releases } from '../../../scripts/etcd-versions.js';
 import { judgeVersion } from '../../../src/cli/doctor/versions.js';
 import { root } from '../program.js';
+import { idOf } from '../tables.js';
 import { documentedTable } from './document.js';
 
 // operations.md: versions
 it('the versions that are said to be tested are those that the tests run on', () => {
-  const rows = documentedTable('server');
+  const rows = documentedTable('version-table');
   const testedWith = new Map(rows.map(([what, , tested]) => [what, tested]));
   expect(testedWith.get('etcd 3.5')).toBe(releases['3.5']);
   expect(testedWith.get('etcd 3.6')).toBe(releases['3.6']);
@@ -21,10 +22,10 @@ it('the versions that are said to be tested are those that the tests run on', ()
 
 // operations.md: versions
 it('the doctor knows of the same bugs as docs/reference/operations.md, and of none in what is recommended', () => {
-  const bugs = documentedTable('in etcd')
-    .filter(([what]) => !what?.includes('how far')) // of no interest to primitives
+  const bugs = documentedTable('etcd-bug-table')
+    .filter((row) => idOf(row) !== 'watch-progress') // of no interest to primitives
     .map(([what = '', mended = '']) => ({
-      since: Number(/since 3\.4\.(\d+)/.exec(what)?.[1] ?? 0),
+      since: Number(/\b3\.4\.(\d+)/.exec(what)?.[1] ?? 0),
       mended: new Map(mended.split(', ').map((version) => splitVersion(version))),
     }));
   expect(bugs.length).toBeGreaterThan(5);
@@ -40,8 +41,8 @@ it('the doctor knows of the same bugs as docs/reference/operations.md, and of no
       });
     }
   }
-  for (const [what, , , recommended = ''] of documentedTable('server').slice(0, 3)) {
-    const verdicts = judgeVersion(recommended.replace(' or later', ''), true).map(({ verdict }) => verdict);
+  for (const [what, , , recommended = ''] of documentedTable('version-table').slice(0, 3)) {
+    const verdicts = judgeVersion(recommended, true).map(({ verdict }) => verdict);
     expect([what, verdicts]).toEqual([what, ['ok']]);
   }
 });

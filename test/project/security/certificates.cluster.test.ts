@@ -6,6 +6,7 @@ import { AuthError, type Conclave, type ConnectOptions } from '../../../src/inde
 import { Certificates, type Identity } from '../../support/rig/certificates.js';
 import { patience } from '../../support/rig/patience.js';
 import { Proxy } from '../../support/rig/proxy.js';
+import { mentioning } from '../../support/mentioning.js';
 import { Secured } from './fixture.js';
 import { uses } from './uses.js';
 
@@ -56,17 +57,16 @@ describe('with --client-cert-auth and authentication', () => {
 
   it('a password of a user that has none is an AuthError that says what to do, and is not tried for long', async () => {
     const login = { username: 'carl', password: 'x', dialTimeoutMs: 60_000 };
-    await expect(showing('carl', { namespace: 'carl', ...login })).rejects.toThrow(
-      /this user has no password: connect with its certificate alone/,
-    );
+    await expect(showing('carl', { namespace: 'carl', ...login })).rejects.toMatchObject({
+      code: 'AUTH',
+      message: expect.stringMatching(mentioning('certificate', 'username', 'password')) as string,
+    });
   });
 
   it.each(['unknown', ''] as const)(
     'a common name that is no user (%j) is refused everything',
     async (name) => {
-      await expect(showing(name)).rejects.toThrow(
-        `get "conclave/session/0000000000000000": permission denied`,
-      );
+      await expect(showing(name)).rejects.toThrow(AuthError);
     },
   );
 

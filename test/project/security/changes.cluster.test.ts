@@ -58,7 +58,7 @@ describe('a permission that is withdrawn', () => {
     const bob = await etcd.as('bob', { sessionTtlMs: 2_000 });
     await bob.mutex('m').acquire();
     await etcd.admin.userDelete({ name: 'bob' });
-    await expect(bob.mutex('n').acquire()).rejects.toThrow(/wrong user name or password/);
+    await expect(bob.mutex('n').acquire()).rejects.toThrow(AuthError);
     await bob.close({ drainTimeoutMs: 0 });
     await etcd.user('bob2', { readwrite: ['bob/'] });
     const heir = await etcd.as('bob2', { namespace: 'bob' });
@@ -80,13 +80,10 @@ describe('authentication that is enabled under clients at work', () => {
     const waiting = ann.mutex('ours').acquire();
 
     await cluster.enable();
-    await expect(anonymous.mutex('m').acquire()).rejects.toThrow(
-      /^txn on .*: the store wants a user name and password$/,
-    );
+    const needsLogin = { code: 'AUTH', message: expect.stringContaining('password') as string };
+    await expect(anonymous.mutex('m').acquire()).rejects.toMatchObject(needsLogin);
     await expect(anonymous.store.watch('ann/k')[Symbol.asyncIterator]().next()).rejects.toThrow(AuthError);
-    await expect(cluster.connect({ namespace: 'ann' })).rejects.toThrow(
-      'the store wants a user name and password',
-    );
+    await expect(cluster.connect({ namespace: 'ann' })).rejects.toMatchObject(needsLogin);
     await ours.commit([]);
     await ours.release();
     await (await waiting).release();

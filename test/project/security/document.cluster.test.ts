@@ -11,6 +11,7 @@ import { Cluster } from '../../support/rig/cluster.js';
 import { documentedCommands } from './document.js';
 import { uses, usesOfPath } from './uses.js';
 
+const sessionTtlMs = 60_000;
 const users = ['root', 'billing', 'dashboard'];
 const passwordOf = (user: string): string => `password-of-${user}`;
 
@@ -39,7 +40,14 @@ async function as(username: string, namespace = 'shop'): Promise<Conclave> {
   const { authority, client } = certificates;
   const tls = { ca: authority.cert, cert: client.cert, key: client.key };
   const endpoints = cluster.endpoints;
-  const conclave = await connect({ endpoints, namespace, tls, username, password: passwordOf(username) });
+  const conclave = await connect({
+    endpoints,
+    namespace,
+    tls,
+    username,
+    password: passwordOf(username),
+    sessionTtlMs,
+  });
   clients.push(conclave);
   return conclave;
 }
@@ -120,7 +128,7 @@ describe('whoever follows docs/reference/security.md', () => {
     await follow('certificate');
     const { cert, key } = await certificates.issue('shipping');
     const tls = { ca: certificates.authority.cert, cert, key };
-    const shipping = await connect({ endpoints: cluster.endpoints, namespace: 'shop', tls });
+    const shipping = await connect({ endpoints: cluster.endpoints, namespace: 'shop', tls, sessionTtlMs });
     clients.push(shipping);
     await uses['mutex']!(shipping);
   });

@@ -69,7 +69,7 @@ export class Secured implements AsyncDisposable {
   }
 
   async connect(options: ConnectOptions = {}): Promise<Conclave> {
-    return this.own(await connect({ endpoints: this.cluster.endpoints, ...options }));
+    return this.own(await connect({ endpoints: this.cluster.endpoints, sessionTtlMs: 60_000, ...options }));
   }
 
   /** After `etcdctl auth disable`. */

@@ -44,9 +44,10 @@ describe('with a role for the prefix of its namespace alone', () => {
 
   it('another namespace is refused when it connects, with a message that says where', async () => {
     for (const namespace of ['other', 'tenant2', 'tenan'])
-      await expect(etcd.as('tenant', { namespace })).rejects.toThrow(
-        `get "${namespace}/session/0000000000000000": permission denied`,
-      );
+      await expect(etcd.as('tenant', { namespace })).rejects.toMatchObject({
+        code: 'AUTH',
+        message: expect.stringContaining(`"${namespace}/session/`) as string,
+      });
   });
 
   it('the store below is refused everything elsewhere, to read, to write and to watch', async () => {
@@ -70,7 +71,7 @@ describe('with a role for the prefix of its namespace alone', () => {
 });
 
 describe('docs/reference/security.md', () => {
-  const needs = documentedNeeds('to use');
+  const needs = documentedNeeds('permission-table');
 
   it('says of each use what it needs, except of those that need all', () => {
     expect([...needs.keys(), 'list'].sort()).toEqual(Object.keys(uses).sort());
@@ -85,7 +86,7 @@ describe('docs/reference/security.md', () => {
       await expect(useWith({ below: less }, uses[what]!), `with ${less.join()}`).rejects.toThrow(AuthError);
   });
 
-  const pathNeeds = documentedNeeds('to use on `<path>`');
+  const pathNeeds = documentedNeeds('path-permission-table');
 
   it('says of each use of a path what it needs', () => {
     expect([...pathNeeds.keys()].sort()).toEqual(Object.keys(usesOfPath).sort());

@@ -44,7 +44,7 @@ afterAll(async () => {
 function connecting(options: ConnectOptions = {}) {
   const { cert, key } = certificates.client;
   const tls = { ca: certificates.authority.cert, cert, key };
-  return etcd.connect({ tls, username: 'ann', password, namespace: 'ann', dialTimeoutMs: 500, ...options });
+  return etcd.connect({ tls, username: 'ann', password, namespace: 'ann', ...options });
 }
 
 async function fails(attempt: Promise<unknown>): Promise<void> {
@@ -58,13 +58,17 @@ async function fails(attempt: Promise<unknown>): Promise<void> {
 
 it('neither errors nor diagnostics tell passwords, tokens, keys of certificates, or values', async () => {
   const ann = await connecting();
+  const refusing = await refusingEndpoint('https');
+  const { host } = new URL(refusing);
   await fails(connecting({ password: wrongPassword }));
   await fails(connecting({ namespace: 'other' }));
-  await fails(connecting({ endpoints: [await refusingEndpoint('https')] }));
-  await fails(connecting({ tls: {} }));
-  await fails(connecting({ tls: { cert: certificates.client.key, key: certificates.client.key } }));
-  await fails(connecting({ endpoints: [`https://ann:${password}@127.0.0.1:1`] }));
-  await fails(connect(`etcd://ann:${password}@127.0.0.1:1`));
+  await fails(connecting({ endpoints: [refusing], dialTimeoutMs: 500 }));
+  await fails(connecting({ tls: {}, dialTimeoutMs: 500 }));
+  await fails(
+    connecting({ tls: { cert: certificates.client.key, key: certificates.client.key }, dialTimeoutMs: 500 }),
+  );
+  await fails(connecting({ endpoints: [`https://ann:${password}@${host}`] }));
+  await fails(connect(`etcd://ann:${password}@${host}`));
   await ann.queue('q').enqueue(value);
   const failing = await ann.queue('q', { attempts: 1 }).receive();
   await failing.fail(new Error('no'));
@@ -96,7 +100,7 @@ it('etcd before 3.4.42 lets anybody see and prolong leases, without a login; not
   expect(leases).toContain(own.leaseId);
   const { stream, messages } = anybody.keepAlive();
   stream.send({ lease: own.leaseId });
-  await expect.poll(() => messages, patience).toMatchObject([{ lease: own.leaseId, ttlSeconds: 15 }]);
+  await expect.poll(() => messages, patience).toMatchObject([{ lease: own.leaseId, ttlSeconds: 60 }]);
   expect(await anybody.failure('leaseRevoke', { id: own.leaseId })).toMatchObject({
     detail: 'etcdserver: user name is empty',
   });

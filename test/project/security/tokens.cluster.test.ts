@@ -87,7 +87,6 @@ it.concurrent.each(kinds)(
     await next.commit([]);
     await next.release();
   },
-  60_000,
 );
 
 it.concurrent.each(kinds)(
@@ -102,7 +101,6 @@ it.concurrent.each(kinds)(
     expect(seen.logins).toBeGreaterThan(1);
     await conclave.mutex('m').run(() => {});
   },
-  30_000,
 );
 
 it.concurrent.each(kinds)(
@@ -123,7 +121,6 @@ it.concurrent.each(kinds)(
     // The late one was refused at first: it needed a stream with a token of its own.
     expect(transport.watchCommands.filter((kind) => kind === 'create').length).toBeGreaterThan(2);
   },
-  30_000,
 );
 
 it.concurrent.each(kinds)(
@@ -150,7 +147,6 @@ it.concurrent.each(kinds)(
       await Promise.all([use(), changes.reduce((before, change) => before.then(change), Promise.resolve())]);
     }
   },
-  60_000,
 );
 
 it.concurrent.each(kinds)(
@@ -166,11 +162,8 @@ it.concurrent.each(kinds)(
     password = 'another one';
     await etcd.admin.userChangePassword({ name: 'rotated', password });
     await rotating.store.put('rotated/k', '');
-    await expect(stubborn.store.get('rotated/k')).rejects.toThrow(
-      new AuthError('get "rotated/k": wrong user name or password'),
-    );
+    await expect(stubborn.store.get('rotated/k')).rejects.toThrow(AuthError);
     await hold.release();
     await (await waiting).release();
   },
-  30_000,
 );

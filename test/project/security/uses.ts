@@ -183,7 +183,7 @@ export const uses: Readonly<Record<string, Use>> = {
     await settings.delete('a');
   },
   withSession: async (conclave) => {
-    await using own = await conclave.withSession({ ttlMs: 2_000 });
+    await using own = await conclave.withSession({ ttlMs: 60_000 });
     await lock(own, name);
   },
 };

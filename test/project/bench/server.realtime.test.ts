@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { root } from '../program.js';
+import { patience } from '../../support/rig/patience.js';
 
 /** Starts a server of the bench, says where its data is, and stays. */
 const program = `
@@ -21,5 +22,5 @@ it('nothing is left of a server when the bench is killed with its whole group', 
 
   process.kill(-bench.pid!, 'SIGKILL');
 
-  await vi.waitFor(() => expect(existsSync(folder)).toBe(false), 8_000);
+  await vi.waitFor(() => expect(existsSync(folder)).toBe(false), patience);
 });

@@ -97,12 +97,12 @@ describe('alerts.yml', () => {
 
   // operations.md: observability
   it('has the alerts for which the manual names a runbook', () => {
-    const documented = documentedTable('alert').flatMap(([names = '']) => names.match(/\w+/g) ?? []);
+    const documented = documentedTable('alert-table').flatMap(([names = '']) => names.match(/\w+/g) ?? []);
     expect(rules.map(({ alert }) => alert)).toEqual(expect.arrayContaining(documented));
   });
 
   it('leaves metrics to the manual that programs have', () => {
-    for (const [cell = ''] of documentedTable('metric of a program')) {
+    for (const [cell = ''] of documentedTable('client-metric-table')) {
       const [name, ...labels] = [...cell.matchAll(/`(\w+)`/g)].map(([, word]) => word);
       expect(labelsOf(`{__name__=~"${name}(_bucket)?"}`)).toEqual(expect.arrayContaining(labels));
     }

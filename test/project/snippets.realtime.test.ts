@@ -1,0 +1,42 @@
+import { describe, expect, it } from 'vitest';
+import { documentedSnippets, runSnippet } from './snippet-runner.js';
+import { intentOf, type Snippet } from './snippets.js';
+
+function js(code: string, output?: string): Snippet {
+  return {
+    file: 'a.md',
+    line: 1,
+    language: 'js',
+    code,
+    comments: ['run'],
+    ...(output === undefined ? {} : { output }),
+  };
+}
+
+const runnable = documentedSnippets().filter((snippet) => intentOf(snippet) === 'run');
+
+it.concurrent.each(runnable.map((snippet) => [`${snippet.file}:${snippet.line}`, snippet] as const))(
+  '%s runs, and prints what its page shows',
+  (_, snippet) => runSnippet(snippet),
+);
+
+describe('a snippet', () => {
+  it('fails when it throws', async () => {
+    await expect(runSnippet(js('throw new Error("boom")'))).rejects.toThrow('boom');
+  });
+
+  it('fails when it prints something else', async () => {
+    await expect(runSnippet(js('console.log(1)', '2'))).rejects.toThrow('a.md:1');
+  });
+
+  it('may be TypeScript with `await using`, on Node 20 too', async () => {
+    const code = `await using it = { async [Symbol.asyncDispose](): Promise<void> { console.log('gone'); } };
+      console.log(typeof it as string);`;
+    await runSnippet({ ...js(code, 'object\ngone'), language: 'ts' });
+  });
+
+  it('may be a command', async () => {
+    await runSnippet({ ...js('echo $((6 * 7)) | cat', '42'), language: 'bash' });
+    await expect(runSnippet({ ...js('false | cat'), language: 'bash' })).rejects.toThrow('exit status 1');
+  });
+});
