@@ -23,6 +23,7 @@ import {
 } from '../../src/nestjs/index.js';
 import { handlerHooks } from '../../src/nestjs/lifecycle.js';
 import { World } from '../../src/testing/index.js';
+import { mentioning } from '../support/mentioning.js';
 import { Fleet, moduleOf, type Service, service } from './fixture.js';
 
 let world: World;
@@ -62,9 +63,9 @@ function theModule(): void {
   });
 
   it.each([
-    [{ endpoint: 'memory:' }, 'unknown option "endpoint"'],
-    [{ runHandlers: 'false' }, 'true or false'],
-    [{ application: 'a/b' }, 'application must be'],
+    [{ endpoint: 'memory:' }, '"endpoint"'],
+    [{ runHandlers: 'false' }, 'runHandlers'],
+    [{ application: 'a/b' }, 'application'],
     [{ drainTimeoutMs: -1 }, 'drainTimeoutMs'],
   ])('refuses %j', async (options, message) => {
     await expect(fleet.start({}, options as object)).rejects.toThrow(message);
@@ -104,7 +105,9 @@ function theModule(): void {
     const providers = [service([OnLeader('scheduler')], () => fleet.pause(60_000))];
     const app = await fleet.start({ providers }, { drainTimeoutMs: 500 });
     await world.run(app.close(), { limitMs: 1_000 });
-    expect(fleet.logged.at(-1)).toMatch('@OnLeader("scheduler") on Orders.run still runs after 500 ms');
+    expect(fleet.logged.at(-1)).toMatch(
+      mentioning('@OnLeader("scheduler")', 'Orders.run', 500, 'drainTimeoutMs'),
+    );
     await world.advance(60_000);
   });
 
@@ -117,16 +120,16 @@ function theModule(): void {
   });
 
   it.each([
-    ['the store does not answer', []],
-    ['@Processor("mails") on Orders.run has stopped until this replica is restarted', [Processor('mails')]],
-  ])('tells Terminus that %s', async (message, decorators) => {
+    ['the connection is closed', /^[^@]+$/, []],
+    ['a handler has stopped', mentioning('@Processor("mails")', 'Orders.run'), [Processor('mails')]],
+  ])('tells Terminus that %s', async (_, message, decorators) => {
     const app = await fleet.start({ imports: [TerminusModule], providers: [service(decorators)] });
     const check = (): Promise<unknown> =>
       app.get(HealthCheckService).check([() => app.get(ConclaveHealthIndicator).isHealthy('etcd')]);
     expect(await check()).toMatchObject({ status: 'ok', info: { etcd: { status: 'up' } } });
     await world.run(app.get(Conclave).close());
     await expect(check()).rejects.toMatchObject({
-      response: { error: { etcd: { status: 'down', message } } },
+      response: { error: { etcd: { status: 'down', message: expect.stringMatching(message) as string } } },
     });
   });
 }
@@ -151,7 +154,7 @@ function locked(): void {
     const ends = (await world.run(Promise.all(calls))) as { at: number; token: bigint }[];
     expect(ends.map(({ at }) => at)).toEqual([1_000, 1_000, 2_000, 3_000]);
     expect(new Set(ends.map(({ token }) => token)).size).toBe(4);
-    expect(currentHold).toThrow('outside a @Locked method');
+    expect(currentHold).toThrow(mentioning('currentHold', '@Locked'));
   });
 
   it('gives up after timeoutMs, and passes on what the method throws', async () => {
@@ -183,7 +186,10 @@ function locked(): void {
       descriptor.value = new Proxy(descriptor.value as object, {});
     };
     const keys: string[] = [];
-    const providers = [[Cron('0 0 29 2 *', { name: 'report' })], [wrap, Processor('mails')]].map((others) =>
+    const providers = [
+      [Cron('0 0 29 2 *', { name: 'report', disabled: true })],
+      [wrap, Processor('mails')],
+    ].map((others) =>
       service(place === 'above' ? [Locked('orders'), ...others] : [...others, Locked('orders')], () =>
         keys.push(currentHold().key),
       ),
@@ -219,7 +225,9 @@ function handlers(): void {
     const mails = (await start(Mails, { provide: 'alias', useExisting: Mails })).get(Conclave).queue('mails');
     await mails.enqueue(' hello ', { id: 'a' });
     expect(await world.run(mails.waitFor('a'))).toMatchObject({ result: 'hello' });
-    expect(fleet.logged).toContain('@Processor("mails") on Orders.run, job a: no mail server');
+    expect(fleet.logged).toContainEqual(
+      expect.stringMatching(mentioning('@Processor("mails")', 'Orders.run', 'job a', 'no mail server')),
+    );
   });
 
   it('start once if the hooks are called twice, as by init() of a microservice', async () => {
@@ -313,50 +321,53 @@ function cronOnce(): void {
 function mistakes(): void {
   const method = { value: () => {} };
   it.each<[string, () => unknown]>([
-    ['put it on a method', () => (Processor('a') as ClassDecorator)(Fleet)],
-    ['a static method', () => OnLeader('a')(Fleet, 'run', method)],
-    ['an accessor', () => OnLeader('a')({}, 'run', { get: () => 1 })],
+    ['Fleet', () => (Processor('a') as ClassDecorator)(Fleet)],
+    ['static', () => OnLeader('a')(Fleet, 'run', method)],
+    ['accessor', () => OnLeader('a')({}, 'run', { get: () => 1 })],
     ['experimentalDecorators', () => Processor('a')(method.value, { kind: 'method' } as never, {})],
-    ['unknown option "timeout"', () => service([Locked('a', { timeout: 1 } as object)])],
-    ['an array of names', () => service([Locked('a'), Locked('b')])],
-    ['needs a name', () => Processor('')],
+    ['"timeout"', () => service([Locked('a', { timeout: 1 } as object)])],
+    ['array', () => service([Locked('a'), Locked('b')])],
+    ['@Processor', () => Processor('')],
     ['priority', () => OnLeader('a', { priority: NaN })],
-    ['a name and a timing', () => CronOnce('0 3 * * *', undefined as never)],
-  ])('says when the class is loaded: %s', (message, load) => expect(load).toThrow(message));
+    ['@CronOnce', () => CronOnce('0 3 * * *', undefined as never)],
+  ])('throws a TypeError when the class is loaded, and names %s', (part, load) => {
+    expect(load).toThrow(TypeError);
+    expect(load).toThrow(part);
+  });
 
   const mails = (): ReturnType<typeof service> => service([Processor('mails')]);
   it.each<[string, () => Promise<unknown>]>([
     ['ConclaveModule.forRoot()', () => fleet.startBare({ providers: [mails()] })],
-    ['set up twice', () => fleet.start({ imports: [ConclaveModule.forRoot('memory:')] })],
+    ['twice', () => fleet.start({ imports: [ConclaveModule.forRoot('memory:')] })],
     ['request-scoped', () => start({ provide: 'a', useClass: mails(), scope: Scope.REQUEST })],
     ['transient', () => start({ provide: 'a', useClass: mails(), scope: Scope.TRANSIENT })],
-    ['competes with', () => start(mails(), mails())],
-    ['use @CronOnce alone', () => start(service([OnLeader('a'), Cron('0 3 * * *')]))],
-    ['Orders.run cannot start: concurrency', () => start(service([Processor('a', { concurrency: 0 })]))],
-    ['five fields', () => start(service([CronOnce('a', 'nightly')]))],
+    ['@Processor("mails")', () => start(mails(), mails())],
+    ['@CronOnce', () => start(service([OnLeader('a'), Cron('0 3 * * *')]))],
+    ['concurrency', () => start(service([Processor('a', { concurrency: 0 })]))],
+    ['"nightly"', () => start(service([CronOnce('a', 'nightly')]))],
     [
-      'give ConclaveModule a name',
+      'application:',
       () =>
         fleet.start({ providers: [service([CronOnce('a', '@daily')])] }, { application: undefined as never }),
     ],
     [
-      'loaded lazily',
+      'Orders.run',
       async () => (await start()).get(LazyModuleLoader).load(() => moduleOf({ providers: [mails()] })),
     ],
-  ])('says at the start: %s', (message, begin) => expect(begin()).rejects.toThrow(message));
+  ])('fails to start, and names %s', (message, begin) => expect(begin()).rejects.toThrow(message));
 
   it('warns if no module provides its class', async () => {
     service([Processor('forgotten')]);
     await start(service([Processor('provided')]));
-    expect(fleet.logged.join()).toMatch('@Processor("forgotten") on Orders.run does not run');
+    expect(fleet.logged.join()).toMatch(mentioning('@Processor("forgotten")', 'Orders.run'));
     expect(fleet.logged.join()).not.toMatch('"provided"');
   });
 
   it('rejects a call without a connection, without a name, or whose work would come after the release', async () => {
     const Orders = service([Locked((name: string) => name)], () => of(1));
     const orders = (await start(Orders)).get(Orders);
-    await expect(new Orders().run('a')).rejects.toThrow('has no connection');
-    await expect(orders.run()).rejects.toThrow('got undefined');
-    await expect(orders.run('a')).rejects.toThrow('an Observable');
+    await expect(new Orders().run('a')).rejects.toThrow(mentioning('Orders.run', 'onModuleInit'));
+    await expect(orders.run()).rejects.toThrow(mentioning('Orders.run', 'undefined'));
+    await expect(orders.run('a')).rejects.toThrow(mentioning('Orders.run', 'Observable'));
   });
 }

@@ -8,6 +8,7 @@ import { root } from '../project/program.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { installTimeoutMs } from '../support/rig/packages.js';
 import { guardMs } from '../support/rig/patience.js';
+import { revokeSessions } from '../cli/revoke-sessions.js';
 import { Ledger } from './ledger.js';
 import { installNest } from './packages.js';
 
@@ -64,8 +65,8 @@ it.concurrent.for([11, 12] as const)(
   { timeout: 240_000 },
   async (nest, { expect }) => {
     using ledger = new Ledger();
-    const connection = { endpoints: cluster.endpoints, namespace: `shop-${nest}`, sessionTtlMs: 5_000 };
-    await using conclave = await connect({ ...connection, sessionTtlMs: 60_000 });
+    const connection = { endpoints: cluster.endpoints, namespace: `shop-${nest}`, sessionTtlMs: 60_000 };
+    await using conclave = await connect(connection);
     const mails = conclave.queue('mails');
     // Night falls while replicas come and go. It is scheduled here, so that a slow start cannot miss it.
     const at = new Date(Date.now() + 8_000);
@@ -128,6 +129,7 @@ it.concurrent.for([11, 12] as const)(
     const frozen = await occupy(b, 'b', 'frozen');
     if (Date.now() > at.getTime() - 2_000) await nightIsOver();
     b.child.kill('SIGSTOP');
+    await revokeSessions(conclave, b);
     expect(await pay(a, 'meanwhile')).toBe(201);
     await allSent();
     b.child.kill('SIGCONT');
@@ -140,6 +142,8 @@ it.concurrent.for([11, 12] as const)(
     await until(async () => (await scheduler.candidates()).length === 2, 'b stands again', guardMs);
     const killed = await occupy(a, 'a', 'killed');
     a.child.kill('SIGKILL');
+    await a.ended;
+    await revokeSessions(conclave, a);
     await using c = start('c', 'main.mjs', false);
     expect(await killed.answer).toBe('no answer');
     expect(await pay(b, 'afterwards')).toBe(201);

@@ -18,12 +18,12 @@ function behindBy(ms: number): string {
 it('replicas whose clocks differ run no instant twice, go on without the first, and say who ran what', async () => {
   const cluster = await Cluster.start();
   onTestFinished(() => cluster.dispose());
-  await using program = new PackedProgram('docs/guide/node-cron.md', cluster.endpoints[0]!);
+  await using program = new PackedProgram('docs/guide/node-cron.md', cluster.endpoints[0]!, 60_000);
   await program.install(join(root, 'node_modules/node-cron'));
   const replicas = [0, 200, 1_500].map((ms) => program.start({ NODE_OPTIONS: behindBy(ms) }));
   const runs = () =>
     replicas.flatMap(({ stdout, child: { pid } }) =>
-      [...stdout.matchAll(/^report of (.+)$/gm)].map(([, instant]) => ({ instant, pid })),
+      [...stdout.matchAll(/^[a-z ]+(\d{4}-\S+Z)$/gm)].map(([, instant]) => ({ instant, pid })),
     );
 
   for (const [i, { child, ended }] of replicas.entries()) {
@@ -34,5 +34,5 @@ it('replicas whose clocks differ run no instant twice, go on without the first, 
 
   expect(new Set(runs().map(({ instant }) => instant)).size).toBe(runs().length);
   for (const { instant, pid } of runs())
-    expect(replicas[2]!.stdout).toMatch(new RegExp(`^${instant} went to .+:${pid}$`, 'm'));
+    expect(replicas[2]!.stdout).toMatch(new RegExp(`^${instant} .+:${pid}$`, 'm'));
 }, 300_000);

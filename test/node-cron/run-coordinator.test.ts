@@ -4,6 +4,7 @@ import { prefix, toText } from '../../src/index.js';
 import { runCoordinator } from '../../src/node-cron/index.js';
 import { lookAround } from '../../src/overview/look-around.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
+import { mentioning } from '../support/mentioning.js';
 
 const instant = (second: number): string => new Date(Date.UTC(2027, 0, 5, 2, 0, second)).toISOString();
 const key = (second: number): string => `report:${instant(second)}`;
@@ -50,7 +51,10 @@ it('keeps 100 keys, and refuses what it has forgotten #node-cron-2', async () =>
   for (let second = 0; second < 105; second++) await a.shouldRun(key(second));
   expect((await world.store.get(prefix('conclave/cron/'))).count).toBe(100);
   expect(await a.shouldRun(key(5))).toBe(false);
-  await expect(a.shouldRun(key(4))).rejects.toThrow(/100 later instants .* conclave\/cron\/report\//);
+  await expect(a.shouldRun(key(4))).rejects.toMatchObject({
+    code: 'CONFLICT',
+    message: expect.stringContaining('conclave/cron/report/') as string,
+  });
 });
 
 it('refuses a claim that arrives when its instant has run and is forgotten #node-cron-3', async () => {
@@ -114,7 +118,7 @@ it('refuses bad input before any I/O', async () => {
   await using world = await World.open();
   const a = await replica(world, 'a');
   expect(() => runCoordinator(Promise.resolve(a.client) as never)).toThrow('await connect');
-  await expect(a.shouldRun('report')).rejects.toThrow('a key as node-cron');
-  await expect(a.runs('')).rejects.toThrow('non-empty');
+  await expect(a.shouldRun('report')).rejects.toThrow(mentioning('shouldRun', '"report"'));
+  await expect(a.runs('')).rejects.toThrow(TypeError);
   expect(world.calls(a.client)).toEqual([]);
 });

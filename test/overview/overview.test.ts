@@ -4,7 +4,8 @@ import { openOverview } from '../../src/overview/open-overview.js';
 import type { View, ViewRequest } from '../../src/overview/views.js';
 import { prefix } from '../../src/store/operations.js';
 import type { GetResult } from '../../src/store/results.js';
-import { mails, sceneForEach, times } from './scene.js';
+import { mentioning } from '../support/mentioning.js';
+import { mails, problem, sceneForEach, times } from './scene.js';
 
 const scene = sceneForEach();
 
@@ -159,17 +160,17 @@ describe('lists', () => {
   );
 
   it('refuse a request that means nothing, before any I/O', async () => {
-    const bad = [
-      null,
-      { view: 'x' },
-      { view: 'home', after: '' },
-      { view: 'locks', search: 1 },
-      { view: 'line', thing: mails },
-      { view: 'queue', thing: mails, state: 'x' },
+    const bad: readonly (readonly [unknown, string])[] = [
+      [null, 'view'],
+      [{ view: 'x' }, 'view'],
+      [{ view: 'home', after: '' }, 'after'],
+      [{ view: 'locks', search: 1 }, 'search'],
+      [{ view: 'line', thing: mails }, 'kind'],
+      [{ view: 'queue', thing: mails, state: 'x' }, 'state'],
     ];
-    for (const request of bad)
-      await expect(scene.overview.read(request as ViewRequest)).rejects.toThrow(/must be|after/);
-    expect(() => openOverview(scene.looker, { namespaces: [] })).toThrow('one or more');
+    for (const [request, field] of bad)
+      await expect(scene.overview.read(request as ViewRequest)).rejects.toThrow(mentioning(field));
+    expect(() => openOverview(scene.looker, { namespaces: [] })).toThrow(/namespaces/);
     expect(scene.world.calls(scene.looker)).toEqual([]);
   });
 });
@@ -306,9 +307,7 @@ describe.each([
     const watchers = everyView('conclave').map((request) => scene.watch(request));
     expect((await readAll()).map(({ summary }) => summary.store.isAnswering)).toEqual(times(9, () => false));
     await scene.world.advance(20_000);
-    expect(await scene.problems()).toEqual([
-      'critical: etcd does not answer at member-1, and has not for 20 s',
-    ]);
+    expect(await scene.problems()).toEqual([problem('critical', 'member-1', '20 s')]);
 
     scene.world.heal(scene.looker);
     await scene.world.advance(5_000);
@@ -333,9 +332,7 @@ describe.each([
     expect(showing(await readAll(), 'before')).toBe(9);
     expect((await scene.read({ view: 'queue', thing: mails, state: 'dead' })).jobs.rows).toEqual([]);
     expect(scene.world.now()).toBe(askedAt);
-    expect(await scene.problems()).toEqual([
-      'critical: etcd does not answer at member-1, and has not for 1 m',
-    ]);
+    expect(await scene.problems()).toEqual([problem('critical', 'member-1', '1 m')]);
 
     scene.world.heal(scene.looker);
     await scene.world.advance(12_000);
@@ -347,7 +344,9 @@ describe.each([
         'meanwhile',
       ),
     ).toBe(9);
-    expect((await scene.problems()).join()).not.toMatch(/etcd|in full/);
+    // Problems of etcd and of an incomplete read are about no resource.
+    const { problems } = (await scene.read({ view: 'home' })).summary;
+    expect(problems.filter(({ about }) => about === undefined)).toEqual([]);
   });
 });
 

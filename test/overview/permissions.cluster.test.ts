@@ -3,13 +3,15 @@ import { AuthError, type Conclave, connect, prefix } from '../../src/index.js';
 import { openOverview } from '../../src/overview/open-overview.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { guardMs } from '../support/rig/patience.js';
+import { mentioning } from '../support/mentioning.js';
+import { eventually } from '../support/eventually.js';
 
 const password = 'correct horse';
 let cluster: Cluster;
 let root: Conclave;
 
 function login(username: string, namespace = 'shop'): Promise<Conclave> {
-  return connect({ endpoints: cluster.endpoints, username, password, namespace });
+  return connect({ endpoints: cluster.endpoints, username, password, namespace, sessionTtlMs: 60_000 });
 }
 
 async function reader(name: string, start: string): Promise<Conclave> {
@@ -25,8 +27,7 @@ async function reader(name: string, start: string): Promise<Conclave> {
 beforeAll(async () => {
   cluster = await Cluster.start({ rootPassword: password });
   root = await login('root');
-  // Compiles the client for administration, which can take longer than an overview waits for the members.
-  await root.store.cluster.list({ timeoutMs: guardMs });
+
   for (const conclave of [root, root.inNamespace('billing')]) {
     await conclave.mutex('orders').acquire();
     await conclave.queue('mails').enqueue(1, { delayMs: 3_600_000 });
@@ -38,12 +39,17 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
+// A view shows what was read within a few seconds, and later views add the rest: so these tests poll.
+const polling = { timeout: guardMs };
+
 it('shows root all namespaces, and the members of etcd', async () => {
   await using overview = openOverview(root);
-  expect((await overview.read({ view: 'home' })).summary).toMatchObject({
-    namespaces: [{ name: 'billing' }, { name: 'shop' }],
-    store: { members: [{ isLeader: true, address: cluster.endpoints[0] }] },
-  });
+  await expect
+    .poll(async () => (await overview.read({ view: 'home' })).summary, polling)
+    .toMatchObject({
+      namespaces: [{ name: 'billing' }, { name: 'shop' }],
+      store: { members: [{ isLeader: true, address: cluster.endpoints[0] }] },
+    });
 });
 
 it('shows a user who may read one namespace that one, and refuses another', async () => {
@@ -51,10 +57,12 @@ it('shows a user who may read one namespace that one, and refuses another', asyn
   await using overview = openOverview(conclave);
   const jobsIn = (namespace: string): Promise<unknown> =>
     overview.read({ view: 'queue', state: 'delayed', thing: { namespace, kind: 'queue', name: 'mails' } });
-  expect(await jobsIn('shop')).toMatchObject({
-    summary: { problems: [], namespaces: [{ name: 'shop', locks: 1, jobs: 1 }] },
-    jobs: { rows: [{ value: '1' }] },
-  });
+  await expect
+    .poll(() => jobsIn('shop'), polling)
+    .toMatchObject({
+      summary: { problems: [], namespaces: [{ name: 'shop', locks: 1, jobs: 1 }] },
+      jobs: { rows: [{ value: '1' }] },
+    });
   expect(await jobsIn('billing')).toMatchObject({ jobs: { rows: [] } });
 
   await using other = openOverview(conclave, { namespaces: ['billing'] });
@@ -67,7 +75,9 @@ it.each([
 ])('tells a user who may read only %s/ that this is not all', async (folder, counts) => {
   await using conclave = await reader(folder, `shop/${folder}/`);
   await using overview = openOverview(conclave);
-  const { summary } = await overview.read({ view: 'home' });
-  expect(summary.namespaces).toMatchObject([counts]);
-  expect(summary.problems[0]?.text).toMatch(/^the namespace shop is not shown in full: .*permission/);
+  await eventually(async () => {
+    const { summary } = await overview.read({ view: 'home' });
+    expect(summary.namespaces).toMatchObject([counts]);
+    expect(summary.problems[0]?.text).toMatch(mentioning('shop', 'permission denied'));
+  }, guardMs);
 });

@@ -4,7 +4,8 @@ import { UnavailableError } from '../../src/index.js';
 import { Orphans } from '../../src/overview/orphans.js';
 import { problemsOfStore } from '../../src/overview/problems.js';
 import type { StoreView } from '../../src/overview/views.js';
-import { mails, sceneForEach, times } from './scene.js';
+import { mentioning } from '../support/mentioning.js';
+import { mails, problem, sceneForEach, times } from './scene.js';
 
 const scene = sceneForEach();
 
@@ -18,9 +19,7 @@ describe('a lock', () => {
     for (const client of [scene.api, scene.worker, scene.looker])
       await scene.wait(Promise.all([client.mutex('m').acquire(), client.election('e').campaign('v')]));
     expect(await problemsAfter(59)).toEqual([]);
-    expect(await problemsAfter(2)).toEqual([
-      'warning: worker has waited 1 m for m, with 1 more behind; it has been held by api for 1 m',
-    ]);
+    expect(await problemsAfter(2)).toEqual([problem('warning', 'worker', '1 m', 'api')]);
   });
 
   it('does not blame its new holder for the time in which that has waited', async () => {
@@ -28,16 +27,16 @@ describe('a lock', () => {
     for (const client of [scene.worker, scene.looker]) await scene.wait(client.mutex('m').acquire());
     await scene.world.advance(60_000);
     await hold.release();
-    expect(await scene.problems()).toEqual(['warning: looker has waited 1 m for m; it is held by worker']);
+    const problems = await scene.problems();
+    expect(problems).toEqual([problem('warning', 'looker', '1 m', 'worker')]);
+    expect(problems.join().match(/\d+ [ms]\b/g)).toEqual(['1 m']); // the wait, and no age of the hold
   });
 
   it('is critical, and the first in its list, if its holder has no lease', async () => {
     await scene.plant(['conclave/lock/z/1']);
     await scene.api.mutex('a').acquire();
     for (const name of ['a', 'z']) await scene.wait(scene.worker.mutex(name).acquire());
-    expect((await problemsAfter(60))[0]).toMatch(
-      /^critical: .* z; it is held by another program, by a key without a lease/,
-    );
+    expect((await problemsAfter(60))[0]).toEqual(problem('critical', 'z', 'lease'));
     expect((await scene.read({ view: 'home' })).first.locks.rows).toMatchObject([
       { name: 'z' },
       { name: 'a' },
@@ -50,7 +49,7 @@ describe('a lock', () => {
       ['conclave/semaphore/s/t/1'],
       JSON.stringify({ v: 1, weight: 2, since: scene.api.store.runtime.wallNow() }),
     );
-    expect(await problemsAfter(60)).toEqual(['warning: somebody has waited 1 m for s, and nobody holds it']);
+    expect(await problemsAfter(60)).toEqual([problem('warning', '1 m', 's')]);
   });
 });
 
@@ -70,13 +69,14 @@ describe('a circle of waiting', () => {
 
     expect(await problemsAfter(9)).toEqual([]);
     expect(await problemsAfter(2)).toEqual([
-      'warning: 3 processes have waited for each other for 10 s: api holds a and waits for b; worker holds b and waits for c; looker holds c and waits for a',
+      problem('warning', 3, '10 s', 'api', 'worker', 'looker', 'b', 'c'),
     ]);
     const { circles } = await scene.read({ view: 'line', thing: { ...mails, kind: 'rwLock', name: 'b' } });
     expect(circles.map(({ links }) => links.map(({ thing }) => thing.name))).toEqual([['a', 'b', 'c']]);
-    expect((await problemsAfter(50))[0]).toMatch(/^critical: 3 processes/);
+    expect((await problemsAfter(50))[0]).toEqual(problem('critical', 3, 'api', 'worker', 'looker'));
     await hold.release();
-    expect((await problemsAfter(1)).join()).not.toContain('each other');
+    expect(await problemsAfter(1)).not.toContainEqual(problem('critical'));
+    expect((await scene.read({ view: 'home' })).circles).toEqual([]);
   });
 
   it('is not closed by a candidate, nor by two tasks of one process', async () => {
@@ -98,15 +98,13 @@ describe('a queue', () => {
     await scene.api.queue('mails').pause();
     expect(await problemsAfter(180)).toEqual([]);
     await scene.api.queue('mails').enqueue(1);
-    expect(await problemsAfter(2)).toEqual(['critical: mails was paused by api 3 m ago; 1 job waits']);
+    expect(await problemsAfter(2)).toEqual([problem('critical', 'mails', 'api', '3 m', 1)]);
   });
 
   it('has no worker', async () => {
     await scene.api.queue('mails').enqueue(1);
     expect(await problemsAfter(10)).toEqual([]);
-    expect(await problemsAfter(10)).toEqual([
-      'critical: 1 job waits in mails, the first for 20 s, and no worker is there',
-    ]);
+    expect(await problemsAfter(10)).toEqual([problem('critical', 'mails', 1, '20 s')]);
   });
 
   it('has no worker for a job that was tried before, at the first look', async () => {
@@ -114,18 +112,20 @@ describe('a queue', () => {
     await (await scene.worker.queue('mails').receive()).retry({ delayMs: 100 });
     await scene.world.advance(5_000);
     await scene.worker.close();
-    expect(await problemsAfter(20)).toEqual(['critical: 1 job waits in mails, and no worker is there']);
+    const problems = await problemsAfter(20);
+    expect(problems).toEqual([problem('critical', 'mails', 1)]);
+    expect(problems.join()).not.toMatch(/\d [ms]\b/); // its age is unknown
   });
 
   it.each([
-    [1, 'mails has lost its workers in the middle of 1 job'],
-    [3, '2 jobs wait in mails, the first for 40 s, and no worker is there'],
-  ])('of %d has lost its last worker over a job', async (jobs, text) => {
+    [1, [1]],
+    [3, [2, '40 s']],
+  ])('of %d has lost its last worker over a job', async (jobs, parts) => {
     scene.world.allowKeys('conclave/queue/mails/active/');
     await scene.api.queue('mails').enqueueAll(times(jobs, (value) => ({ value })));
     await scene.worker.queue('mails').receive();
     scene.world.crash(scene.worker);
-    expect(await problemsAfter(40)).toEqual([`critical: ${text}`]);
+    expect(await problemsAfter(40)).toEqual([problem('critical', 'mails', ...parts)]);
     expect(await scene.queues()).toMatchObject([{ jobs: { running: 1 }, claims: 0 }]);
   });
 
@@ -141,9 +141,7 @@ describe('a queue', () => {
     await scene.api.queue('mails').enqueueAll(times(3, (value) => ({ value })));
     const job = await scene.worker.queue('mails').receive();
     expect(await problemsAfter(298)).toEqual([]);
-    expect(await problemsAfter(3)).toEqual([
-      'warning: 2 jobs wait in mails, the first for 5 m, with 1 job running',
-    ]);
+    expect(await problemsAfter(3)).toEqual([problem('warning', 'mails', 2, '5 m', 1)]);
     await job.ack();
   });
 
@@ -153,9 +151,7 @@ describe('a queue', () => {
     await scene.wait(queue.work(() => scene.world.sleep(scene.worker, 20_000)));
     scene.watch({ view: 'home' }).ended.catch(() => {});
     expect(await problemsAfter(290)).toEqual([]);
-    expect(await problemsAfter(20)).toEqual([
-      expect.stringMatching(/^warning: 4 jobs wait in mails, the first for 5 m/),
-    ]);
+    expect(await problemsAfter(20)).toEqual([problem('warning', 'mails', 4, '5 m')]);
 
     await queue.enqueueAll(times(2, (value) => ({ value, delayMs: 50 })));
     expect(await problemsAfter(80)).toEqual([]);
@@ -170,25 +166,24 @@ describe('a queue', () => {
     await scene.api.queue('c').enqueue(1, { delayMs: 1_000 });
     await scene.api.close();
     expect(await problemsAfter(61)).toEqual([
-      'critical: a job of c was due 1 m ago, and no process looks after the queue',
-      'warning: 1 job of a failed for good',
-      'warning: 1 schedule of b does not fire: no process looks after the queue',
+      problem('critical', 'c', '1 m'),
+      problem('warning', 1, 'job', 'a'),
+      problem('warning', 1, 'schedule', 'b'),
     ]);
   });
 
   it('has jobs of a newer version', async () => {
     await scene.api.queue('mails').enqueue(1, { id: 'j' });
     await scene.plant(['conclave/queue/mails/job/j'], '{"v":99}');
-    expect((await scene.read({ view: 'queue', thing: mails })).queue.problem?.text).toContain(
-      'newer version',
-    );
+    expect((await scene.read({ view: 'queue', thing: mails })).queue.problem).toMatchObject({
+      severity: 'warning',
+      text: expect.stringMatching(mentioning('mails', 'version')) as string,
+    });
   });
 
   it('cannot be counted, though etcd answers', async () => {
     const txn = vi.spyOn(scene.looker.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
-    expect(await scene.problems()).toEqual([
-      'warning: the namespace conclave is not shown in full: too slow',
-    ]);
+    expect(await scene.problems()).toEqual([problem('warning', 'conclave', 'too slow')]);
     txn.mockRestore();
     expect(await problemsAfter(6)).toEqual([]);
   });
@@ -213,9 +208,7 @@ describe('shards', () => {
 
     await scene.world.run(Promise.all(clients.map((client) => client.close())));
     expect(await problemsAfter(1)).toEqual([]);
-    expect(await problemsAfter(16)).toEqual([
-      'critical: nobody is in the group g: its 4 shards are not worked on',
-    ]);
+    expect(await problemsAfter(16)).toEqual([problem('critical', 'g', 4)]);
   });
 
   it('that are found without an owner one after the other do not add up', () => {
@@ -235,17 +228,17 @@ describe('shards', () => {
   it('without an owner at the first look are told without an age', async () => {
     await scene.api.group('g').join('v');
     await scene.plant(['conclave/shards/g'], '{"owners":[0,0]}');
-    expect(await scene.problems()).toEqual(['warning: 2 shards of g (0, 1) have no owner']);
-    expect(await problemsAfter(20)).toEqual([
-      'critical: 2 shards of g (0, 1) have had no owner for 20 s or more',
-    ]);
+    const problems = await scene.problems();
+    expect(problems).toEqual([problem('warning', 2, 'g', '0, 1')]);
+    expect(problems.join()).not.toMatch(/\d [ms]\b/);
+    expect(await problemsAfter(20)).toEqual([problem('critical', 2, 'g', '0, 1', '20 s')]);
   });
 });
 
 it('a gate is a problem after a minute, until it is opened', async () => {
   await scene.api.gate('deploy').close();
   expect(await problemsAfter(59)).toEqual([]);
-  expect(await problemsAfter(2)).toEqual(['warning: the gate deploy was closed by api 1 m ago']);
+  expect(await problemsAfter(2)).toEqual([problem('warning', 'deploy', 'api', '1 m')]);
   await scene.api.gate('deploy').open();
   expect(await problemsAfter(1)).toEqual([]);
 });
@@ -263,13 +256,13 @@ it('of many problems 50 are told, and all counted', async () => {
 const member = { name: 'one', address: 'one:2379', isLeader: true };
 
 it.each<[string, string, Partial<StoreView>]>([
-  ['no space left', 'critical', { alarms: ['nospace'], members: [member] }],
-  ['the alarm corrupt', 'critical', { alarms: ['corrupt'] }],
-  ['one of etcd is unwell', 'warning', { members: [{ ...member, error: 'it does not answer' }] }],
-  ['takes 1.8 GiB', 'warning', { members: [{ ...member, databaseBytes: 1.8 * 2 ** 30 }] }],
+  ['defragment', 'critical', { alarms: ['nospace'], members: [member] }],
+  ['corrupt', 'critical', { alarms: ['corrupt'] }],
+  ['connection refused', 'warning', { members: [{ ...member, error: 'connection refused' }] }],
+  ['1.8 GiB', 'warning', { members: [{ ...member, databaseBytes: 1.8 * 2 ** 30 }] }],
 ])('etcd: "%s" is %s', (text, severity, state) => {
   const store = { isAnswering: true, asOf: '', endpoints: [], members: [], alarms: [], ...state };
-  expect(problemsOfStore(store, 0)).toMatchObject([
-    { problem: { severity, text: expect.stringContaining(text) as string } },
-  ]);
+  const problems = problemsOfStore(store, 0).map((each) => each.problem);
+  expect(problems).toMatchObject([{ severity }]);
+  expect(JSON.stringify(problems)).toContain(text);
 });

@@ -1,10 +1,11 @@
-import { afterEach, beforeEach } from 'vitest';
+import { afterEach, beforeEach, expect } from 'vitest';
 import type { Conclave } from '../../src/index.js';
 import { openOverview } from '../../src/overview/open-overview.js';
 import type { Overview } from '../../src/overview/overview.js';
-import type { QueueView, Thing, View, ViewRequest } from '../../src/overview/views.js';
+import type { Problem, QueueView, Thing, View, ViewRequest } from '../../src/overview/views.js';
 import { put } from '../../src/store/operations.js';
 import { World } from '../../src/testing/index.js';
+import { mentioning } from '../support/mentioning.js';
 
 /** The answer to a request of this `view`. */
 type Answer<Name, Each = View> = Each extends { readonly view: infer Views }
@@ -14,6 +15,11 @@ type Answer<Name, Each = View> = Each extends { readonly view: infer Views }
   : never;
 
 export const mails: Thing = { namespace: 'conclave', kind: 'queue', name: 'mails' };
+
+/** Matches an entry of `Scene.problems()` by its severity, and by the names, counts and ages in its text. */
+export function problem(severity: Problem['severity'], ...parts: readonly (string | number)[]): string {
+  return expect.stringMatching(`^(?=${severity}: )${mentioning(...parts).source}`) as string;
+}
 
 /** A World, and an overview of it in a process of its own. */
 export class Scene {

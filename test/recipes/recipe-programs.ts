@@ -8,14 +8,18 @@ import { guardMs } from '../support/rig/patience.js';
 
 interface Surroundings {
   readonly endpoint: string;
-  /** Shorter than the default, so that nobody waits long for a process that was killed. @default 3_000 */
-  readonly sessionTtlMs?: number;
+
   /** A folder with the packages that the programs need besides. */
   readonly packages?: string;
 }
 
-/** A change for a process that is neither killed nor paused: it keeps its session while a busy machine stands still. */
-export const longTtl: Readonly<Record<string, string>> = { 'sessionTtlMs: 3000': 'sessionTtlMs: 60000' };
+/** Every program gets this TTL, which outlasts any stall of the machine. */
+const longTtl = 'sessionTtlMs: 60000';
+
+/** The change for a process whose session is meant to expire. */
+export function withTtl(ttlMs: number): Readonly<Record<string, string>> {
+  return { [longTtl]: `sessionTtlMs: ${ttlMs}` };
+}
 
 /** Runs before a program, and prints where its server listens. */
 const tellPort = `import { Server } from 'node:net';
@@ -74,8 +78,8 @@ export class RecipePrograms implements AsyncDisposable {
   }
 
   #code(program: string, changes: Readonly<Record<string, string>>): string {
-    const { endpoint, sessionTtlMs = 3_000 } = this.#surroundings;
-    const here = `$1({ endpoints: ['${endpoint}'], sessionTtlMs: ${sessionTtlMs} })`;
+    const { endpoint } = this.#surroundings;
+    const here = `$1({ endpoints: ['${endpoint}'], ${longTtl} })`;
     const code = asJavaScript(snippet(program))
       .replace(/(connect|forRoot)\('http:\/\/127.0.0.1:2379'\)/, here)
       .replace('http://127.0.0.1:2379', endpoint);

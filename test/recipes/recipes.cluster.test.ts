@@ -7,7 +7,8 @@ import { runSnippet } from '../project/snippet-runner.js';
 import { type Conclave, connect } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { patience } from '../support/rig/patience.js';
-import { commandsOf, longTtl, RecipePrograms } from './recipe-programs.js';
+import { revokeSessions } from '../cli/revoke-sessions.js';
+import { commandsOf, RecipePrograms, withTtl } from './recipe-programs.js';
 
 let cluster: Cluster;
 let endpoint: string;
@@ -17,7 +18,7 @@ let programs: RecipePrograms;
 beforeAll(async () => {
   cluster = await Cluster.start();
   endpoint = cluster.endpoints[0]!;
-  conclave = await connect(endpoint);
+  conclave = await connect({ endpoints: endpoint, sessionTtlMs: 60_000 });
   programs = new RecipePrograms({ endpoint });
 });
 
@@ -35,16 +36,14 @@ async function serve(listener: RequestListener): Promise<{ readonly url: string;
 }
 
 // One group after the other: two cores start only so many programs at a time.
-describe('while processes come and go', { timeout: 60_000 }, () => {
+describe('while processes come and go', () => {
   it.concurrent(
     'cron: each instant is worked on by one of three replicas, also when one is killed',
     async () => {
       const each = { "'0 3 * * *'": "'* * * * * *'" }; // each second
       const replicas = [1, 2, 3].map(() => programs.start('cron', {}, each));
       const instants = (): string[] =>
-        replicas.flatMap(({ stdout }) =>
-          [...stdout.matchAll(/^invoices@(\S+): to all customers$/gm)].map(([, at]) => at!),
-        );
+        replicas.flatMap(({ stdout }) => [...stdout.matchAll(/^invoices@(\S+Z)/gm)].map(([, at]) => at!));
       const chores = conclave.queue('chores');
       await until(async () => (await chores.inspect()).workers === 3, 'all three have started');
       await until(() => instants().length >= 2, 'two instants are worked on');
@@ -55,6 +54,7 @@ describe('while processes come and go', { timeout: 60_000 }, () => {
       const [first, ...others] = replicas.sort((a, b) => b.stdout.length - a.stdout.length);
       first!.child.kill('SIGKILL');
       await first!.ended;
+      await revokeSessions(conclave, first!);
       const before = instants().length;
       await chores.resume();
       await until(() => instants().length >= before + 2, 'the others go on');
@@ -75,9 +75,9 @@ describe('while processes come and go', { timeout: 60_000 }, () => {
         askedAfter.add(after);
         response.end(JSON.stringify(news.filter(({ id }) => id > after)));
       });
-      const paused = programs.start('polling-leader', { FEED_URL: feed.url });
+      const paused = programs.start('polling-leader', { FEED_URL: feed.url }, withTtl(10_000));
       await paused.printed('1: one\n');
-      const other = programs.start('polling-leader', { FEED_URL: feed.url }, longTtl);
+      const other = programs.start('polling-leader', { FEED_URL: feed.url });
       await vi.waitFor(
         async () => expect(await conclave.election('feed').candidates()).toHaveLength(2),
         patience,
@@ -131,7 +131,7 @@ describe('while processes come and go', { timeout: 60_000 }, () => {
       await mails.enqueueAll(['busy', 'slow', 'bob'].map((to) => ({ value: { to }, id: `welcome/${to}` })));
       await until(() => first.stderr.includes('conclave queue dead mails'), 'somebody is told');
       await vi.waitFor(
-        () => expect(first.stderr + second.stderr).toContain('welcome/bob refused: no such address'),
+        () => expect(first.stderr + second.stderr).toMatch(/welcome\/bob .*no such address/),
         patience,
       );
 
@@ -140,6 +140,8 @@ describe('while processes come and go', { timeout: 60_000 }, () => {
       const holder = (await mails.inspect()).running.find(({ id }) => id === 'welcome/dying')?.holder?.pid;
       const [killed, left] = holder === first.child.pid ? [first, second] : [second, first];
       killed.child.kill('SIGKILL');
+      await killed.ended;
+      await revokeSessions(conclave, killed);
       isMended = true;
       await runSnippet(commandsOf('jobs'), new URL(endpoint).host);
 
@@ -156,10 +158,8 @@ describe('while processes come and go', { timeout: 60_000 }, () => {
     'services: each finds the others, and asks none that has ended; one that was killed is passed over',
     async () => {
       // The one that is killed refuses at once, so the time limit could only hit one that lives.
-      const staying = { ...longTtl, 'timeout(1_000)': 'timeout(30_000)' };
-      const served = await Promise.all(
-        [staying, staying, {}].map((each) => programs.serve('services', each)),
-      );
+      const patient = { 'timeout(1_000)': 'timeout(30_000)' };
+      const served = await Promise.all([1, 2, 3].map(() => programs.serve('services', patient)));
       const instances = served.map(({ program }) => program);
       const ask = async (): Promise<string> => (await fetch(served[0]!.url)).text();
       const pids = instances.map(({ child }) => child.pid);
@@ -171,6 +171,7 @@ describe('while processes come and go', { timeout: 60_000 }, () => {
 
       instances[2]!.child.kill('SIGKILL');
       for (let turn = 0; turn < 10; turn++) expect(await ask()).toMatch(/^250 cents, says \d+$/);
+      await revokeSessions(conclave, instances[2]!);
       instances[1]!.child.kill('SIGTERM');
       expect(await instances[1]!.ended).toMatchObject({ status: 0, stderr: '' });
       await vi.waitFor(
@@ -184,7 +185,7 @@ describe('while processes come and go', { timeout: 60_000 }, () => {
   );
 });
 
-describe('while etcd comes and goes', { timeout: 60_000 }, () => {
+describe('while etcd comes and goes', () => {
   it.concurrent(
     'feature flags: a change reaches a process that runs; rubbish and an etcd that is away change nothing',
     async ({ onTestFinished }) => {

@@ -18,7 +18,7 @@ beforeAll(async () => {
   const endpoint = cluster.endpoints[0]!;
   const sessionTtlMs = 60_000; // nobody dies here, and a busy machine may stand still
   conclave = await connect({ endpoints: [endpoint], sessionTtlMs });
-  programs = new RecipePrograms({ endpoint, sessionTtlMs, packages });
+  programs = new RecipePrograms({ endpoint, packages });
 }, 300_000);
 
 afterAll(async () => {

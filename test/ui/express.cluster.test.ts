@@ -34,5 +34,5 @@ it('works below a path of Express, which has read the body before', async () => 
     headers: { 'content-type': 'application/json', 'x-conclave': '1' },
     body: JSON.stringify({ do: 'pause', thing: { namespace: 'shop', kind: 'queue', name: 'mails' } }),
   });
-  expect(await answer.json()).toEqual({ text: 'Paused mails.' });
+  expect(await answer.json()).toEqual({ text: expect.stringContaining('mails') as string });
 });

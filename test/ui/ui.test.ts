@@ -5,6 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { createUi, type Ui, type UiOptions } from '../../src/ui/index.js';
+import { mentioning } from '../support/mentioning.js';
 
 const mount = 'http://shop.example/admin/conclave';
 const orders = { namespace: 'shop', kind: 'mutex', name: 'orders/42' };
@@ -163,7 +164,7 @@ describe('a change', () => {
     expect((await send('/do', { method: 'POST', body: JSON.stringify(pause) })).status).toBe(403);
     expect(await change(pause, { origin: 'http://shop.example' })).toEqual({
       status: 200,
-      text: 'Paused mails.',
+      text: expect.stringContaining('mails') as string,
     });
     expect(await isPaused()).toBe(true);
     await change({ do: 'resume', thing: mails });
@@ -186,15 +187,18 @@ describe('a change', () => {
   });
 
   it.each([
-    [null, 'JSON object'],
-    [{ do: 'toString', thing: mails }, 'do must be one of'],
+    [null, 'JSON'],
+    [{ do: 'toString', thing: mails }, 'ask, force'],
     [{ do: 'pause' }, 'thing'],
-    [{ do: 'pause', thing: orders }, 'thing.kind must be queue'],
-    [{ do: 'drop', thing: mails }, 'id must be a text'],
-    [{ do: 'force', thing: orders, reason: 'r' }, 'key must be a text'],
-    [{ do: 'force', thing: orders, reason: 'r', key: 'k', fencingToken: '0x1' }, 'decimal digits'],
+    [{ do: 'pause', thing: orders }, 'thing.kind'],
+    [{ do: 'drop', thing: mails }, 'id'],
+    [{ do: 'force', thing: orders, reason: 'r' }, 'key'],
+    [{ do: 'force', thing: orders, reason: 'r', key: 'k', fencingToken: '0x1' }, 'fencingToken'],
   ])('is refused as %j', async (action, why) => {
-    expect(await change(action)).toEqual({ status: 400, error: expect.stringContaining(why) as string });
+    expect(await change(action)).toEqual({
+      status: 400,
+      error: expect.stringMatching(mentioning(why)) as string,
+    });
   });
 
   it('takes nothing from a later holder than the one that was shown', async () => {

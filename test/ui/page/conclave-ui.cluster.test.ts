@@ -1,11 +1,12 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Page } from 'playwright-core';
+import type { Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { type ConclaveProgram, until } from '../../cli/conclave-program.js';
 import { commandLine } from '../../cli/fixture.js';
-import { patience } from '../../support/rig/patience.js';
+import { guardMs, patience } from '../../support/rig/patience.js';
+import { mentioning } from '../../support/mentioning.js';
 import { Chromium } from './browser.js';
 
 /** From end to end: a real browser, `conclave ui`, a real etcd. */
@@ -25,14 +26,23 @@ async function startUi(...args: readonly string[]): Promise<{ url: string; progr
   return { ...(JSON.parse(program.stdout) as { url: string }), program };
 }
 
-function screen(page: Page) {
-  return expect.poll(() => page.locator('body').innerText(), { timeout: 30_000 });
+function screen(page: Page, selector = 'body') {
+  return expect.poll(async () => (await page.locator(selector).allInnerTexts()).join(), { timeout: guardMs });
+}
+
+function headingButton(page: Page): Locator {
+  return page.locator('.heading button');
+}
+
+/** The buttons of the table row that has this text in its first cell. */
+function rowButtons(page: Page, name: string | RegExp): Locator {
+  return page.locator('tbody tr', { has: page.getByRole('rowheader', { name }) }).getByRole('button');
 }
 
 /** Presses a button, and says yes to its question. */
-async function press(page: Page, name: string | RegExp, reason?: string): Promise<void> {
-  await page.getByRole('button', { name }).first().click();
-  const dialog = page.getByRole('dialog');
+async function press(button: Locator, reason?: string): Promise<void> {
+  await button.click();
+  const dialog = button.page().getByRole('dialog');
   if (reason !== undefined) await dialog.getByRole('textbox').fill(reason);
   await dialog.locator('[type=submit]').click();
   await dialog.waitFor({ state: 'detached' });
@@ -52,11 +62,11 @@ it('shows a lock of another namespace, whose name is a script, while it is held'
   await using shop = cli.other.inNamespace('shop');
   const hold = await shop.mutex(name).acquire();
   await page.getByRole('link', { name }).click();
-  await screen(page).toContain(`:${process.pid} holds it`);
+  await screen(page, '.lead .holder').toContain(`:${process.pid}`);
   expect(await page.locator('main button').count()).toBe(0);
 
   await hold.release();
-  await screen(page).not.toContain(`:${process.pid} holds it`);
+  await screen(page, '.lead .holder').toBe('');
   program.child.kill('SIGTERM');
   expect(await program.ended).toMatchObject({ status: 0, stderr: '' });
 });
@@ -66,11 +76,11 @@ it('asks for a lock, takes it away, and prints both', async () => {
   const hold = await cli.other.mutex('orders/42').acquire();
   const page = await browser.open(`${url}#/mutex/conclave/orders%2F42`);
 
-  await press(page, /^Ask/, 'maintenance');
+  await press(headingButton(page), 'maintenance');
   await until(() => hold.releaseRequested.aborted, 'is asked');
   expect(hold.isHeld()).toBe(true);
-  await press(page, /: other$/, 'it hangs');
-  await screen(page).toContain('Took orders/42 away from other.');
+  await press(rowButtons(page, 'other'), 'it hangs');
+  await screen(page, '[role=status]').toMatch(mentioning('orders/42', 'other'));
   await until(() => !hold.isHeld(), 'has lost it');
   await vi.waitFor(
     () => expect(program.stdout).toMatch(/"do":"ask".*maintenance.*\n.*"do":"force".*it hangs/),
@@ -91,18 +101,18 @@ it('steers a queue and its jobs, and opens a gate', async () => {
   const page = await browser.open(`${url}#/queue/conclave/mails?state=dead`);
   await screen(page).toContain('mailbox is full');
   await screen(page).toContain('<b>sales</b>');
-  await press(page, 'Pause: mails');
-  await screen(page).toMatch(/paused by/i);
-  await press(page, 'Resume: mails');
-  await screen(page).not.toMatch(/paused by/i);
-  await press(page, 'Retry: a');
-  await press(page, 'Drop: b');
+  await press(headingButton(page));
+  await screen(page, '.lead .holder').not.toBe(''); // who paused it
+  await press(headingButton(page));
+  await screen(page, '.lead .holder').toBe('');
+  await press(rowButtons(page, /^a$/).first()); // retry
+  await press(rowButtons(page, /^b$/).last()); // drop
   await screen(page).not.toContain('mailbox is full');
   await page.goto(`${url}#/queue/conclave/mails?state=delayed`);
-  await press(page, 'Run now: c');
-  await press(page, 'Cancel: d');
+  await press(rowButtons(page, /^c$/).first()); // run now
+  await press(rowButtons(page, /^d$/).last()); // cancel
   await page.goto(`${url}#/gates`);
-  await press(page, 'Open: deploys');
+  await press(rowButtons(page, 'deploys'));
 
   const left = [await mails.receive(), await mails.receive()];
   expect(left.map(({ id }) => id)).toEqual(['a', 'c']);
@@ -116,7 +126,7 @@ it('shows nothing without its token, and takes that out of the address', async (
   const { url } = await startUi('--token-file', tokenFile(`\ufeff${token}\r\n`));
   await using hold = await cli.other.mutex('payroll').acquire();
   const page = await browser.open(url);
-  await screen(page).toContain('This needs a token');
+  await screen(page, '.stale').toContain('#token=');
 
   await page.evaluate((hash) => (location.hash = hash), `#token=${token}`);
   await screen(page).toContain('payroll');
@@ -134,10 +144,10 @@ it('makes a token for an address that it does not know as loopback', async () =>
 it('says what is wrong with a token, an address or a port', async () => {
   const taken = new URL(cli.cluster.endpoints[0]!).port;
   for (const [args, status, why] of [
-    [['--token-file', tokenFile('\n')], 64, 'at least 16'],
-    [['--listen', '127.0.0.1:80'], 64, 'without a port'],
+    [['--token-file', tokenFile('\n')], 64, '16'],
+    [['--listen', `127.0.0.1:${taken}`], 64, '--listen'],
     [['--only', 'shop,'], 64, 'namespace'],
-    [['--port', taken], 69, 'is taken'],
+    [['--port', taken], 69, taken],
   ] as const)
     expect(await cli.run('ui', ...args)).toMatchObject({
       status,
@@ -151,10 +161,12 @@ it('keeps what it has shown while etcd is away, and goes on when it is back', as
   await screen(page).toContain('before the outage');
 
   await cli.cluster.kill(0);
-  await screen(page).toMatch(/etcd has not answered.*before the outage/s);
+  await page.locator('.health.away').waitFor();
+  await screen(page, '.stale').toContain('etcd');
+  await screen(page).toContain('before the outage');
 
   await cli.cluster.restart(0);
   await cli.run('queue', 'push', 'reports', 'after the outage');
   await screen(page).toContain('after the outage');
-  await screen(page).not.toContain('has not answered');
+  await screen(page, '.stale').toBe('');
 });

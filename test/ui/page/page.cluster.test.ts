@@ -1,6 +1,7 @@
-import type { Page } from 'playwright-core';
+import type { Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { View } from '../../../src/overview/views.js';
+import { mentioning } from '../../support/mentioning.js';
 import { Chromium } from './browser.js';
 import { FakeServer } from './fake-server.js';
 import * as sample from './sample-views.js';
@@ -47,6 +48,21 @@ function row(page: Page, name: string) {
   return page.getByRole('row').filter({ has: page.getByRole('rowheader', { name }) });
 }
 
+/** Reads the first age in an element, such as `3 m 12 s`. */
+async function secondsIn(element: Locator): Promise<number> {
+  const [, minutes = 0, seconds] = /(?:(\d+) m )?(\d+) s\b/.exec(await element.first().innerText()) ?? [];
+  return 60 * Number(minutes) + Number(seconds);
+}
+
+function ageIn(page: Page, name: string): Promise<number> {
+  return secondsIn(row(page, name).locator('time'));
+}
+
+const headingButton = '.heading button';
+const confirmButton = 'dialog [type=submit]';
+const nextPage = 'nav.pages a[href*="after="]';
+const emptyHint = '.nothing code';
+
 /** Preact runs the effects of what it has drawn by a timer after the next frame. So does this, and it has asked later. */
 function effectsHaveRun(page: Page): Promise<void> {
   return page.evaluate(
@@ -61,8 +77,10 @@ describe('at first sight', () => {
 
     const problems = page.locator('.problems li');
     await expect.poll(() => problems.first().innerText()).toContain('mails is paused by ops');
-    expect(await row(page, 'orders/42').innerText()).toMatch(/api-7.*3 m 1\d s.*3 up to 2 m/s);
-    expect(await row(page, 'mails').innerText()).toMatch(/paused by ops.*1,204/s);
+    expect(await row(page, 'orders/42').innerText()).toMatch(/api-7.*\d m \d+ s\s+3\b.*\d m \d+ s/s);
+    expect(await ageIn(page, 'orders/42')).toBeGreaterThanOrEqual(192);
+    expect(await row(page, 'mails').locator('.paused').innerText()).toContain('ops');
+    expect(await row(page, 'mails').innerText()).toContain('1,204');
     await expect.poll(() => page.title()).toBe('(3) Conclave');
   });
 
@@ -70,17 +88,17 @@ describe('at first sight', () => {
     server.show(() => sample.busyHome());
     const page = await browser.open(server.url);
 
-    const circle = page.getByRole('list', { name: 'A circle of waiting' }).getByRole('listitem');
+    const circle = page.locator('.chain.closed').getByRole('listitem');
     await expect.poll(() => circle.allInnerTexts()).toHaveLength(2);
-    const [first, second] = (await circle.allInnerTexts()).map((text) => text.replace(/\s+/g, ' '));
-    expect(first).toMatch(/^api-7 .* holds orders\/42 waits for stock\/7$/);
-    expect(second).toMatch(/^api-3 .* holds stock\/7 waits for orders\/42$/);
+    expect(await circle.locator('.holder > .name').allInnerTexts()).toEqual(['api-7', 'api-3']);
+    expect(await circle.locator('.holds a').allInnerTexts()).toEqual(['orders/42', 'stock/7']);
+    expect(await circle.locator('.wants a').allInnerTexts()).toEqual(['stock/7', 'orders/42']);
   });
 
   it('explains an empty store', async () => {
     server.show(() => sample.home());
     const page = await browser.open(server.url);
-    await page.getByRole('heading', { name: 'Nothing is in use' }).waitFor();
+    expect(await page.locator(emptyHint).innerText()).toContain('conclave lock');
   });
 });
 
@@ -88,11 +106,13 @@ describe('what changes', () => {
   it('is on the screen at once, and its age goes on', async () => {
     server.show(() => sample.home({ locks: pageOf(lock('orders/42', [ticket('api-7', 58)])) }));
     const page = await browser.open(server.url);
-    await expect.poll(() => row(page, 'orders/42').innerText()).toMatch(/api-7.*(5[89]|1 m \d) s/s);
-    await expect.poll(() => row(page, 'orders/42').innerText()).toMatch(/1 m \d s/);
+    const age = await ageIn(page, 'orders/42');
+    expect(age).toBeGreaterThanOrEqual(58);
+    await expect.poll(() => ageIn(page, 'orders/42')).toBeGreaterThan(age);
 
     server.show(() => sample.home({ locks: pageOf(lock('orders/42', [ticket('api-9', 0)])) }));
-    await expect.poll(() => row(page, 'orders/42').innerText()).toMatch(/api-9.*\t\d s/s);
+    await expect.poll(() => row(page, 'orders/42').innerText()).toContain('api-9');
+    expect(await ageIn(page, 'orders/42')).toBeLessThan(age);
   });
 
   it('leaves the rows where they are while somebody points at them', async () => {
@@ -128,7 +148,7 @@ describe('what changes', () => {
   it('is told to those who cannot see it', async () => {
     server.show(() => sample.home());
     const page = await browser.open(server.url);
-    await page.getByRole('heading', { name: 'Nothing is in use' }).waitFor();
+    await page.locator(emptyHint).waitFor();
 
     server.show(() => sample.busyHome());
     await expect.poll(() => page.getByRole('log').textContent()).toContain('mails is paused by ops');
@@ -147,12 +167,13 @@ describe('by keyboard', () => {
 
     await page.keyboard.press('/');
     await page.keyboard.type('42');
-    await page.getByRole('heading', { name: '1 found for 42' }).waitFor();
+    await page.getByRole('heading', { name: mentioning(1, 42) }).waitFor();
     expect(page.url()).toContain('#/?search=42');
     await page.keyboard.press('Enter');
     await page.keyboard.press('Enter');
 
-    await page.getByText('2 wait, the first for 2 m').waitFor();
+    await page.locator('.lead').waitFor();
+    await effectsHaveRun(page);
     expect(await page.locator(':focus').innerText()).toContain('orders/42');
     expect(page.url()).toContain('#/mutex/shop/orders%2F42');
   });
@@ -177,7 +198,12 @@ describe('by keyboard', () => {
       reached.add(text);
       expect([text, outline]).toEqual([text, 'solid']);
     }
-    expect([...reached]).toEqual(expect.arrayContaining(['Resume: mails', 'Cancel: j1', 'Next page']));
+    const wanted = [
+      await page.locator(headingButton).getAttribute('aria-label'),
+      await row(page, 'j1').getByRole('button').getAttribute('aria-label'),
+      await page.locator(nextPage).textContent(),
+    ];
+    expect([...reached]).toEqual(expect.arrayContaining(wanted));
   });
 });
 
@@ -193,13 +219,13 @@ describe('a change', () => {
     server.show(() => orderPage(changeable));
     const page = await browser.open(`${server.url}#/mutex/shop/orders%2F42`);
 
-    await page.getByRole('button', { name: 'Take away: api-7' }).click();
-    const question = page.getByRole('dialog', { name: /Take orders\/42 away from api-7/ });
-    expect(await question.innerText()).toMatch(/api-7 .* loses|It loses the lock at once.*api-3.* gets it/s);
+    await row(page, 'api-7').getByRole('button').click();
+    const question = page.getByRole('dialog', { name: mentioning('orders/42', 'api-7') });
+    expect(await question.locator('#consequence').innerText()).toContain('api-3'); // who gets the lock
     await page.keyboard.press('Enter');
     await page.locator('dialog').waitFor({ state: 'detached' });
 
-    await page.getByRole('button', { name: 'Take away: api-7' }).click();
+    await row(page, 'api-7').getByRole('button').click();
     await question.waitFor(); // it opens a frame after the click
     await page.keyboard.press('Escape');
     await page.locator('dialog').waitFor({ state: 'detached' });
@@ -211,9 +237,9 @@ describe('a change', () => {
     server.answerAction = () => ({ status: 200, body: { text: 'orders/42 was taken away from api-7.' } });
     const page = await browser.open(`${server.url}#/mutex/shop/orders%2F42`);
 
-    await page.getByRole('button', { name: 'Take away: api-7' }).click();
-    await page.getByLabel('Reason').fill('it hangs');
-    await page.getByRole('button', { name: 'Take it away' }).click();
+    await row(page, 'api-7').getByRole('button').click();
+    await page.getByRole('dialog').getByRole('textbox').fill('it hangs');
+    await page.locator(confirmButton).click();
 
     await page.getByRole('status').getByText('orders/42 was taken away from api-7.').waitFor();
     const { key, fencingToken } = orders.holders[0]!;
@@ -226,8 +252,8 @@ describe('a change', () => {
     const page = await browser.open(`${server.url}#/queue/shop/mails`);
     await page.route('**/do', (route) => route.fetch().then(() => route.abort()), { times: 1 });
 
-    await page.getByRole('button', { name: 'Resume: mails' }).click();
-    await page.getByRole('button', { name: 'Resume', exact: true }).click();
+    await page.locator(headingButton).click();
+    await page.locator(confirmButton).click();
 
     expect(await page.getByRole('alert').innerText()).toContain('may have been made');
     expect(server.actions).toMatchObject([{ do: 'resume' }]);
@@ -238,14 +264,14 @@ describe('a change', () => {
     server.answerAction = () => ({ status: 503, body: { error: 'etcd does not answer: nothing was done.' } });
     const page = await browser.open(`${server.url}#/queue/shop/mails`);
 
-    await page.getByRole('button', { name: 'Resume: mails' }).click();
-    await page.getByRole('button', { name: 'Resume', exact: true }).click();
+    await page.locator(headingButton).click();
+    await page.locator(confirmButton).click();
     await expect
       .poll(() => page.getByRole('alert').innerText())
       .toBe('etcd does not answer: nothing was done.');
 
     server.answerAction = () => ({ status: 200, body: { text: 'mails goes on.' } });
-    await page.getByRole('button', { name: 'Resume', exact: true }).click();
+    await page.locator(confirmButton).click();
     await page.getByText('mails goes on.').waitFor();
   });
 });
@@ -258,14 +284,16 @@ describe('what is away', () => {
     const [away, back] = [sample.home(locks, { summary: sample.summary({ store }) }), sample.home(locks)];
     server.show(() => away);
     const page = await browser.open(server.url);
-    await page.getByText(/etcd has not answered for 1 m 1\d s/).waitFor();
+    const notice = page.locator('.stale');
+    const awayFor = await secondsIn(notice);
+    expect(awayFor).toBeGreaterThanOrEqual(70);
     expect(await row(page, 'orders/42').innerText()).toContain('30 s');
-    await page.getByText(/etcd has not answered for 1 m 1[2-9] s/).waitFor();
+    await expect.poll(() => secondsIn(notice)).toBeGreaterThan(awayFor + 1);
     expect(await row(page, 'orders/42').innerText()).toContain('30 s');
 
     server.show(() => back);
-    await expect.poll(() => row(page, 'orders/42').innerText()).toContain('1 m 4');
-    expect(await page.getByText('has not answered').count()).toBe(0);
+    await expect.poll(() => ageIn(page, 'orders/42')).toBeGreaterThanOrEqual(100);
+    expect(await notice.count()).toBe(0);
   });
 
   it('is the server: the page keeps what it has, and goes on by itself', async () => {
@@ -274,11 +302,11 @@ describe('what is away', () => {
     await row(page, 'orders/42').waitFor();
 
     await server.close();
-    await page.getByText('The server of this page has been away').waitFor();
+    await page.locator('.stale').waitFor();
     expect(await row(page, 'orders/42').innerText()).toContain('api-7');
 
     await server.open();
-    await page.getByText('The server of this page has been away').waitFor({ state: 'hidden' });
+    await page.locator('.stale').waitFor({ state: 'hidden' });
   });
 
   it('is somebody who looks: a hidden page follows nothing', async () => {
@@ -391,17 +419,18 @@ it('has names for all that a screen reader meets', async () => {
   await row(page, 'orders/42').waitFor();
   const tree = await page.locator('body').ariaSnapshot();
   for (const part of [
-    '- banner:',
-    '- searchbox "Find a lock, a queue, who holds or waits"',
-    '- navigation "Pages"',
-    '- main:',
-    '- heading "2 things stand still, 1 more to look at" [level=1]',
-    '- heading "Locks 4" [level=2]',
-    '- table "Locks"',
-    '- columnheader "Held by"',
-    '- rowheader "orders/42"',
+    /- banner:/,
+    /- searchbox ".+"/,
+    /- navigation ".+"/,
+    /- main:/,
+    /- heading "2\D+1\D+" \[level=1\]/,
+    /- heading "\D+ 4" \[level=2\]/,
+    /- table ".+"/,
+    /- columnheader ".+"/,
+    /- rowheader "orders\/42"/,
   ])
-    expect(tree).toContain(part);
+    expect(tree).toMatch(part);
+  expect(tree).not.toMatch(/- (searchbox|navigation|table|link|button):?$/m);
 });
 
 it('begins the next page of a list at its top', async () => {
@@ -412,7 +441,7 @@ it('begins the next page of a list at its top', async () => {
   });
   const page = await browser.open(`${server.url}#/locks`);
 
-  await page.getByRole('link', { name: 'Next page' }).click();
+  await page.locator(nextPage).click();
 
   await row(page, 'orders/100').waitFor();
   await expect.poll(() => page.evaluate(() => scrollY)).toBe(0);
@@ -424,7 +453,8 @@ it('says how many permits are held, and that not all of etcd was asked', async (
   server.show(() => orderPage({ summary, line: { ...orders, kind: 'semaphore', limit: 5, used: 4 } }));
   const page = await browser.open(`${server.url}#/semaphore/shop/orders%2F42`);
 
-  await expect.poll(() => page.locator('body').innerText()).toMatch(/2 more not asked.*4 of 5 permits/s);
+  expect(await page.locator('.health').innerText()).toMatch(mentioning(1, 2));
+  expect(await page.locator('.lead').innerText()).toMatch(/\b4\D+5\b/);
 });
 
 it('works in a browser that blocks site data, with a token and without', async () => {

@@ -1,0 +1,17 @@
+import { expect, it, vi } from 'vitest';
+import { UnavailableError } from '../../src/index.js';
+import { askMembers, unknownEtcd } from '../../src/overview/etcd-members.js';
+import type { Store } from '../../src/store/store.js';
+
+it('does not take a slow start of its own for a member that is down', async () => {
+  const status = vi
+    .fn()
+    .mockRejectedValueOnce(new UnavailableError('too late'))
+    .mockResolvedValue({ header: { memberId: 1n }, leader: 1n, version: '3.6.14', dbSizeBytes: 1n });
+  const store = {
+    endpoints: ['one:2379'],
+    cluster: { list: async () => ({ members: [{ id: 1n, name: 'one', clientUrls: [] }] }) },
+    maintenance: { status, alarms: async () => ({ alarms: [] }) },
+  } as unknown as Store;
+  expect(await askMembers(store, unknownEtcd)).toMatchObject({ members: [{ name: 'one', isLeader: true }] });
+});
