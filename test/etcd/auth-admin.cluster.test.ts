@@ -17,7 +17,7 @@ let store: Store & AsyncDisposable;
 beforeAll(async () => {
   cluster = await Cluster.start();
   store = storeOn(cluster.endpoints);
-}, 30_000);
+});
 afterAll(async () => {
   await store.close();
   await cluster.dispose();
@@ -158,7 +158,7 @@ describe('authentication', () => {
 
     await root.auth.disable();
     await store.get('reader/k');
-  }, 30_000);
+  });
 
   it('has a status, on servers that tell it', async () => {
     const { version } = await store.maintenance.status();

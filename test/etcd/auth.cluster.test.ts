@@ -2,7 +2,6 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
@@ -11,21 +10,17 @@ import { Cluster } from '../support/rig/cluster.js';
 import { Client, watchOf } from './fixture.js';
 import { patience } from '../support/rig/patience.js';
 
-const tokenTtlMs = 1_000;
 let cluster: Cluster;
 let endpoint: string;
 
 beforeAll(async () => {
-  cluster = await Cluster.start({
-    rootPassword: 'secret',
-    flags: [`--auth-token-ttl=${tokenTtlMs / 1_000}`],
-  });
+  cluster = await Cluster.start({ rootPassword: 'secret' });
   endpoint = cluster.endpoints[0]!;
   await cluster.etcdctl('user', 'add', 'alice:pw');
   await cluster.etcdctl('role', 'add', 'reader');
   await cluster.etcdctl('role', 'grant-permission', 'reader', 'read', 'allowed');
   await cluster.etcdctl('user', 'grant-role', 'alice', 'reader');
-}, 30_000);
+});
 
 afterAll(() => cluster.dispose());
 
@@ -50,8 +45,19 @@ class CountingClient extends Client {
   }
 }
 
-/** The server forgets a token that was not used for its time; only time shows it. */
-const tokensExpire = (): Promise<void> => delay(tokenTtlMs * 2.5);
+/** A client that has logged in once, and whose token etcd has forgotten, as it does when a token expires. */
+async function withInvalidToken(username: string): Promise<CountingClient> {
+  const addUser = async (): Promise<void> => {
+    await cluster.etcdctl('user', 'add', `${username}:pw`);
+    await cluster.etcdctl('user', 'grant-role', username, 'root');
+  };
+  await addUser();
+  const client = new CountingClient(username, 'pw');
+  await client.call('put', put('k', ''));
+  await cluster.etcdctl('user', 'delete', username);
+  await addUser();
+  return client;
+}
 
 describe('a login', () => {
   it('is made once for many calls', async () => {
@@ -61,17 +67,13 @@ describe('a login', () => {
   });
 
   it('is renewed, once for many calls, when the server has forgotten the token', async () => {
-    await using client = new CountingClient('root', 'secret');
-    await client.call('put', put('k', ''));
-    await tokensExpire();
+    await using client = await withInvalidToken('carol');
     await Promise.all(Array.from({ length: 50 }, () => client.call('put', put('k', ''))));
     expect(client.logins).toBe(2);
-  }, 10_000);
+  });
 
   it('is made anew for each stream', async () => {
-    await using client = new CountingClient('root', 'secret');
-    await client.call('put', put('k', ''));
-    await tokensExpire();
+    await using client = await withInvalidToken('dave');
     const { stream, messages, ends } = client.watch();
     stream.send(watchOf(1n, toRange('k'), { startRevision: 1n }));
     await vi.waitFor(
@@ -79,7 +81,7 @@ describe('a login', () => {
       patience,
     );
     expect([ends, client.logins]).toEqual([[], 2]);
-  }, 10_000);
+  });
 
   it('with a wrong password fails with the text of the server, and the request was never sent', async () => {
     await using client = new Client(endpoint, { username: 'root', password: 'wrong' });
@@ -115,8 +117,8 @@ describe('a login', () => {
     await open.etcdctl('user', 'add', 'root:later');
     await open.etcdctl('user', 'grant-role', 'root', 'root');
     await open.etcdctl('auth', 'enable');
-    await client.call('put', put('k', ''));
-  }, 20_000);
+    expect(await client.call('put', put('k', ''))).toMatchObject({ header: { revision: 3n } });
+  });
 
   it('survives changes of the users and roles when tokens are signed ones', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'conclave-jwt-'));
@@ -129,11 +131,11 @@ describe('a login', () => {
       await using client = new Client(signed.endpoints[0]!, { username: 'root', password: 'secret' });
       await client.call('put', put('k', ''));
       await signed.etcdctl('role', 'add', 'another'); // now "revision of auth store is old"
-      await client.call('put', put('k', ''));
+      expect(await client.call('put', put('k', ''))).toMatchObject({ header: { revision: 3n } });
     } finally {
       rmSync(directory, { recursive: true, force: true });
     }
-  }, 20_000);
+  });
 });
 
 describe('without the right to do it', () => {

@@ -1,24 +1,22 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
 import { get, put, toRange } from '../../src/store/operations.js';
-import { ChildScripts } from '../support/rig/child.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { refusingEndpoint } from '../support/rig/ports.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { Client, watchOf } from './fixture.js';
-import { patience } from '../support/rig/patience.js';
+import { guardMs, patience } from '../support/rig/patience.js';
 
 let cluster: Cluster;
-let scripts: ChildScripts;
 
 beforeAll(async () => {
-  [cluster, scripts] = await Promise.all([Cluster.start(), ChildScripts.prepare('base', 'store', 'etcd')]);
-}, 30_000);
-
-afterAll(async () => {
-  await cluster.dispose();
-  await scripts[Symbol.asyncDispose]();
+  cluster = await Cluster.start();
 });
+
+afterAll(() => cluster.dispose());
 
 describe('a reset', () => {
   it('ends the calls and streams of the endpoint, and the next call dials anew', async () => {
@@ -113,21 +111,26 @@ describe('a process ends by itself after it closed its transport', () => {
     import { systemRuntime as runtime } from './base/runtime.js';
     import { get } from './store/operations.js';
     const endpoint = ${JSON.stringify(endpoint)};
-    const transport = new EtcdTransport({ endpoints: [endpoint], runtime, dialTimeoutMs: 30_000 });
+    const transport = new EtcdTransport({ endpoints: [endpoint], runtime, dialTimeoutMs: 600_000 });
     const listener = { message() {}, ended() {} };
     const call = () => transport.unary(endpoint, 'get', get('k'), { signal: new AbortController().signal, requireLeader: false });
     const quietly = (promise) => promise.then(() => false, () => false);
     ${body}
-    const closed = performance.now();
-    process.on('exit', () => console.log('lingered', Math.round(performance.now() - closed)));
-    await transport.close();
+    const closing = transport.close();
+    await new Promise(setImmediate);
+    const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
+    const whileClosing = timers();
+    await closing;
+    console.log(String(whileClosing + timers()));
   `;
 
-  /** Less than any timer that could keep it: grpc-js polls every 10 s, etcd3 waits 1 s for what is still connecting. */
-  const expectPrompt = ({ code, output }: { code: number | null; output: string }): void => {
-    expect({ code, output }).toMatchObject({ code: 0 });
-    expect(Number(/^lingered (\d+)$/m.exec(output)?.[1])).toBeLessThan(700);
-  };
+  /** Counts the timers that delay `close()` or the exit after it. Rejects if anything else keeps the process alive. */
+  async function timersLeft(endpoint: string, body: string): Promise<number> {
+    const args = ['--input-type=module', '-e', script(endpoint, body)];
+    const cwd = new URL('../../dist/', import.meta.url);
+    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd, timeout: guardMs });
+    return Number.parseInt(stdout);
+  }
 
   it('with streams open and calls under way', async () => {
     const body = `
@@ -136,7 +139,7 @@ describe('a process ends by itself after it closed its transport', () => {
       transport.keepAliveStream(endpoint, listener);
       await call();
       void quietly(call());`;
-    expectPrompt(await scripts.run(script(cluster.endpoints[0]!, body), 10_000));
+    expect(await timersLeft(cluster.endpoints[0]!, body)).toBe(0);
   });
 
   it('while the server is silent, and so is a connection being made', async () => {
@@ -146,7 +149,7 @@ describe('a process ends by itself after it closed its transport', () => {
       void quietly(call());
       transport.watchStream(endpoint, listener);
       await new Promise((resolve) => setTimeout(resolve, 200));`;
-    expectPrompt(await scripts.run(script(proxy.endpoint, body), 10_000));
+    expect(await timersLeft(proxy.endpoint, body)).toBe(0);
   });
 
   it('while the server is frozen with calls on the way', async () => {
@@ -154,18 +157,18 @@ describe('a process ends by itself after it closed its transport', () => {
     await using client = new Client(frozen.endpoints[0]!);
     const body = `
       transport.watchStream(endpoint, listener);
-      const stuck = () => new Promise((resolve) => setTimeout(resolve, 200, true));
+      const stuck = () => new Promise((resolve) => setTimeout(resolve, 200, true).unref());
       const ready = { kind: 'put', key: Buffer.from('ready'), value: Buffer.alloc(0), lease: 0n };
       await transport.unary(endpoint, 'put', ready, { signal: new AbortController().signal });
       while (!(await Promise.race([quietly(call()), stuck()])));`;
-    const running = scripts.run(script(frozen.endpoints[0]!, body), 10_000);
+    const timers = timersLeft(frozen.endpoints[0]!, body);
     await vi.waitFor(async () => expect((await client.call('get', get('ready'))).count).toBe(1), patience);
     frozen.stop(0);
-    expectPrompt(await running);
-  }, 20_000);
+    expect(await timers).toBe(0);
+  });
 
   it('while the server is away', async () => {
     const body = 'void quietly(call()); await quietly(call());';
-    expectPrompt(await scripts.run(script(await refusingEndpoint(), body), 10_000));
+    expect(await timersLeft(await refusingEndpoint(), body)).toBe(0);
   });
 });

@@ -19,7 +19,7 @@ let endpoint: string;
 beforeAll(async () => {
   cluster = await Cluster.start();
   endpoint = cluster.endpoints[0]!;
-}, 30_000);
+});
 afterAll(() => cluster.dispose());
 
 describe('a learner', () => {
@@ -62,7 +62,7 @@ describe('a learner', () => {
     await store.cluster.sync();
     expect(store.endpoints).toEqual([first]);
     await store.put('after', 'wards');
-  }, 60_000);
+  });
 });
 
 describe('a member', () => {
@@ -109,7 +109,7 @@ describe('a sync', () => {
     expect(endpoints).toEqual(elsewhere.endpoints);
     expect(ignored).toEqual([{ endpoint: `http://127.0.0.1:${port}`, reason: 'no-answer' }]);
     await store.put('k', 'v');
-  }, 30_000);
+  });
 
   it('leaves out the address of another cluster, and what is no address of the kind in use', async () => {
     const [port = 0] = await freePorts(1);
@@ -122,7 +122,7 @@ describe('a sync', () => {
       { endpoint, reason: 'other-cluster' },
       { endpoint: tls, reason: 'other-scheme' },
     ]);
-  }, 40_000);
+  });
 });
 
 /** A new member, which joins those there are. */

@@ -3,14 +3,14 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { get, put, toRange } from '../../src/store/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { Proxy } from '../support/rig/proxy.js';
-import { Client, errorOf, watchOf } from './fixture.js';
-import { patience } from '../support/rig/patience.js';
+import { Client, errorOf, failLookups, manualTimers, watchOf } from './fixture.js';
+import { guardMs, patience } from '../support/rig/patience.js';
 
 let cluster: Cluster;
 
 beforeAll(async () => {
   cluster = await Cluster.start({ members: 3 });
-}, 30_000);
+});
 
 afterAll(() => cluster.dispose());
 
@@ -27,11 +27,12 @@ describe('a call was surely never sent', () => {
   });
 
   it('when the name of the host is not known', async () => {
-    await using client = new Client('http://no-such-host.invalid:2379');
+    failLookups();
+    await using client = new Client('http://no-such-host.localhost:2379');
     expect(await client.failure('put', put('k', ''))).toMatchObject({
       status: 'unavailable',
       neverSent: true,
-      detail: expect.stringContaining('ENOTFOUND no-such-host.invalid') as string,
+      detail: expect.stringContaining('ENOTFOUND no-such-host.localhost') as string,
     });
   });
 
@@ -57,7 +58,7 @@ describe('a call was surely never sent', () => {
 
   it('when the endpoint is none of the transport', async () => {
     await using client = new Client(cluster.endpoints[0]!);
-    const options = { signal: AbortSignal.timeout(1_000), requireLeader: false };
+    const options = { signal: AbortSignal.timeout(guardMs), requireLeader: false };
     const call = client.transport.unary('http://127.0.0.1:1', 'get', get('k'), options);
     expect(await errorOf(call)).toMatchObject({ status: 'invalid-argument', neverSent: true });
   });
@@ -90,7 +91,7 @@ describe('a call may have been executed', () => {
     for (const failure of await Promise.all(failures))
       expect(failure).toMatchObject({ status: 'unavailable', neverSent: false });
     expect(await client.failure('put', put('k', ''))).toMatchObject({ neverSent: true });
-  }, 20_000);
+  });
 
   it('when it is cancelled after it was sent', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
@@ -126,13 +127,15 @@ describe('a silent server', () => {
 describe('a connection that was lost', () => {
   it('is dialled anew by the next call, without a pause', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
-    await using client = new Client(proxy.endpoint);
+    // No timer ever fires, so a backoff would block the call.
+    await using client = new Client(proxy.endpoint, { runtime: manualTimers().runtime });
     await proxy.set('refuse');
     for (let i = 0; i < 5; i++) await client.failure('get', get('k'));
     await proxy.set('pass');
-    await client.call('get', get('k'), AbortSignal.timeout(500)); // gRPC's own backoff would be longer
+    await client.call('get', get('k'));
     proxy.cut();
-    await client.call('get', get('k'), AbortSignal.timeout(500)).catch(() => client.call('get', get('k')));
+    await client.call('get', get('k')).catch(() => client.call('get', get('k')));
+    expect(proxy.accepted).toBe(2);
   });
 });
 
@@ -146,14 +149,14 @@ describe('a member that knows no leader', () => {
 
     await Promise.all([minority.kill(1), minority.kill(2)]);
 
-    await vi.waitFor(() => expect(ends).toHaveLength(1), { timeout: 15_000 });
+    await vi.waitFor(() => expect(ends).toHaveLength(1), patience);
     expect(ends[0]).toMatchObject({
       status: 'unavailable',
       detail: 'etcdserver: no leader',
       neverSent: false,
     });
-    const options = { signal: AbortSignal.timeout(2_000), requireLeader: true };
+    const options = { signal: AbortSignal.timeout(guardMs), requireLeader: true };
     const call = client.transport.unary(client.endpoint, 'put', put('k', ''), options);
     expect(await errorOf(call)).toMatchObject({ status: 'unavailable', detail: 'etcdserver: no leader' });
-  }, 40_000);
+  });
 });

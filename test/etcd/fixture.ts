@@ -1,4 +1,6 @@
-import { systemRuntime } from '../../src/base/runtime.js';
+import dns from 'node:dns';
+import { onTestFinished, vi } from 'vitest';
+import { type Runtime, systemRuntime } from '../../src/base/runtime.js';
 import type { EtcdTransportOptions } from '../../src/etcd/options.js';
 import { EtcdTransport } from '../../src/etcd/transport.js';
 import {
@@ -10,6 +12,8 @@ import {
   type WatchCommand,
   type WatchMessage,
 } from '../../src/store/transport.js';
+import { ManualRuntime } from '../store/manual-runtime.js';
+import { guardMs } from '../support/rig/patience.js';
 
 type Request<M extends Method> = Calls[M]['request'];
 type Response<M extends Method> = Calls[M]['response'];
@@ -24,7 +28,7 @@ export class Client implements AsyncDisposable {
     this.transport = new EtcdTransport({
       endpoints: [endpoint],
       runtime: systemRuntime,
-      dialTimeoutMs: 5_000,
+      dialTimeoutMs: guardMs,
       ...options,
     });
   }
@@ -32,7 +36,7 @@ export class Client implements AsyncDisposable {
   call<M extends Method>(
     method: M,
     request: Request<M>,
-    signal: AbortSignal = AbortSignal.timeout(10_000),
+    signal: AbortSignal = AbortSignal.timeout(guardMs),
   ): Promise<Response<M>> {
     return this.transport.unary(this.endpoint, method, request, { signal, requireLeader: false });
   }
@@ -94,4 +98,18 @@ export function watchOf(
   more: Partial<Extract<WatchCommand, { kind: 'create' }>> = {},
 ): WatchCommand {
   return { kind: 'create', watchId, range, startRevision: 0n, prevKv: false, exclude: [], ...more };
+}
+
+/** A runtime for real sockets whose timers fire only when the test advances `clock`. */
+export function manualTimers(): { runtime: Runtime; clock: ManualRuntime } {
+  const clock = new ManualRuntime();
+  return { runtime: { ...systemRuntime, setTimer: clock.setTimer.bind(clock) }, clock };
+}
+
+/** Makes every host name unknown for the rest of the test, without asking the machine's resolver. */
+export function failLookups(): void {
+  const lookup = (host: string, _options: unknown, done: (error: Error) => void): void =>
+    process.nextTick(done, Object.assign(new Error(`getaddrinfo ENOTFOUND ${host}`), { code: 'ENOTFOUND' }));
+  const spy = vi.spyOn(dns, 'lookup').mockImplementation(lookup as never);
+  onTestFinished(() => spy.mockRestore());
 }

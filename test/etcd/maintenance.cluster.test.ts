@@ -16,7 +16,7 @@ describe('a cluster of three', () => {
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await Cluster.start({ members: 3 });
-  }, 30_000);
+  });
   afterAll(() => cluster.dispose());
 
   it('has a status for each member, which agree on who leads', async () => {
@@ -112,7 +112,7 @@ describe('a cluster of three', () => {
     } finally {
       for (const other of others) cluster.cont(other);
     }
-  }, 40_000);
+  });
 });
 
 describe('a store that is full', () => {
@@ -139,5 +139,5 @@ describe('a store that is full', () => {
     expect(await store.maintenance.alarms()).toMatchObject({ alarms: [] });
     await store.put('small', '');
     await store.maintenance.disarm(alarms[0]!); // it is no longer raised
-  }, 60_000);
+  });
 });

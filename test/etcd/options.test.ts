@@ -1,9 +1,7 @@
-import { type AddressInfo, createServer } from 'node:net';
 import { describe, expect, it } from 'vitest';
 
 import { systemRuntime } from '../../src/base/runtime.js';
 import { EtcdTransport } from '../../src/etcd/transport.js';
-import { connect } from '../../src/index.js';
 
 const endpoint = 'http://127.0.0.1:2379';
 const open = (options: object): EtcdTransport =>
@@ -123,45 +121,3 @@ describe('the options of etcd3', () => {
     );
   });
 });
-
-it('connect names the file of a unix socket that does not exist', async () => {
-  const opening = connect({ endpoints: ['unix:///nowhere/etcd.sock'], dialTimeoutMs: 100 });
-  await expect(opening).rejects.toThrow(
-    'ENOENT /nowhere/etcd.sock. There is no such file. Is etcd running there?',
-  );
-});
-
-it('connect takes several unix sockets in one text', async () => {
-  const opening = connect({
-    endpoints: 'unix:///nowhere/a.sock,/nowhere/b.sock,unix:c.sock',
-    dialTimeoutMs: 500,
-  });
-  await expect(opening).rejects.toThrow(
-    'cannot connect to unix:///nowhere/a.sock, unix:/nowhere/b.sock, unix:c.sock: ',
-  );
-});
-
-it.each([
-  ['https', '', 'Perhaps it speaks no TLS: then the address begins with http://.'],
-  [
-    'https',
-    'HTTP/1.1 400 Bad Request\r\n\r\n',
-    'no connection: SSL routines: wrong version number. Perhaps it speaks no TLS: then the address begins with http://.',
-  ],
-  ['http', '', 'Perhaps it speaks TLS: then the address begins with https://.'],
-])(
-  'connect says what may be wrong with %s:// if something else answers %j',
-  async (scheme, answer, advice) => {
-    const other = createServer(
-      (socket) => void socket.on('error', () => {}).once('data', () => socket.end(answer)),
-    );
-    await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve));
-    const { port } = other.address() as AddressInfo;
-    try {
-      const opening = connect({ endpoints: [`${scheme}://127.0.0.1:${port}`], dialTimeoutMs: 1_500 });
-      await expect(opening).rejects.toThrow(`${advice} Is etcd running there?`);
-    } finally {
-      other.close();
-    }
-  },
-);

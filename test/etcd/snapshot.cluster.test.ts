@@ -27,7 +27,7 @@ beforeAll(async () => {
   cluster = await Cluster.start();
   await using store = storeOn(cluster.endpoints);
   for (let i = 0; i < values; i++) await store.put(`k${i}`, randomBytes(valueBytes));
-}, 30_000);
+});
 afterAll(() => cluster.dispose());
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), 'conclave-snapshot-'));
@@ -62,7 +62,7 @@ describe('a snapshot', () => {
     await using restored = await restore(path);
     await using other = storeOn([restored.endpoint]);
     await vi.waitFor(async () => expect((await other.get('k7')).kvs).toEqual(before.kvs), patience);
-  }, 40_000);
+  });
 
   it('does not overwrite a file, unless it is told to', async () => {
     await using store = storeOn(cluster.endpoints);
@@ -124,7 +124,7 @@ describe('a snapshot', () => {
     await using both = storeOn([proxy.endpoint, cluster.endpoints[0]!]);
     const { endpoint } = await both.maintenance.snapshot(path);
     expect(endpoint).toBe(cluster.endpoints[0]);
-  }, 40_000);
+  });
 
   it('ends with the store', async () => {
     const store = storeOn(cluster.endpoints);
@@ -149,7 +149,7 @@ describe('with authentication', () => {
     await using root = storeOn(guarded.endpoints, { username: 'root', password: 'secret' });
     await root.maintenance.snapshot(path);
     expect(files()).toEqual(['backup.db']);
-  }, 40_000);
+  });
 });
 
 /** A cluster of one that begins with what is in the file. */

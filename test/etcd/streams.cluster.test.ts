@@ -14,7 +14,7 @@ let client: Client;
 beforeAll(async () => {
   cluster = await Cluster.start();
   client = new Client(cluster.endpoints[0]!);
-}, 30_000);
+});
 
 afterAll(async () => {
   await client.transport.close();
@@ -121,7 +121,7 @@ describe('a watch stream', () => {
   it('carries 10,000 watches', async () => {
     const { stream, messages } = client.watch();
     for (let i = 1; i <= 10_000; i++) stream.send(watchOf(BigInt(i), toRange(`many/${i}`)));
-    await vi.waitFor(() => expect(messages.length).toBe(10_000), { timeout: 15_000 });
+    await vi.waitFor(() => expect(messages.length).toBe(10_000), patience);
     await client.call('txn', txn({ then: [1, 5_000, 10_000].map((i) => put(`many/${i}`, '')) }));
     await vi.waitFor(() => expect(messages.length).toBe(10_003), patience);
     expect(
@@ -131,7 +131,7 @@ describe('a watch stream', () => {
         .sort((a, b) => a - b),
     ).toEqual([1, 5_000, 10_000]);
     stream.close();
-  }, 20_000);
+  });
 });
 
 describe('a keep-alive stream', () => {
@@ -141,12 +141,12 @@ describe('a keep-alive stream', () => {
     const { stream, messages } = client.keepAlive();
     for (const lease of leases) stream.send({ lease });
     stream.send({ lease: 424_242n });
-    await vi.waitFor(() => expect(messages).toHaveLength(1_001), { timeout: 10_000 });
+    await vi.waitFor(() => expect(messages).toHaveLength(1_001), patience);
     expect(messages.slice(0, -1).map(({ lease }) => lease)).toEqual(leases);
     expect(new Set(messages.slice(0, -1).map(({ ttlSeconds }) => ttlSeconds))).toEqual(new Set([60]));
     expect(messages.at(-1)).toMatchObject({ lease: 424_242n, ttlSeconds: 0 });
     stream.close();
-  }, 20_000);
+  });
 });
 
 describe('the end of a stream', () => {

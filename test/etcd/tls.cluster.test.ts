@@ -19,7 +19,7 @@ beforeAll(async () => {
   [ours, theirs] = await Promise.all([Certificates.create(), Certificates.create()]);
   cluster = await Cluster.start({ certificates: ours, clientCertificates: true });
   endpoint = cluster.endpoints[0]!;
-}, 30_000);
+});
 
 afterAll(async () => {
   await cluster.dispose();
@@ -37,7 +37,7 @@ const failsWith = (text: string): object => ({
 describe('with TLS', () => {
   it('a client with the right authority and certificate is served', async () => {
     await using client = new Client(endpoint, { tls: { ca: ours.authority.cert, ...identity() } });
-    await client.call('get', get('k'));
+    expect(await client.call('get', get('k'))).toMatchObject({ count: 0 });
   });
 
   it('certificates may be bytes, or the credentials of an etcd3 client', async () => {
@@ -51,7 +51,7 @@ describe('with TLS', () => {
       endpoints: undefined as never,
       etcd3: { hosts: endpoint, credentials },
     });
-    await client.call('get', get('k'));
+    expect(await client.call('get', get('k'))).toMatchObject({ count: 0 });
   });
 
   it('the environment may name the authorities, and a request says that it is safe', async () => {
@@ -104,8 +104,8 @@ describe('with TLS', () => {
       username: 'root',
       password: 'secret',
     });
-    await client.call('get', get('k'));
-  }, 20_000);
+    expect(await client.call('get', get('k'))).toMatchObject({ count: 0 });
+  });
 
   // operations.md: credentials
   it('a function is asked for certificates at each new connection, so that they can be replaced', async () => {

@@ -25,7 +25,7 @@ let client: Client;
 beforeAll(async () => {
   cluster = await Cluster.start();
   client = new Client(cluster.endpoints[0]!);
-}, 30_000);
+});
 
 afterAll(async () => {
   await client.transport.close();

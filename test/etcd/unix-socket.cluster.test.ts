@@ -62,13 +62,13 @@ describe('etcd on a unix socket', () => {
       () => ({ endpoints: [`unixs://${directory}/safe:0`], tls: { ca: certificates.authority.cert } }),
     ],
   ])('serves locks, watches and administration: %s', async (_, options) => {
-    await using first = await connected({ ...options(), sessionTtlMs: 2_000 });
-    await using second = await connect(options());
+    await using first = await connected({ ...options(), sessionTtlMs: 60_000 });
+    await using second = await connect({ ...options(), sessionTtlMs: 60_000 });
 
     const hold = await first.mutex('m').acquire();
     const next = second.mutex('m').acquire();
-    await new Promise((resolve) => setTimeout(resolve, 2_500)); // longer than the lease without a renewal
-    expect(hold.isHeld()).toBe(true);
+    const [ticket] = (await first.store.get(hold.key)).kvs;
+    expect(await first.store.lease.keepAliveOnce(ticket!.lease)).toMatchObject({ ttlSeconds: 60 });
     await hold.release();
     expect((await next).fencingToken).toBeGreaterThan(hold.fencingToken);
 

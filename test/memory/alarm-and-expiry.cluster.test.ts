@@ -9,6 +9,7 @@ import { TransportError } from '../../src/store/transport.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { etcdVersions, lacks, skipWithout } from '../support/rig/etcd-version.js';
 import { ManualRuntime } from '../support/fixtures/manual-runtime.js';
+import { guardMs, patience } from '../support/rig/patience.js';
 import { differencesOf } from './known-differences.js';
 import { comparable, plain } from './plain.js';
 import { Inbox, textOf } from './support.js';
@@ -29,7 +30,7 @@ describe.each(etcdVersions)('etcd (%s)', (version) => {
     cluster = await Cluster.start({ version });
     const { endpoints } = cluster;
     server = new EtcdTransport({ endpoints, runtime: systemRuntime, dialTimeoutMs: 5_000 });
-  }, 30_000);
+  });
 
   afterAll(async () => {
     engine.close();
@@ -43,7 +44,7 @@ describe.each(etcdVersions)('etcd (%s)', (version) => {
     method: M,
     request: Calls[M]['request'],
   ): Promise<string> {
-    const options = { signal: AbortSignal.timeout(10_000), requireLeader: true };
+    const options = { signal: AbortSignal.timeout(guardMs), requireLeader: true };
     try {
       return plain(
         comparable(request, await transport.unary(transport.endpoints[0]!, method, request, options)),
@@ -59,7 +60,7 @@ describe.each(etcdVersions)('etcd (%s)', (version) => {
   }
 
   async function status(): Promise<Calls['status']['response']> {
-    const options = { signal: AbortSignal.timeout(10_000), requireLeader: true };
+    const options = { signal: AbortSignal.timeout(guardMs), requireLeader: true };
     return server.unary(cluster.endpoints[0]!, 'status', {}, options);
   }
 
@@ -94,7 +95,6 @@ describe.each(etcdVersions)('etcd (%s)', (version) => {
   });
 
   it('deletes the keys of an expired lease in the revision and the order in which a real etcd does', async () => {
-    await expectSame('leaseGrant', { id: 9n, ttlSeconds: 1 });
     const inboxes = [memory, server].map((transport) => {
       const inbox = new Inbox<WatchMessage>();
       transport.watchStream(transport.endpoints[0]!, inbox).send({
@@ -107,15 +107,16 @@ describe.each(etcdVersions)('etcd (%s)', (version) => {
       });
       return inbox;
     });
-    await vi.waitUntil(() => inboxes.every(({ messages }) => messages.length === 1), 10_000);
+    await vi.waitUntil(() => inboxes.every(({ messages }) => messages.length === 1), patience);
+    await expectSame('leaseGrant', { id: 9n, ttlSeconds: 1 });
     for (const key of ['leased/b', 'leased/c', 'leased/a'])
       await expectSame('put', put(key, key, { lease: 9n }));
     runtime.advance(2_500);
-    await vi.waitUntil(() => inboxes.every(({ messages }) => messages.length === 2), 10_000);
+    await vi.waitUntil(() => inboxes.every(({ messages }) => messages.length === 2), patience);
     const [expected, actual] = inboxes.map(({ messages }) => messages[1]!.events.map(textOf));
     expect(expected).toEqual(actual);
     await expectSame('leaseTimeToLive', { id: 9n, keys: true });
     await expectSame('leaseRevoke', { id: 9n });
     await expectSame('get', get(prefix('')));
-  }, 20_000);
+  });
 });

@@ -245,36 +245,32 @@ describe('what an operation of a queue costs', () => {
     expect(Math.max(...walked)).toBeLessThanOrEqual(2 * 4 + 1); // and the floor of their lane
   });
 
-  it(
-    'the keys that the server walks over do not grow with how many jobs wait',
-    { timeout: 60_000 },
-    async () => {
-      const walkedAt = async (backlog: number): Promise<{ enqueue: number; take: number }> => {
-        await using world = await World.open();
-        const client = await ready(world);
-        const queue = client.queue('q');
-        for (let put = 0; put < backlog; put += 1_000) {
-          const values = Array.from({ length: Math.min(1_000, backlog) }, (_, value) => ({ value }));
-          await queue.enqueueAll(values);
+  it('the keys that the server walks over do not grow with how many jobs wait', async () => {
+    const walkedAt = async (backlog: number): Promise<{ enqueue: number; take: number }> => {
+      await using world = await World.open();
+      const client = await ready(world);
+      const queue = client.queue('q');
+      for (let put = 0; put < backlog; put += 1_000) {
+        const values = Array.from({ length: Math.min(1_000, backlog) }, (_, value) => ({ value }));
+        await queue.enqueueAll(values);
+      }
+      const rounds = 300;
+      const enqueues = await cost(world, client, async () => {
+        for (let i = 0; i < rounds; i++) await queue.enqueue(i);
+      });
+      const takes = await cost(world, client, async () => {
+        for (let i = 0; i < rounds; i++) {
+          await (await queue.receive()).ack();
+          if (i % 3 === 0) await queue.enqueue(i);
         }
-        const rounds = 300;
-        const enqueues = await cost(world, client, async () => {
-          for (let i = 0; i < rounds; i++) await queue.enqueue(i);
-        });
-        const takes = await cost(world, client, async () => {
-          for (let i = 0; i < rounds; i++) {
-            await (await queue.receive()).ack();
-            if (i % 3 === 0) await queue.enqueue(i);
-          }
-        });
-        return { enqueue: enqueues.walked / rounds, take: takes.walked / rounds };
-      };
+      });
+      return { enqueue: enqueues.walked / rounds, take: takes.walked / rounds };
+    };
 
-      const few = await walkedAt(400);
-      const many = await walkedAt(20_000);
+    const few = await walkedAt(400);
+    const many = await walkedAt(20_000);
 
-      expect(many.enqueue).toBeLessThanOrEqual(few.enqueue * 1.3);
-      expect(many.take).toBeLessThanOrEqual(few.take * 1.3);
-    },
-  );
+    expect(many.enqueue).toBeLessThanOrEqual(few.enqueue * 1.3);
+    expect(many.take).toBeLessThanOrEqual(few.take * 1.3);
+  });
 });

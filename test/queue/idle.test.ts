@@ -46,41 +46,37 @@ function work(client: Conclave, queues: readonly string[], signal: AbortSignal):
 }
 
 // operations.md: costs
-it(
-  '20 processes that wait for 1,000 idle queues of 10,000 tenants send less than ten requests a second',
-  { timeout: 60_000 },
-  async () => {
-    await using world = await World.open({ trace: false });
-    // Who came first to a queue looks after it. So `few` and `many` tell what a queue costs, and `other` what one more process does.
-    const clients = [await world.client(), await world.client(), await world.client()] as const;
-    const [few, many, other] = clients;
-    const queues = Array.from({ length: 40 }, (_, i) => `q/${i}`);
-    const stop = new AbortController();
-    const counts = [work(few, queues.slice(0, 5), stop.signal), work(many, queues.slice(5), stop.signal)];
-    await world.advance(1_000);
-    counts.push(work(other, queues, stop.signal));
-    await world.advance(1_000);
-    const producer = await world.client();
-    const jobs = Array.from({ length: 10 }, (_, tenant) => ({ value: 'x', group: `tenant/${tenant}` }));
-    for (const name of queues) await producer.queue(name).enqueueAll(jobs);
-    await world.advance(120_000);
-    expect(counts.reduce((sum, { done }) => sum + done, 0)).toBe(400);
-    const requestsASecond = async (): Promise<number> => {
-      const before = clients.map((client) => requests(world, [client]));
-      await world.advance(600_000);
-      const [ofFew, ofMany, ofOther] = clients.map((client, i) => requests(world, [client]) - before[i]!);
-      const ofQueue = (ofMany! - ofFew!) / 30;
-      return (1_000 * ofQueue + 20 * ofOther!) / 600;
-    };
+it('20 processes that wait for 1,000 idle queues of 10,000 tenants send less than ten requests a second', async () => {
+  await using world = await World.open({ trace: false });
+  // Who came first to a queue looks after it. So `few` and `many` tell what a queue costs, and `other` what one more process does.
+  const clients = [await world.client(), await world.client(), await world.client()] as const;
+  const [few, many, other] = clients;
+  const queues = Array.from({ length: 40 }, (_, i) => `q/${i}`);
+  const stop = new AbortController();
+  const counts = [work(few, queues.slice(0, 5), stop.signal), work(many, queues.slice(5), stop.signal)];
+  await world.advance(1_000);
+  counts.push(work(other, queues, stop.signal));
+  await world.advance(1_000);
+  const producer = await world.client();
+  const jobs = Array.from({ length: 10 }, (_, tenant) => ({ value: 'x', group: `tenant/${tenant}` }));
+  for (const name of queues) await producer.queue(name).enqueueAll(jobs);
+  await world.advance(120_000);
+  expect(counts.reduce((sum, { done }) => sum + done, 0)).toBe(400);
+  const requestsASecond = async (): Promise<number> => {
+    const before = clients.map((client) => requests(world, [client]));
+    await world.advance(600_000);
+    const [ofFew, ofMany, ofOther] = clients.map((client, i) => requests(world, [client]) - before[i]!);
+    const ofQueue = (ofMany! - ofFew!) / 30;
+    return (1_000 * ofQueue + 20 * ofOther!) / 600;
+  };
 
-    expect(await requestsASecond()).toBeLessThan(10);
-    await world.advance(1_200_000);
-    expect(await requestsASecond()).toBeLessThan(10);
+  expect(await requestsASecond()).toBeLessThan(10);
+  await world.advance(1_200_000);
+  expect(await requestsASecond()).toBeLessThan(10);
 
-    stop.abort();
-    await world.settle();
-  },
-);
+  stop.abort();
+  await world.settle();
+});
 
 it('who waits for a job asks no more once others have had the first one #queue-10', async () => {
   await using world = await World.open({ trace: false });

@@ -1,6 +1,9 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Queue } from '../../src/index.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
+
+useVirtualClock();
 
 /** Counts the timers that are set from here on and keep this process alive. Not those of the test runner, which come and go. */
 function countTimers(): () => number {

@@ -29,11 +29,11 @@ const handler = `
 const worker = `
   import { pathToFileURL } from 'node:url';
   import { connect } from 'conclave';
-  const { ETCD, QUEUE, HANDLER, OPTIONS } = process.env;
+  const { ETCD, QUEUE, HANDLER, OPTIONS, TTL_MS } = process.env;
   const stop = new AbortController();
   process.stdin.on('end', () => process.exit(1)).resume().unref(); // if the test is killed
   process.on('SIGINT', () => stop.abort());
-  connect({ endpoints: [ETCD], sessionTtlMs: 5_000 }).then(async (conclave) => {
+  connect({ endpoints: [ETCD], sessionTtlMs: Number(TTL_MS) }).then(async (conclave) => {
     await conclave.queue(QUEUE).work(pathToFileURL(HANDLER), { signal: stop.signal, ...JSON.parse(OPTIONS) });
     await conclave.close();
   });`;
@@ -58,7 +58,13 @@ afterAll(async () => {
 });
 
 /** A worker with the packed package, on a queue of its own, in a process group of its own. */
-function start({ args = ['worker.mjs'], cwd = consumer.folder, module = 'handler.mjs', options = {} } = {}) {
+function start({
+  args = ['worker.mjs'],
+  cwd = consumer.folder,
+  module = 'handler.mjs',
+  options = {},
+  ttlMs = 60_000,
+} = {}) {
   const name = `q${queues++}`;
   const env = {
     ...process.env,
@@ -66,6 +72,7 @@ function start({ args = ['worker.mjs'], cwd = consumer.folder, module = 'handler
     QUEUE: name,
     HANDLER: module,
     OPTIONS: JSON.stringify(options),
+    TTL_MS: String(ttlMs),
   };
   const parent = spawn(process.execPath, args, {
     cwd,
@@ -92,14 +99,14 @@ it('the program of the manual prints what it says', async () => {
 });
 
 it('a handler that computes for longer than the TTL keeps its job', async () => {
-  expect(await start().endOf('compute')).toMatchObject({ result: { attempt: 1 } });
+  expect(await start({ ttlMs: 5_000 }).endOf('compute')).toMatchObject({ result: { attempt: 1 } });
 });
 
 // guarantees.md: handler-process-exits
 it.each(['SIGKILL', 'SIGSTOP'] as const)(
   'a handler in an endless loop ends when its parent gets %s',
   async (signal) => {
-    const { parent, queue } = start();
+    const { parent, queue } = start({ ttlMs: 5_000 });
     await queue.enqueue('spin');
     const child = await progressOf<number>(queue);
     expect(isRunning(child)).toBe(true);

@@ -57,30 +57,26 @@ async function expectDone(world: World, worker: Conclave, done: readonly string[
 }
 
 // guarantees.md: job-dependencies
-it(
-  'jobs that wait for others begin, whenever who looks after the queue crashes #queue-39',
-  { timeout: 60_000 },
-  async () => {
-    let steps = 0;
-    for (let nth = 1; nth <= steps + 1; nth++) {
-      await using world = await World.open({ seed: nth, trace: false });
-      const { keeper, worker } = await opened(world);
-      let seen = 0;
-      const isNth = (request: Txn): boolean => {
-        if (!(isNote(request) || isRelease(request) || isLook(request)) || ++seen !== nth) return false;
-        // Half of them before it is executed, half of them after.
-        if (nth % 2 === 0) world.crash(keeper);
-        else queueMicrotask(() => world.crash(keeper));
-        return true;
-      };
-      world.delayReply(keeper, { method: 'txn', where: isNth, ms: 1 });
-      const done = await play(world, worker, 60_000);
-      if (seen >= nth) steps = nth;
-      await expectDone(world, worker, done);
-    }
-    expect(steps).toBeGreaterThan(10);
-  },
-);
+it('jobs that wait for others begin, whenever who looks after the queue crashes #queue-39', async () => {
+  let steps = 0;
+  for (let nth = 1; nth <= steps + 1; nth++) {
+    await using world = await World.open({ seed: nth, trace: false });
+    const { keeper, worker } = await opened(world);
+    let seen = 0;
+    const isNth = (request: Txn): boolean => {
+      if (!(isNote(request) || isRelease(request) || isLook(request)) || ++seen !== nth) return false;
+      // Half of them before it is executed, half of them after.
+      if (nth % 2 === 0) world.crash(keeper);
+      else queueMicrotask(() => world.crash(keeper));
+      return true;
+    };
+    world.delayReply(keeper, { method: 'txn', where: isNth, ms: 1 });
+    const done = await play(world, worker, 60_000);
+    if (seen >= nth) steps = nth;
+    await expectDone(world, worker, done);
+  }
+  expect(steps).toBeGreaterThan(10);
+});
 
 describe.each([
   ['the note that a job has ended', isNote],

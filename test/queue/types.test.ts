@@ -12,6 +12,7 @@ import {
   type Queue,
   type StandardSchema,
 } from '../../src/index.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
 
 // Most of it is tested by the compiler: `npm run check`.
 
@@ -24,6 +25,8 @@ interface Mail {
 declare enum Colour {
   red = 'red',
 }
+
+useVirtualClock();
 
 const lengths = z.string().transform((text) => text.length);
 let conclave: Conclave;

@@ -491,15 +491,16 @@ export function storeContract(start: () => Promise<Backend>): void {
       await store.lease.revoke(id);
     });
 
-    it('are kept alive past their time, and end when nobody does', { timeout: 60_000 }, async () => {
-      const kept = await store.lease.grant({ ttlSeconds: 2 });
-      const left = await store.lease.grant({ ttlSeconds: 2 });
+    it('are kept alive past their time, and end when nobody does', async () => {
+      const ttlSeconds = 6; // outlasts a stall of this process
+      const kept = await store.lease.grant({ ttlSeconds });
+      const left = await store.lease.grant({ ttlSeconds });
       await store.put(at('kept'), '', { lease: kept.id });
       const { header } = await store.put(at('left'), '', { lease: left.id });
-      const renewals = store.lease.keepAlive(kept.id, { ttlSeconds: 2 });
+      const renewals = store.lease.keepAlive(kept.id, { ttlSeconds });
       await renewals.next();
       const keeping = (async () => {
-        for await (const renewal of renewals) expect(renewal.ttlSeconds).toBe(2);
+        for await (const renewal of renewals) expect(renewal.ttlSeconds).toBe(ttlSeconds);
       })();
       for await (const notice of store.watch(at('left'), { startRevision: header.revision + 1n })) {
         if (notice.kind === 'events') break;
@@ -633,7 +634,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(story(eventsOf(notices))).toEqual(['b=3']);
     });
 
-    it('give signs of life on request', { timeout: 30_000 }, async () => {
+    it('give signs of life on request', async () => {
       const notices = await read({ progress: true }, (all) => all.some(({ kind }) => kind === 'progress'));
       expect(notices.map(({ kind }) => kind)).toEqual(['created', 'progress']);
     });
@@ -668,7 +669,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       await watch.return();
     });
 
-    it('lose nothing to a reader who is slower than the writer', { timeout: 60_000 }, async () => {
+    it('lose nothing to a reader who is slower than the writer', async () => {
       const writes = 1_500; // more than are kept for a slow reader
       const seenValues: number[] = [];
       const watch = store.watch(at('n'));

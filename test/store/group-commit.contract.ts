@@ -91,7 +91,7 @@ export function groupCommitContract(start: () => Promise<Backend>, numRuns: numb
     });
     await fc.assert(property, { seed: 1, numRuns });
     expect(members, 'transactions that shared a commit').toBeGreaterThan(2 * numRuns);
-  }, 60_000);
+  });
 }
 
 /** Nothing for what the store refuses for a fault of its own, which must harm no other. */

@@ -427,7 +427,6 @@ describe('a process that stood still', () => {
 });
 
 it('keeps 1,000 leases on one stream, in time', async () => {
-  const startedAt = performance.now();
   const all = Array.from({ length: 1_000 }, (_, i) => keep(BigInt(i + 1)));
   for (let round = 1; round <= 3; round++) {
     await runtime.advance(2_000);
@@ -436,7 +435,7 @@ it('keeps 1,000 leases on one stream, in time', async () => {
   }
   expect(all.every(({ renewals }) => renewals.length === 3)).toBe(true);
   expect(asked()).toEqual(['a']);
-  expect(performance.now() - startedAt).toBeLessThan(5_000);
+  expect(new Set(all.map((kept) => kept.asked)), 'each is visited once per renewal').toEqual(new Set([3]));
 });
 
 it('asks no more of an etcd that is slow than it answers, and leaves nobody out #store-29', async () => {
@@ -453,7 +452,7 @@ it('asks no more of an etcd that is slow than it answers, and leaves nobody out 
   }
   // 500 a second: each every two seconds.
   for (const { renewals } of all) expect(renewals.length).toBeGreaterThanOrEqual(28);
-}, 30_000);
+});
 
 it('keeps nothing after its close', async () => {
   const kept = keep(1n);

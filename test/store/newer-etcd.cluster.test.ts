@@ -3,6 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { connect, prefix } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
+import { nextRenewal } from './next-renewal.js';
 
 /** What etcd does since 3.4.38, 3.5.22 and 3.6.2 at the latest; the etcd of the other tests is older. */
 describe.each(['3.5', '3.6'] as const)('etcd %s', (version) => {
@@ -12,7 +13,7 @@ describe.each(['3.5', '3.6'] as const)('etcd %s', (version) => {
 
   beforeAll(async () => {
     cluster = await Cluster.start({ version });
-  }, 60_000);
+  });
 
   beforeEach(() => {
     retries = [];
@@ -54,15 +55,15 @@ describe.each(['3.5', '3.6'] as const)('etcd %s', (version) => {
     await auth.enable();
     try {
       const login = { username: 'app', password: 'secret' };
-      await using conclave = await connect({ endpoints, ...login, sessionTtlMs: 2_000 });
+      await using conclave = await connect({ endpoints, ...login, sessionTtlMs: 9_000 });
       await using hold = await conclave.mutex('m').acquire();
       const renewals = conclave.store.lease.keepAlive(id);
       await expect(renewals.next()).rejects.toMatchObject({ code: 'AUTH' });
-      await delay(3_000); // longer than the lock would last if nobody renewed it
+      await nextRenewal();
       expect([hold.isHeld(), retries]).toEqual([true, []]);
     } finally {
       await using root = await connect({ endpoints, username: 'root', password: 'secret' });
       await root.store.auth.disable();
     }
-  }, 30_000);
+  });
 });

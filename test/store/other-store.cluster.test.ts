@@ -5,15 +5,18 @@ import { connect, isConclaveError, prefix } from '../../src/index.js';
 import { throughTheLog } from '../../src/store/proof.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { etcdVersions, nameOf, skipWithout } from '../support/rig/etcd-version.js';
+import { guardMs, patience } from '../support/rig/patience.js';
+import { nextRenewal } from './next-renewal.js';
 
-const sessionTtlMs = 2_000;
+/** The tests wait for a renewal, which comes after a third of it. */
+const sessionTtlMs = 9_000;
 
 describe.each(etcdVersions.map((version) => ({ version, name: nameOf(version) })))('$name', ({ version }) => {
   let cluster: Cluster | undefined;
   beforeEach(skipWithout(version));
   beforeEach(async () => {
     cluster = await Cluster.start({ version });
-  }, 60_000);
+  });
   afterEach(() => cluster?.dispose());
 
   it.each(['empty', 'restored'])(
@@ -40,13 +43,12 @@ describe.each(etcdVersions.map((version) => ({ version, name: nameOf(version) })
       await cluster!.restart(0);
 
       expect(isConclaveError(await watched, 'COMPACTED'), 'a watch says so').toBe(true);
-      await vi.waitUntil(() => lost.signal.aborted, { timeout: 10_000 });
-      const held = await lock.acquire({ timeoutMs: 10_000 });
-      await new Promise((resolve) => setTimeout(resolve, 2 * sessionTtlMs));
+      await vi.waitUntil(() => lost.signal.aborted, patience);
+      const held = await lock.acquire({ timeoutMs: guardMs });
+      await nextRenewal();
       expect(held.isHeld()).toBe(true);
       await held.release();
     },
-    60_000,
   );
 
   it('takes a transaction of nothing through its log, whoever asks', async () => {
@@ -78,7 +80,7 @@ describe('one address for several members', () => {
   let clusters: readonly Cluster[];
   beforeEach(async () => {
     clusters = await Promise.all([Cluster.start({ members: 3 }), Cluster.start()]);
-  }, 60_000);
+  });
   afterEach(async () => {
     balancer.close();
     for (const cluster of clusters) await cluster.dispose();
@@ -105,5 +107,5 @@ describe('one address for several members', () => {
     await conclave.store.get('k');
     await conclave.store.put('k', 'v');
     expect(connections).toBe(2);
-  }, 60_000);
+  });
 });

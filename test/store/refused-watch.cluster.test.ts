@@ -29,7 +29,7 @@ it('ends a watch that etcd refuses, and only that', async () => {
   } finally {
     await store.close();
   }
-}, 30_000);
+});
 
 it('refuses a wrong password at once, to calls and to watches', async () => {
   await using cluster = await Cluster.start({ rootPassword: 'secret' });
@@ -50,4 +50,4 @@ it('refuses a wrong password at once, to calls and to watches', async () => {
   } finally {
     await store.close();
   }
-}, 30_000);
+});

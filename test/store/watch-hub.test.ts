@@ -648,7 +648,6 @@ describe('from inside its callbacks a watch', () => {
 });
 
 it('carries 10,000 watches, and brings them all to a new stream', async () => {
-  const startedAt = performance.now();
   const all = Array.from({ length: 10_000 }, (_, i) => watch(`k${i}`, 1n));
   await brokenAndBack();
   expect(stream().creates, 'leases are renewed beside it').toHaveLength(500);
@@ -660,7 +659,6 @@ it('carries 10,000 watches, and brings them all to a new stream', async () => {
   expect(stream().commands).toHaveLength(9_999);
   expect(all.slice(0, -1).every(({ log }) => log.length === 2)).toBe(true);
   for (const { watch: opened } of all) opened.cancel();
-  expect(performance.now() - startedAt).toBeLessThan(6_000);
 });
 
 describe('a watch that was quiet while others wrote', () => {

@@ -9,6 +9,10 @@ vi.mock('node:fs', async (importOriginal) => {
   const original = await importOriginal<typeof fs>();
   return { ...original, writeSync: vi.fn(original.writeSync), renameSync: vi.fn(original.renameSync) };
 });
+// The real lock is a socket.
+vi.mock('../../../src/server/data/file-lock.js', () => ({
+  lockFile: async () => ({ close: (done?: () => void) => done?.() }),
+}));
 const original = await vi.importActual<typeof fs>('node:fs');
 const writeSync = vi.mocked(fs.writeSync);
 

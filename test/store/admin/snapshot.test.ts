@@ -9,8 +9,7 @@ import { UnavailableError } from '../../../src/base/errors.js';
 import type { SnapshotPiece } from '../../../src/store/admin/admin-calls.js';
 import { Store } from '../../../src/store/store.js';
 import { TransportError } from '../../../src/store/transport.js';
-import { eventually } from '../../support/eventually.js';
-import { ManualRuntime } from '../manual-runtime.js';
+import { ManualRuntime, settled } from '../manual-runtime.js';
 import { ScriptedTransport } from '../scripted-transport.js';
 
 const database = randomBytes(8 * 512);
@@ -119,7 +118,9 @@ describe('a snapshot', () => {
     let pieceCount = 0;
     const saving = storeOver(source, 'a').maintenance.snapshot(path, { onProgress: () => pieceCount++ });
     saving.catch(() => {});
-    await eventually(() => expect([pieceCount, runtime.pendingTimers]).toEqual([1, 1]));
+    while (pieceCount === 0) await settled();
+    await settled();
+    expect(runtime.pendingTimers).toBe(1);
     await runtime.advance(30_000);
     await expect(saving).rejects.toThrow(/nothing came for 30000 ms/);
     expect(files()).toEqual([]);
@@ -136,7 +137,9 @@ describe('a snapshot', () => {
     const options = { timeoutMs: 100, onProgress: () => (pieceCount += 1) };
     const saving = storeOver(source, 'a').maintenance.snapshot(path, options);
     saving.catch(() => {});
-    await eventually(() => expect([pieceCount, runtime.pendingTimers]).toEqual([1, 2]));
+    while (pieceCount === 0) await settled();
+    await settled();
+    expect(runtime.pendingTimers).toBe(2);
     await runtime.advance(100);
     await expect(saving).rejects.toBeInstanceOf(UnavailableError);
   });

@@ -33,9 +33,8 @@ it('timers run beside a loop of attempts that are refused in this process #memor
   const hold = await mutex.acquire();
   let isReleased = false;
   setTimeout(() => void hold.release().then(() => (isReleased = true)), 20);
-  const end = performance.now() + 5_000;
 
-  while (performance.now() < end && !(await mutex.tryAcquire()));
+  for (let i = 0; i < 1_000 && !(await mutex.tryAcquire()); i++) computing(1);
 
   expect(isReleased).toBe(true);
 });
@@ -46,8 +45,10 @@ it('timers run beside a callback that gets what it holds once more, again and ag
   const ticksInside = await mutex.run(async () => {
     let ticks = 0;
     const clock = setInterval(() => ticks++, 1);
-    const end = performance.now() + 5_000;
-    while (ticks < 3 && performance.now() < end) await (await mutex.acquire()).release();
+    for (let i = 0; i < 1_000 && ticks < 3; i++) {
+      await (await mutex.acquire()).release();
+      computing(1);
+    }
     clearInterval(clock);
     return ticks;
   });

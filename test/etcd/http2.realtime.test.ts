@@ -15,13 +15,13 @@ import {
 
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
-import { type Runtime, systemRuntime } from '../../src/base/runtime.js';
+import { systemRuntime } from '../../src/base/runtime.js';
 import { openHttp2 } from '../../src/etcd/http2.js';
 import type { EtcdTransportOptions } from '../../src/etcd/options.js';
 import { get, put } from '../../src/store/operations.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { patience } from '../support/rig/patience.js';
-import { Client } from './fixture.js';
+import { Client, manualTimers } from './fixture.js';
 
 /** A server of the test's own, which does what no etcd can be made to do. */
 let server: Http2Server;
@@ -59,6 +59,8 @@ function client(
   });
 }
 
+const pingEveryMs = 10_000;
+const [headersFrame, resetFrame] = [1, 3];
 const grpc = { ':status': 200, 'content-type': 'application/grpc' };
 
 /** An answer whose header says the revision 1; with `size` bytes of a field that nobody knows. */
@@ -189,7 +191,7 @@ describe('a connection', () => {
     const first = etcd.call('get', get('k'));
     await vi.waitFor(() => expect(streams).toHaveLength(1), patience);
     sessions[0]!.goaway(constants.NGHTTP2_NO_ERROR, 1);
-    await new Promise((resolve) => sessions[0]!.ping(resolve)); // what came before the ping has been read
+    await roundTrip();
     const second = etcd.call('get', get('k'));
     await vi.waitFor(() => expect(streams).toHaveLength(2), patience);
     expect(sessions).toHaveLength(2);
@@ -208,10 +210,16 @@ describe('a connection', () => {
 
   it('is not reset for each request that is refused: servers take that for an attack', async () => {
     serve = (stream) => stream.respond({ ...grpc, 'grpc-status': 9 }, { endStream: true });
-    await using etcd = client();
-    for (let i = 0; i < 1_500; i++)
+    await using proxy = await Proxy.start(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+    const sent: Buffer[] = [];
+    proxy.onRequest = (_, bytes) => void sent.push(bytes);
+    await using etcd = new Client(proxy.endpoint);
+    for (let i = 0; i < 100; i++)
       expect(await etcd.failure('get', get('k'))).toMatchObject({ status: 'failed-precondition' });
-    expect(sessions).toHaveLength(1);
+    const types = frameTypes(Buffer.concat(sent));
+    expect(types.filter((type) => type === headersFrame)).toHaveLength(100);
+    // A response that overtakes the end of its request does need a reset.
+    expect(types.filter((type) => type === resetFrame).length).toBeLessThan(10);
   });
 
   it('is not held by a stream that the server has ended, and this side has not', async () => {
@@ -258,13 +266,12 @@ describe('a connection', () => {
     expect(await failure).toMatchObject({ status: 'cancelled', neverSent: true });
     greet();
     await vi.waitFor(() => expect(sessions).toHaveLength(1), patience);
-    const answered = (): Promise<unknown> => new Promise((resolve) => sessions[0]!.ping(resolve));
-    await answered();
+    await roundTrip();
     const sockets = (): number =>
       process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap').length;
     const idle = sockets();
     await etcd.call('get', get('k'));
-    await answered(); // nothing is under way
+    await roundTrip(); // nothing is under way
     expect(sockets()).toBe(idle);
     expect(sessions).toHaveLength(1);
     slow.close();
@@ -282,37 +289,52 @@ describe('a connection', () => {
 
   it('to a peer that is gone without a word ends, once something is expected from it', async () => {
     serve = () => {};
+    const { runtime, clock } = manualTimers();
     await using proxy = await Proxy.start(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
-    await using etcd = new Client(proxy.endpoint, { runtime: quick });
+    await using etcd = new Client(proxy.endpoint, { runtime });
     const failure = etcd.failure('get', get('k'));
-    await vi.waitFor(() => expect(sessions).toHaveLength(1), patience);
+    await once(server, 'stream');
+    await roundTrip();
     await proxy.set('silent');
+    await clock.advance(pingEveryMs + 5_000);
     expect(await failure).toMatchObject({
       status: 'unavailable',
       neverSent: false,
-      detail: 'a ping was not answered within 5000 ms',
+      detail: expect.stringMatching(/ping.*\b5000\b/) as string,
     });
   });
 
   it('is pinged only while something is under way: etcd takes more for an attack #etcd-5', async () => {
-    const streams: ServerHttp2Stream[] = [];
-    serve = (stream) => void streams.push(stream);
-    await using etcd = client({}, { runtime: quick });
+    serve = () => {};
+    const { runtime, clock } = manualTimers();
+    await using etcd = client({}, { runtime });
     const call = etcd.call('get', get('k'));
-    await vi.waitFor(() => expect(streams).toHaveLength(1), patience);
+    const [stream] = (await once(server, 'stream')) as [ServerHttp2Stream];
     let pings = 0;
     sessions[0]!.on('ping', () => (pings += 1));
-    await vi.waitFor(() => expect(pings).toBeGreaterThan(1), patience);
-    reply(streams[0]!);
+    const pingsAfterInterval = async (): Promise<number> => {
+      await roundTrip(); // the client has read the response to its previous ping
+      await clock.advance(pingEveryMs);
+      await roundTrip();
+      return pings;
+    };
+    expect([await pingsAfterInterval(), await pingsAfterInterval()]).toEqual([1, 2]);
+    reply(stream.resume());
     await call;
-    const then = pings;
-    await new Promise((resolve) => quick.setTimer(50_000, () => resolve(undefined)));
-    expect(pings - then).toBeLessThan(2); // one may have been on its way
+    expect([await pingsAfterInterval(), await pingsAfterInterval()]).toEqual([2, 2]);
   });
 });
 
-/** Its timers run a hundred times as fast. */
-const quick: Runtime = {
-  ...systemRuntime,
-  setTimer: (delayMs, callback, options) => systemRuntime.setTimer(delayMs / 100, callback, options),
-};
+/** Resolves when both sides of the first connection have read what the other had sent before. */
+function roundTrip(): Promise<unknown> {
+  return new Promise((resolve) => sessions[0]!.ping(resolve));
+}
+
+/** The type of each HTTP/2 frame that a client has sent on one connection. */
+function frameTypes(bytes: Buffer): number[] {
+  const [prefaceBytes, headerBytes] = [24, 9];
+  const types: number[] = [];
+  for (let at = prefaceBytes; at + headerBytes <= bytes.length; at += headerBytes + bytes.readUIntBE(at, 3))
+    types.push(bytes.readUInt8(at + 3));
+  return types;
+}

@@ -127,8 +127,6 @@ it('has the pages that probes look at', async () => {
 async function placesBelow(prefix: string, count: number): Promise<void> {
   const key = base64(prefix);
   await expect
-    .poll(() => post('/v3/kv/range', { key, range_end: base64(prefix.replace('/', '0')) }), {
-      timeout: 10_000,
-    })
+    .poll(() => post('/v3/kv/range', { key, range_end: base64(prefix.replace('/', '0')) }))
     .toMatchObject({ count: String(count) });
 }

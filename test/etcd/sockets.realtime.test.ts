@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { get } from '../../src/store/operations.js';
 import type { TransportError } from '../../src/store/transport.js';
-import { patience } from '../support/rig/patience.js';
+import { guardMs, patience } from '../support/rig/patience.js';
 import { Client, errorOf } from './fixture.js';
 
 /** What the other side does with a connection. */
@@ -92,7 +92,7 @@ it('a dial that failed when nobody waited for it any more costs the next call no
 });
 
 describe('no connection of grpc-js is left, which administers', () => {
-  const status = (client: Client, signal = AbortSignal.timeout(10_000)): Promise<TransportError> =>
+  const status = (client: Client, signal = AbortSignal.timeout(guardMs)): Promise<TransportError> =>
     errorOf(
       client.transport.admin.unary(
         client.endpoint,

@@ -22,7 +22,7 @@ afterAll(async () => {
   await server.close();
 });
 
-const options = { signal: AbortSignal.timeout(30_000), requireLeader: true };
+const options = { signal: new AbortController().signal, requireLeader: true };
 
 it.each([
   [1.6, 'invalid-argument', 'etcdserver: request is too large'],

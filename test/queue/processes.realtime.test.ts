@@ -1,0 +1,333 @@
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { afterAll, describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
+import { z } from 'zod';
+import { systemRuntime } from '../../src/base/runtime.js';
+import {
+  connect,
+  type Delivery,
+  FailJob,
+  type ProcessHandler,
+  type ProcessWorkOptions,
+  type QueueOptions,
+} from '../../src/index.js';
+import { Pool } from '../../src/queue/processes/pool.js';
+import { VirtualClock } from '../../src/testing/index.js';
+import { programFolder } from '../project/program.js';
+import { isRunning, patiently, progressOf, untilGone } from './processes.js';
+
+const folder = programFolder();
+let modules = 0;
+let stores = 0;
+afterAll(() => rmSync(folder, { recursive: true }));
+
+function moduleOf(code: string, extension = 'mjs'): URL {
+  const path = join(folder, `handler #${modules++}.${extension}`);
+  writeFileSync(path, code);
+  return pathToFileURL(path);
+}
+
+/** Each job is the body of its own handler. */
+const interpreter = `export default (delivery) => eval('(async () => {' + delivery.value + '})()');`;
+const spin = 'delivery.progress(process.pid); while (true);';
+const pid = 'return process.pid';
+
+async function start(
+  options: ProcessWorkOptions = {},
+  module = moduleOf(interpreter),
+  { sessionTtlMs = 60_000, ...queueOptions }: QueueOptions & { sessionTtlMs?: number } = {},
+) {
+  const address = `memory:processes-${stores++}`;
+  const conclave = await connect({ endpoints: address, sessionTtlMs });
+  const queue = conclave.queue('q', { attempts: 1, backoff: { minMs: 1 }, ...queueOptions });
+  const stop = new AbortController();
+  const errors: unknown[] = [];
+  const working = queue.work(module, {
+    signal: stop.signal,
+    onError: (error) => errors.push(error),
+    ...options,
+  });
+  const ended = working.catch(() => {});
+  onTestFinished(async () => {
+    await conclave.close({ drainTimeoutMs: 0 });
+    await ended;
+  });
+  let jobs = 0;
+  const run = async (code: string, attempts = 1): Promise<unknown> => {
+    const { id } = await queue.enqueue(code, { id: `job ${jobs++}`, attempts });
+    const end = await queue.waitFor(id);
+    return end.state === 'completed' ? end.result : end;
+  };
+  /** Resolves with the first progress of the job `long`. */
+  const begin = async (code: string): Promise<number> => {
+    await queue.enqueue(code, { id: 'long' });
+    return progressOf<number>(queue);
+  };
+  return { conclave, address, queue, stop, errors, working, module, run, begin };
+}
+
+describe('a handler in a process of its own', () => {
+  it('gets its job, and commits under it', async () => {
+    const { run, conclave } = await start();
+    const facts =
+      'const d = delivery; return [d.id, d.attempt, typeof d.fencingToken, d.enqueuedAt instanceof Date, d.guard().length > 0]';
+    expect(await run(facts)).toEqual(['job 0', 1, 'bigint', true, true]);
+    expect(await run(`process.send('ready'); return [typeof require, typeof module]`)).toEqual([
+      'undefined',
+      'undefined',
+    ]);
+    expect(
+      await run(`return (await delivery.commit([(await import('conclave')).put('k', 'v')])).succeeded`),
+    ).toBe(true);
+    expect((await conclave.store.get('k')).kvs).toHaveLength(1);
+    expectTypeOf<ProcessHandler<string>>().toExtend<(delivery: Delivery<string>) => unknown>();
+  });
+
+  it('ends its jobs as the same handler does in this process', async () => {
+    const module = moduleOf(interpreter);
+    const inProcess = (delivery: Delivery): unknown => eval(`(async () => {${String(delivery.value)}})()`);
+    const [there, here] = [await start({}, module), await start({}, inProcess as never)];
+    for (const code of [
+      'return { at: new Date(0), url: new URL("file:///a"), f() {} }',
+      'return 1n',
+      'return () => {}',
+      'return "x".repeat(1e6)',
+      'throw new RangeError("too " + delivery.attempt)',
+      'throw { status: 503 }',
+      'throw undefined',
+      'void delivery.ack(1); return 2',
+      'await delivery.ack(1); await delivery.fail("late")',
+      'await delivery.fail(new Error("no " + delivery.attempt))',
+      'await delivery.retry({ delayMs: 0, error: "busy " + delivery.attempt })',
+      'await delivery.retry({ delay: 0 })',
+      'await delivery.postpone({ delayMs: -1 })',
+      'if (globalThis.postponed = !globalThis.postponed) await delivery.postpone({ delayMs: 1 }); return delivery.attempt',
+      'if (globalThis.released = !globalThis.released) await delivery.release(); return delivery.attempt',
+      'await delivery.progress(1n)',
+      'const first = await delivery.step("s", () => delivery.attempt); if (delivery.attempt === 1) throw 1; return first',
+      'return Promise.all([delivery.step("s", () => delivery.step("inner", () => 1)), delivery.step("s", () => 2)])',
+      'const own = new Error(); return delivery.step("s", () => { throw own; }).catch((error) => error === own)',
+      'await delivery.step("s", () => 1n)',
+      'await delivery.step("s")',
+      'return 0',
+    ])
+      expect(await there.run(code, 2), code).toEqual(await here.run(code, 2));
+    expect(there.errors.map(String).sort()).toEqual(here.errors.map(String).sort());
+  });
+
+  it('fails for good by FailJob, with its stack and its cause', async () => {
+    const module = moduleOf(`import { FailJob } from 'conclave';
+      export default function resize() { throw new FailJob(Object.assign(new TypeError('no image'), { code: 7 })); }`);
+    const { run, errors } = await start({}, module);
+    expect(await run('', 5)).toMatchObject({ state: 'dead', error: 'FailJob: TypeError: no image' });
+    await expect.poll(() => errors, patiently).toEqual([expect.any(FailJob)]);
+    expect((errors[0] as Error).stack).toContain(`resize (${module.href}:2:`);
+    expect(errors[0]).toMatchObject({ cause: { name: 'TypeError', code: 7 } });
+  });
+
+  it('may report progress faster than the store takes it, and the latest counts', async () => {
+    const { queue, begin, conclave } = await start();
+    await begin('for (let n = 1; n <= 5_000; n++) delivery.progress(n); await new Promise(() => {})');
+    await expect.poll(() => progressOf(queue), patiently).toBe(5_000);
+    expect((await conclave.store.get('any')).header.revision).toBeLessThan(1_000);
+  });
+
+  it('cannot settle the next job by an earlier delivery, nor put next jobs', async () => {
+    const { run } = await start();
+    await run('globalThis.earlier = delivery');
+    expect(await run('return earlier.fail("late").catch((error) => error.code)')).toBe('HOLD_LOST');
+    expect(await run('return delivery.ack(1, { next: [] }).catch(String)')).toContain('use enqueueFlow');
+  });
+
+  it('gets what the schema has made of the value, if that is data', async () => {
+    const schema = z.string().transform((text) => (text === 'date' ? new Date(5) : () => {}));
+    const { run } = await start({}, moduleOf('export default ({ value }) => value.getTime()'), { schema });
+    expect(JSON.stringify(await run('function'))).toContain('only data can go');
+    expect(await run('date')).toBe(5);
+  });
+
+  it.each(['module.exports = () => 7', 'exports.__esModule = true; exports.default = () => 7'])(
+    'may be CommonJS: %s',
+    async (code) => {
+      const { run } = await start({}, moduleOf(code, 'cjs'));
+      expect(await run('')).toBe(7);
+    },
+  );
+});
+
+describe('the process of a handler', () => {
+  it('is used again, and is gone when work has ended', async () => {
+    const { run, stop, working } = await start({ concurrency: 2 });
+    const pids = new Set((await Promise.all(Array.from({ length: 30 }, () => run(pid)))) as number[]);
+    expect(pids.size).toBeLessThanOrEqual(2);
+    stop.abort();
+    await working;
+    expect([...pids].filter(isRunning)).toEqual([]);
+  });
+
+  // guarantees.md: handler-process-exits
+  it('is killed when its job has taken too long', async () => {
+    const { queue, run } = await start({ drainTimeoutMs: Infinity });
+    const first = (await run(pid)) as number;
+    await queue.enqueue(spin, { id: 'long', timeoutMs: 20 });
+    expect(JSON.stringify(await queue.waitFor('long'))).toContain('timeoutMs of 20');
+    expect(await run('return 1')).toBe(1);
+    expect(isRunning(first)).toBe(false);
+  });
+
+  // guarantees.md: handler-process-exits
+  it('is killed when that time is over, also if it has settled its job before', async () => {
+    const { queue, run, errors } = await start({ drainTimeoutMs: Infinity });
+    const first = (await run(pid)) as number;
+    const clock = vi.spyOn(systemRuntime, 'setTimer');
+    onTestFinished(() => clock.mockRestore());
+    const timeoutMs = 123_456;
+    await queue.enqueue('await delivery.ack(); while (true);', { id: 'long', timeoutMs });
+    await queue.waitFor('long');
+    expect(isRunning(first)).toBe(true);
+
+    for (const [delayMs, onDue] of clock.mock.calls) if (delayMs === timeoutMs) onDue();
+
+    expect(await run('return 1')).toBe(1);
+    expect(isRunning(first)).toBe(false);
+    expect(errors.map(String)).toEqual([expect.stringContaining('had settled job "long"')]);
+    expect(await queue.waitFor('long')).toMatchObject({ state: 'completed' });
+  });
+
+  // guarantees.md: handler-process-exits
+  it('is killed when its job is lost, also after it was told to stop', async () => {
+    const { queue, begin, stop, working } = await start({ drainTimeoutMs: Infinity });
+    const child = await begin(spin);
+    stop.abort();
+    await queue.forceRelease('long');
+    await working;
+    expect(isRunning(child)).toBe(false);
+  });
+
+  it('kills itself at its deadline, however late it learns of it', async () => {
+    const child = await (await start({}, undefined, { sessionTtlMs: 6_000 })).begin(spin);
+    // As if this process stood still for a minute, each time that it has read the clock.
+    const clock = vi.spyOn(process.hrtime, 'bigint');
+    clock.mockReturnValue(process.hrtime.bigint() - 60_000_000_000n);
+    onTestFinished(() => clock.mockRestore());
+    await untilGone(child);
+  });
+
+  it('is warned of, once, if its module does not come to an end of loading', async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    onTestFinished(() => warn.mockRestore());
+    const clock = new VirtualClock();
+    const runtime = { ...systemRuntime, setTimer: clock.setTimer.bind(clock) };
+    const url = moduleOf('await new Promise(() => {});').href;
+    const pool = new Pool('queue "q": work', { runtime, url, execArgv: [], graceMs: 0 });
+    onTestFinished(() => pool.close());
+    void Promise.allSettled([1, 2].map(() => pool.take(new AbortController().signal)));
+
+    await clock.advance(29_999);
+    expect(warn).not.toHaveBeenCalled();
+    await clock.advance(1);
+    expect(warn.mock.calls).toEqual([
+      [expect.stringContaining(`30 s for ${url} to load`), 'ConclaveWarning'],
+    ]);
+  });
+
+  it('is killed, with what it has started, if it runs on when its job is cancelled', async () => {
+    const { queue, begin, run } = await start({ drainTimeoutMs: 10 });
+    const sleeper = await begin(
+      `delivery.progress((await import('node:child_process')).spawn('sleep', ['100']).pid); while (true);`,
+    );
+    await queue.cancel('long');
+    expect(await queue.waitFor('long')).toMatchObject({ state: 'cancelled' });
+    await untilGone(sleeper);
+    expect(await run('return 1')).toBe(1);
+  });
+
+  it('stays if it heeds the signal', async () => {
+    const { queue, begin, run } = await start({ drainTimeoutMs: Infinity });
+    const child = await begin(`delivery.progress(process.pid);
+      await new Promise((resolve) => (delivery.signal.onabort = resolve));
+      return [delivery.isCancelled, delivery.signal.reason.name]`);
+    await queue.cancel('long');
+    expect(await queue.waitFor('long')).toMatchObject({ result: [true, 'ReleaseRequest'] });
+    expect(await run(pid)).toBe(child);
+  });
+
+  it('is killed at the end of the drain, and its job is given back at no cost', async () => {
+    const { queue, begin, stop, working } = await start({ drainTimeoutMs: 10 });
+    const child = await begin(spin);
+    stop.abort();
+    await working;
+    expect(isRunning(child)).toBe(false);
+    expect((await queue.receive({ timeoutMs: 0 })).attempt).toBe(1);
+  });
+
+  it('is killed when the Conclave has closed', async () => {
+    const { conclave, begin, working } = await start({ drainTimeoutMs: Infinity });
+    const child = await begin(spin);
+    await conclave.close({ drainTimeoutMs: 0 });
+    await expect(working).rejects.toMatchObject({ code: 'CLOSED' });
+    expect(isRunning(child)).toBe(false);
+  });
+
+  it('is killed before that if the drain of work is shorter, and its job is given back at no cost', async () => {
+    const { conclave, address, begin } = await start({ drainTimeoutMs: 10 });
+    await using other = await connect(address);
+    await begin(spin);
+    await conclave.close({ drainTimeoutMs: 50_000 });
+    expect((await other.queue('q').receive({ timeoutMs: 0 })).attempt).toBe(1);
+  });
+
+  it('costs no attempt if it dies while there is no job', async () => {
+    const { run } = await start();
+    const first = (await run(pid)) as number;
+    process.kill(first, 'SIGKILL');
+    await vi.waitFor(() => expect(() => process.kill(first, 0)).toThrow(), patiently);
+    expect(await run('return delivery.attempt')).toBe(1);
+  });
+});
+
+describe('work rejects, and no attempt is spent,', () => {
+  it.each([
+    ['is missing', pathToFileURL(join(folder, 'missing.js')), 'Cannot find module'],
+    ['has no default export', moduleOf('export function resize() {}'), 'export default handler'],
+    ['throws', moduleOf('throw new Error("no GPU")'), 'no GPU'],
+    ['exits', moduleOf('process.exit(3)'), 'status 3'],
+    [
+      'works on itself',
+      moduleOf(
+        `import { connect } from 'conclave'; await (await connect('memory:')).queue('q').work(new URL(import.meta.url));`,
+      ),
+      'without end',
+    ],
+  ])('if the module %s', async (_, module, message) => {
+    await using conclave = await connect('memory:');
+    const queue = conclave.queue('q');
+    await queue.enqueue('x');
+    const { revision } = (await conclave.store.get('any')).header;
+    await expect(queue.work(module)).rejects.toThrow(message);
+    expect(await conclave.store.get('any')).toMatchObject({ header: { revision } });
+  });
+
+  it('if the module is gone when a process is replaced', async () => {
+    const { queue, run, module, working } = await start();
+    await run(pid);
+    rmSync(module);
+    await queue.enqueueAll([{ value: 'process.exit(1)' }, { value: pid }]);
+    await expect(working).rejects.toThrow('cannot load');
+    expect(await queue.receive()).toMatchObject({ value: pid, attempt: 1 });
+  });
+
+  it.each<[unknown, object, string]>([
+    ['./resize.js', {}, 'import.meta.url'],
+    [new URL('node:fs'), {}, 'URL of a file'],
+    [moduleOf(''), { concurrency: 0 }, 'concurrency'],
+    [moduleOf(''), { execArgs: [] }, 'execArgv'],
+    [moduleOf(''), { execArgv: '--inspect' }, 'must be a list'],
+    [moduleOf(''), { execArgv: ['tsx'] }, 'must be a list'],
+    [() => {}, { execArgv: [] }, 'unknown option'],
+  ])('for bad input %#', async (module, options, message) => {
+    const { working } = await start(options, module as URL);
+    await expect(working).rejects.toThrow(message);
+  });
+});
