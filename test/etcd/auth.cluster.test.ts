@@ -194,7 +194,7 @@ describe('a password that is not given', () => {
       () => expect(ends).toMatchObject([{ status: 'unavailable', neverSent: true }]),
       patience,
     );
-    expect(ends[0]!.detail).toContain('authentication took longer than 50 ms');
+    expect(ends[0]!.detail).toMatch(/authentication.*\b50\b/);
   });
 
   // operations.md: credentials

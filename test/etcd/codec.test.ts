@@ -311,6 +311,6 @@ describe('what is no answer', () => {
       writer.message(3, 0); // among the results of another one
     }
     const message = writer.takeFrame().subarray(framePrefixBytes);
-    expect(() => unaryRpcs.txn.read(message)).toThrow(/nested/);
+    expect(() => unaryRpcs.txn.read(message)).toThrow(MalformedMessage);
   });
 });

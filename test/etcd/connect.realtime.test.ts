@@ -7,17 +7,18 @@ import { afterAll, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../src/index.js';
 import { patience } from '../support/rig/patience.js';
 import { refusingEndpoint } from '../support/rig/ports.js';
+import { errorMatching } from '../support/error-matching.js';
 
 const pem = rootCertificates[0]!;
 const utf16 = Buffer.from(`\ufeff${pem}`, 'utf16le');
 
 it.each([
-  ['in UTF-16', utf16, 'is in UTF-16'],
-  ['in UTF-16, read as UTF-8', utf16.toString(), 'is in UTF-16'],
-  ['on one line of an env file', pem.replaceAll('\n', '\\n'), 'has a backslash and an n'],
+  ['in UTF-16', utf16, /tls.ca.*UTF-16/],
+  ['in UTF-16, read as UTF-8', utf16.toString(), /tls.ca.*UTF-16/],
+  ['on one line of an env file', pem.replaceAll('\n', '\\n'), /tls.ca.*(backslash|\\n)/],
 ])('connect({ tls: { ca } }) says what is wrong with a certificate %s', async (_, ca, cause) => {
   const endpoints = (await refusingEndpoint()).replace('http:', 'https:');
-  await expect(connect({ endpoints, tls: { ca } })).rejects.toThrow(`tls.ca ${cause}`);
+  await expect(connect({ endpoints, tls: { ca } })).rejects.toThrow(errorMatching(TypeError, cause));
 });
 
 describe.concurrent('connect explains why it cannot connect', () => {

@@ -82,7 +82,7 @@ describe('a request to another machine', () => {
     expect(await client.failure('get', get('k'))).toMatchObject({
       status: 'unavailable',
       neverSent: true,
-      detail: `no connection: the proxy 127.0.0.1:${port}, which http_proxy names, has answered with status 407`,
+      detail: expect.stringMatching(`^(?!.*secret).*127.0.0.1:${port}.*http_proxy.*407`) as string,
     });
   });
 

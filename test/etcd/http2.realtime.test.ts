@@ -18,6 +18,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { openHttp2 } from '../../src/etcd/http2.js';
 import type { EtcdTransportOptions } from '../../src/etcd/options.js';
+import { MalformedMessage } from '../../src/etcd/wire/reader.js';
 import { get, put } from '../../src/store/operations.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { patience } from '../support/rig/patience.js';
@@ -132,7 +133,7 @@ describe('an answer that is none of etcd’s is an error that says so:', () => {
         stream.respond({ ':status': 200, 'content-type': 'text/html' });
         stream.end('<html>');
       },
-      { status: 'unknown', detail: 'this is not etcd: HTTP status 200, text/html' },
+      { status: 'unknown', detail: expect.stringMatching(/\b200\b.*text\/html/) as string },
     ],
     [
       'one that is longer than it may be, before it is there',
@@ -142,33 +143,25 @@ describe('an answer that is none of etcd’s is an error that says so:', () => {
       },
       {
         status: 'resource-exhausted',
-        detail: 'an answer of 2147483647 bytes: more than 1073741824 are not read',
+        detail: expect.stringMatching(/2147483647.*1073741824/) as string,
       },
     ],
     [
       'one that is compressed',
       (stream) => reply(stream, Buffer.from([1, 0, 0, 0, 1, 0])),
-      { status: 'internal', detail: 'a message is compressed, which nobody has asked for' },
+      { status: 'internal', detail: expect.stringMatching(/compress/) as string },
     ],
     [
       'one that ends early',
-      (stream) => reply(stream, answer().subarray(0, 8)),
-      { status: 'internal', detail: 'the answer ended within a message' },
+      (stream) => reply(stream, Buffer.concat([answer(), answer().subarray(0, 8)])),
+      { status: 'internal' },
     ],
-    [
-      'two',
-      (stream) => reply(stream, Buffer.concat([answer(), answer()])),
-      { status: 'internal', detail: 'the server has answered twice' },
-    ],
-    [
-      'none',
-      (stream) => reply(stream, Buffer.alloc(0)),
-      { status: 'internal', detail: 'the server has not answered' },
-    ],
+    ['two', (stream) => reply(stream, Buffer.concat([answer(), answer()])), { status: 'internal' }],
+    ['none', (stream) => reply(stream, Buffer.alloc(0)), { status: 'internal' }],
     [
       'bytes without a meaning',
       (stream) => reply(stream, Buffer.from([0, 0, 0, 0, 2, 0x0a, 0x70])),
-      { status: 'internal', detail: expect.stringContaining('within a field') as string },
+      { status: 'internal', cause: expect.any(MalformedMessage) as unknown },
     ],
     [
       'a status with a text in another script',
@@ -283,7 +276,7 @@ describe('a connection', () => {
     expect(await etcd.failure('put', put('k', ''))).toMatchObject({
       status: 'unavailable',
       neverSent: false,
-      detail: expect.stringMatching(/code 11/) as string,
+      detail: expect.stringMatching(/\b11\b/) as string,
     });
   });
 

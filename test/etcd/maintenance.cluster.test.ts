@@ -93,7 +93,7 @@ describe('a cluster of three', () => {
     const { leader: id } = await store.maintenance.status();
     const { members } = await store.cluster.list();
     const move = store.maintenance.moveLeader(members.find((member) => member.id !== id)!.id);
-    await expect(move).rejects.toThrow(/none of .* is the leader; see cluster.sync/);
+    await expect(move).rejects.toThrow('cluster.sync');
     await expect(move).rejects.toBeInstanceOf(UnavailableError);
   });
 

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 
 import { systemRuntime } from '../../src/base/runtime.js';
 import { EtcdTransport } from '../../src/etcd/transport.js';
+import { errorMatching } from '../support/error-matching.js';
 
 const endpoint = 'http://127.0.0.1:2379';
 const open = (options: object): EtcdTransport =>
@@ -39,19 +40,16 @@ describe('the options', () => {
   });
 
   it.each([
-    [
-      'unix://run/etcd.sock',
-      'write unix:///run/etcd.sock for the file /run/etcd.sock, or unix:run/etcd.sock',
-    ],
-    [`unix:///${'ü'.repeat(54)}`, 'is too long: the path of a socket may have 107 bytes, not 109'],
+    ['unix://run/etcd.sock', /unix:\/\/\/run\/etcd.sock.*unix:run\/etcd.sock/],
+    [`unix:///${'ü'.repeat(54)}`, /\b107\b.*\b109\b/],
   ])('refuse the unix socket %s, and say why', (bad, why) => {
-    expect(() => open({ endpoints: [bad] })).toThrow(why);
+    expect(() => open({ endpoints: [bad] })).toThrow(errorMatching(TypeError, why));
   });
 
   it('need endpoints, each once', () => {
-    expect(() => open({})).toThrow('endpoints must not be empty');
-    expect(() => open({ endpoints: [] })).toThrow('endpoints must not be empty');
-    expect(() => open({ endpoints: [endpoint, endpoint] })).toThrow('endpoints must differ');
+    expect(() => open({})).toThrow(errorMatching(TypeError, 'endpoints'));
+    expect(() => open({ endpoints: [] })).toThrow(errorMatching(TypeError, 'endpoints'));
+    expect(() => open({ endpoints: [endpoint, endpoint] })).toThrow(errorMatching(TypeError, 'endpoints'));
   });
 
   it('need username and password together', () => {
@@ -60,22 +58,40 @@ describe('the options', () => {
   });
 
   it('refuse certificates for an endpoint that would not use them', () => {
-    expect(() => open({ endpoints: [endpoint], tls: {} })).toThrow('is not https');
-    expect(() => open({ endpoints: [endpoint], tls: () => ({}) })).toThrow('is not https');
-    expect(() => open({ endpoints: ['unix:///run/etcd.sock'], tls: {} })).toThrow('is not unixs');
+    expect(() => open({ endpoints: [endpoint], tls: {} })).toThrow(errorMatching(TypeError, /tls.*https/));
+    expect(() => open({ endpoints: [endpoint], tls: () => ({}) })).toThrow(
+      errorMatching(TypeError, /tls.*https/),
+    );
+    expect(() => open({ endpoints: ['unix:///run/etcd.sock'], tls: {} })).toThrow(
+      errorMatching(TypeError, /tls.*unixs/),
+    );
   });
 
   it('refuse certificates that cannot be read', () => {
     const endpoints = ['https://127.0.0.1:2379'];
-    expect(() => open({ endpoints, tls: { ca: 'no certificate' } })).toThrow('tls.ca is not a certificate');
-    expect(() => open({ endpoints, tls: { cert: 'x', key: 'y' } })).toThrow('tls.cert is not a certificate');
+    expect(() => open({ endpoints, tls: { ca: 'no certificate' } })).toThrow(
+      errorMatching(TypeError, /tls.ca.*BEGIN/),
+    );
+    expect(() => open({ endpoints, tls: { cert: 'x', key: 'y' } })).toThrow(
+      errorMatching(TypeError, /tls.cert.*BEGIN/),
+    );
     const key = '-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n';
-    expect(() => open({ endpoints, tls: { ca: key } })).toThrow('it calls itself PRIVATE KEY');
+    expect(() => open({ endpoints, tls: { ca: key } })).toThrow(
+      errorMatching(TypeError, /tls.ca.*PRIVATE KEY/),
+    );
     const cert = key.replaceAll('PRIVATE KEY', 'CERTIFICATE');
-    expect(() => open({ endpoints, tls: { ca: cert.replaceAll('\n', '\\n') } })).toThrow('real line breaks');
-    expect(() => open({ endpoints, tls: { cert, key: cert } })).toThrow('tls.key is not a private key');
-    expect(() => open({ endpoints, tls: { cert, key } })).toThrow('cannot be read: ');
-    expect(() => open({ endpoints, tls: { cert: 'x' } })).toThrow('tls.cert and tls.key need each other');
+    expect(() => open({ endpoints, tls: { ca: cert.replaceAll('\n', '\\n') } })).toThrow(
+      errorMatching(TypeError, 'tls.ca'),
+    );
+    expect(() => open({ endpoints, tls: { cert, key: cert } })).toThrow(
+      errorMatching(TypeError, /tls.key.*CERTIFICATE/),
+    );
+    expect(() => open({ endpoints, tls: { cert, key } })).toThrow(
+      expect.objectContaining({ name: 'TypeError', cause: expect.any(Error) as unknown }),
+    );
+    expect(() => open({ endpoints, tls: { cert: 'x' } })).toThrow(
+      errorMatching(TypeError, /tls.cert.*tls.key/),
+    );
   });
 
   it('refuse pings that etcd would punish, and a dial timeout that is none', () => {
@@ -101,23 +117,25 @@ describe('the options of etcd3', () => {
     'refuse %s by name',
     (name) => {
       expect(() => open({ etcd3: { hosts: endpoint, [name]: {} } })).toThrow(
-        `etcd3.${name} is not supported`,
+        errorMatching(TypeError, `etcd3.${name}`),
       );
     },
   );
 
   it('refuse call options of the login', () => {
     const auth = { username: 'root', password: 'secret', callOptions: {} };
-    expect(() => open({ etcd3: { hosts: endpoint, auth } })).toThrow('etcd3.auth.callOptions');
+    expect(() => open({ etcd3: { hosts: endpoint, auth } })).toThrow(
+      errorMatching(TypeError, 'etcd3.auth.callOptions'),
+    );
   });
 
   it('may not contradict the direct ones', () => {
     expect(() => open({ endpoints: [endpoint], etcd3: { hosts: endpoint } })).toThrow(
-      'endpoints is given twice',
+      errorMatching(TypeError, /endpoints.*etcd3/),
     );
     const auth = { username: 'root', password: 'secret' };
     expect(() => open({ username: 'me', password: 'pw', etcd3: { hosts: endpoint, auth } })).toThrow(
-      'given twice',
+      errorMatching(TypeError, /username.*etcd3/),
     );
   });
 });

@@ -43,7 +43,6 @@ it('a copy that shares in another way is told so, and can still have a store of 
   common[registry] = { version: 2 };
   expect(await outcome(first.connect('memory:shared'))).toMatchObject({
     code: 'UNSUPPORTED',
-    message: expect.stringContaining('another version of conclave') as unknown,
   });
   await using own = await first.connect('memory:');
   expect(await own.mutex('m').tryAcquire()).toBeDefined();

@@ -5,19 +5,24 @@ import { expect, it, vi } from 'vitest';
 import { toText } from '../../src/index.js';
 import { contextOf, instrument } from '../../src/otel/index.js';
 import { World } from '../../src/testing/index.js';
+import { errorMatching } from '../support/error-matching.js';
 import { Observed, Reader } from './observed.js';
 
 it('refuses bad arguments, and a second call', () => {
-  expect(() => instrument({ tracer: 1 } as never)).toThrow('tracer');
-  expect(() => instrument({ tracerProvider: {} } as never)).toThrow('must be a TracerProvider');
-  expect(() => instrument({ meterProvider: null } as never)).toThrow('must be a MeterProvider');
+  expect(() => instrument({ tracer: 1 } as never)).toThrow(errorMatching(TypeError, '"tracer"'));
+  expect(() => instrument({ tracerProvider: {} } as never)).toThrow(
+    errorMatching(TypeError, 'tracerProvider'),
+  );
+  expect(() => instrument({ meterProvider: null } as never)).toThrow(
+    errorMatching(TypeError, 'meterProvider'),
+  );
   expect(() => instrument({ maxQueues: -1 })).toThrow(RangeError);
-  expect(() => contextOf(Promise.resolve() as never)).toThrow('await acquire()');
+  expect(() => contextOf(Promise.resolve() as never)).toThrow(errorMatching(TypeError, 'contextOf'));
   const first = instrument();
   first.disable();
   const second = instrument();
   first.disable();
-  expect(() => instrument()).toThrow('counted twice');
+  expect(() => instrument()).toThrow(errorMatching(TypeError, 'disable()'));
   second.disable();
 });
 

@@ -51,7 +51,9 @@ it('a hold fails if its release finds it gone, and not if its callback throws', 
   await using seen = await Observed.open();
   const mutex = seen.client.mutex('m');
   await expect(mutex.run(() => Promise.reject(new Error('mine')))).rejects.toThrow('mine');
-  await expect(mutex.run(({ key }) => seen.world.store.remove(key))).rejects.toThrow('was gone');
+  await expect(mutex.run(({ key }) => seen.world.store.remove(key))).rejects.toMatchObject({
+    code: 'HOLD_LOST',
+  });
   expect(seen.traces()).toEqual(['wait mutex', 'hold mutex', 'wait mutex', 'hold mutex!HoldLostError']);
 });
 

@@ -91,7 +91,7 @@ it('the trace goes on through receive and next jobs, and says if these were not 
   await context.with(contextOf(mail), () => mail.ack(1, { next: bills.nextJob(2) }));
   const bill = await bills.receive();
   await bill.release();
-  await expect(bill.ack(1, { next: bills.nextJob(3) })).rejects.toThrow('settled already');
+  await expect(bill.ack(1, { next: bills.nextJob(3) })).rejects.toMatchObject({ code: 'CONFLICT' });
   expect(seen.traces()).toEqual([
     'enqueue mails(process mails(ack mails, enqueue bills(process bills(release bills))))',
     'enqueue bills!ConflictError',

@@ -134,15 +134,19 @@ describe('the database', () => {
   it.each([
     ['read fails', { read: fail }, 'database is down'],
     ['remove fails', { remove: fail }, 'database is down'],
-    ['read hangs', { read: hang }, 'outbox "mails": read: not done within 1000 ms'],
-    ['remove hangs', { remove: hang }, 'outbox "mails": remove: not done within 1000 ms'],
-    ['read gives no array', { read: () => ({ rows: [] }) as never }, 'must return an array'],
+    ['read hangs', { read: hang }, /^WaitTimeoutError: .*"mails".*\bread\b.*\b1000\b/],
+    ['remove hangs', { remove: hang }, /^WaitTimeoutError: .*"mails".*\bremove\b.*\b1000\b/],
+    ['read gives no array', { read: () => ({ rows: [] }) as never }, /^TypeError: .*read.*{ id, value }/],
     ['read gives other columns', { read: () => [{ id: 1, payload: 1 }] as never }, '"payload"'],
-    ['read gives a rounded id', { read: () => [{ id: 2 ** 53, value: 1 }] }, 'a safe integer'],
+    [
+      'read gives a rounded id',
+      { read: () => [{ id: 2 ** 53, value: 1 }] },
+      /^TypeError: .*9007199254740992/,
+    ],
     [
       'read gives a row twice',
       { read: () => [1, 1].map((id) => ({ id, value: id })) },
-      'two rows have the id 1',
+      /^TypeError: .*\bid\b.*\b1\b/,
     ],
   ])('is left to another replica if %s', async (_, broken, message) => {
     await using shop = await Shop.open();
@@ -150,7 +154,7 @@ describe('the database', () => {
     await shop.relay(() => ({ ...broken, timeoutMs: 1_000 }));
     await shop.relay();
     expect(await shop.sentAfter(1_100)).toEqual([1, 2]);
-    expect([shop.rows, shop.errors]).toEqual([[], [expect.stringContaining(message)]]);
+    expect([shop.rows, shop.errors]).toEqual([[], [expect.stringMatching(message)]]);
   });
 
   it('does not flood the queue if remove removes nothing #outbox-4', async () => {
@@ -158,7 +162,7 @@ describe('the database', () => {
     shop.insert(1);
     await shop.relay((client) => ({ remove: (_, signal) => shop.world.sleep(client, 100, { signal }) }));
     expect(await shop.sentAfter(3_000)).toEqual([1]);
-    expect(shop.errors[0]).toContain('read shows row 1 after remove has resolved');
+    expect(shop.errors[0]).toMatch(/^ConflictError: .*\b1\b.*\bremove\b/);
   });
 
   it('is only read while there is nothing to do, and etcd is left alone #outbox-5', async () => {
@@ -188,7 +192,7 @@ describe('rows that the queue does not take', () => {
     shop.rows[0] = { id: 1, value: 1 };
     expect(await shop.sentAfter(500)).toEqual([1]);
     expect([shop.rows.length, shop.errors.length]).toEqual([51, 52]);
-    expect(shop.errors[50]).toMatch(/row 51 cannot be enqueued.*priority/);
+    expect(shop.errors[50]).toMatch(/\b51\b.*priority/);
   });
 
   it('are not read without end', async () => {
@@ -196,7 +200,7 @@ describe('rows that the queue does not take', () => {
     shop.rows = upTo(1_100).map((id) => ({ id, value: undefined }));
     await shop.relay();
     await shop.world.advance(13_000);
-    expect(shop.errors.at(-1)).toContain('the first 1040 rows cannot be enqueued');
+    expect(shop.errors.at(-1)).toMatch(/^ConflictError: .*\b1040\b/);
   });
 
   it('wait while the queue is full, also if another has just filled it #outbox-7', async () => {
@@ -237,15 +241,15 @@ describe('relayOutbox', () => {
   });
 
   it.each([
-    ['{"v":2}', 'version'],
-    ['hello', 'is no checkpoint'],
+    ['{"v":2}', /^ConflictError: .*\b2\b/],
+    ['hello', `^ConflictError: .*${checkpointKey}`],
   ])('moves nothing past the checkpoint %s', async (value, message) => {
     await using shop = await Shop.open();
     await shop.world.store.put(checkpointKey, value);
     shop.insert(1);
     await shop.relay();
     expect(await shop.sentAfter(1)).toEqual([]);
-    expect(shop.errors).toEqual([expect.stringContaining(message)]);
+    expect(shop.errors).toEqual([expect.stringMatching(message)]);
   });
 
   it('without onError outlives a lost answer, and rejects with any other error', async () => {
@@ -258,7 +262,7 @@ describe('relayOutbox', () => {
     const relaying = relayOutbox({ queue, read, remove });
     expect([await shop.sentAfter(2_000), fault.hasFired]).toEqual([[1], true]);
     shop.rows.push({ id: 2, value: undefined });
-    await expect(world.run(relaying)).rejects.toThrow('row 2 cannot be enqueued');
+    await expect(world.run(relaying)).rejects.toThrow(/\brow 2\b/);
     await expect(relayOutbox({ queue, read: fail, remove })).rejects.toThrow('database is down');
   });
 
@@ -306,7 +310,7 @@ it('refuses a second table under the same name, for as long as the first is rela
     const stop = new AbortController();
     const { signal } = stop;
     const relays = [relayOutbox({ ...table, signal }), relayOutbox({ ...table, signal, name: 'invoices' })];
-    await expect(relayOutbox(table)).rejects.toThrow('Give each table a name of its own');
+    await expect(relayOutbox(table)).rejects.toMatchObject({ code: 'CONFLICT' });
     stop.abort();
     await shop.world.run(Promise.all(relays));
   }

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
+import { errorMatching } from '../support/error-matching.js';
 
 it('the workers of all processes begin no more jobs than their rate allows, and give back what waits for its turn', async () => {
   await using world = await World.open();
@@ -46,6 +47,6 @@ it('a bad rate is refused before a job is taken', async () => {
   await using world = await World.open();
   const client = await world.client();
   const working = client.queue('q').work(() => {}, { rate: { max: 0, perMs: 1_000 } });
-  await expect(working).rejects.toThrow(/rate: max must be a whole number/);
+  await expect(working).rejects.toThrow(errorMatching(RangeError, /rate.*\bmax\b/));
   expect(world.calls(client)).toEqual([]);
 });

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import fc from 'fast-check';
 import { calendarOf, checkTiming, type CheckedTiming, type Timing } from '../../src/queue/calendar.js';
+import { errorMatching } from '../support/error-matching.js';
 
 const at = (text: string): number => Date.parse(text);
 const iso = (times: readonly (number | undefined)[]): (string | undefined)[] =>
@@ -129,27 +130,35 @@ it('years of seconds are not walked through for the latest of them', async () =>
   expect(iso(calendar.latest(2, 0, until))).toEqual(['2025-12-31T23:59:59.000Z', '2026-01-01T00:00:00.000Z']);
 });
 
-it.each<[string, unknown, string | RegExp]>([
-  ['nothing', {}, 'needs { cron } or { everyMs }'],
-  ['both', { cron: '* * * * *', everyMs: 1_000 }, 'needs { cron } or { everyMs }'],
-  ['a text', '* * * * *', /options must be an object.*known are cron, timeZone, everyMs/],
-  ['an unknown option', { cron: '* * * * *', tz: 'UTC' }, '"tz"'],
-  ['an interval that is too short', { everyMs: 999 }, 'everyMs must be a whole number from 1000'],
-  ['an interval that is no number', { everyMs: '5m' }, 'everyMs must be a number'],
-  ['a time zone without cron', { everyMs: 5_000, timeZone: 'UTC' }, 'timeZone goes with cron'],
+it.each<[string, unknown, Error]>([
+  ['nothing', {}, errorMatching(TypeError, /cron.*everyMs/)],
+  ['both', { cron: '* * * * *', everyMs: 1_000 }, errorMatching(TypeError, /cron.*everyMs/)],
+  ['a text', '* * * * *', errorMatching(TypeError, 'cron, timeZone, everyMs')],
+  ['an unknown option', { cron: '* * * * *', tz: 'UTC' }, errorMatching(TypeError, '"tz"')],
+  ['an interval that is too short', { everyMs: 999 }, errorMatching(RangeError, /everyMs.*\b1000\b/)],
+  ['an interval that is no number', { everyMs: '5m' }, errorMatching(TypeError, 'everyMs')],
+  [
+    'a time zone without cron',
+    { everyMs: 5_000, timeZone: 'UTC' },
+    errorMatching(TypeError, /timeZone.*everyMs/),
+  ],
   [
     'a time zone that does not exist',
     { cron: '* * * * *', timeZone: 'Mars/Base' },
-    'no such time zone: "Mars/Base"',
+    errorMatching(RangeError, 'Mars/Base'),
   ],
-  ['a time zone that is no text', { cron: '* * * * *', timeZone: 1 }, 'timeZone must be a string'],
-  ['four fields', { cron: '* * * *' }, 'must have five fields'],
-  ['seven fields', { cron: '0 0 0 1 1 * 2020' }, 'must have five fields'],
-  ['a date', { cron: '2027-01-01T00:00:00' }, 'must have five fields'],
-  ['a minute that does not exist', { cron: '61 * * * *' }, /"61 \* \* \* \*": .*minute/],
-  ['what is no text', { cron: 5 }, 'cron must be a string'],
-  ['a day that never comes', { cron: '0 0 30 2 *' }, 'never fires'],
-  ['a time that is none', { cron: '@reboot' }, '@reboot'],
-])('a schedule with %s is refused', async (_, timing, message) => {
-  await expect(checkTiming(timing as Timing, 0, 'here')).rejects.toThrow(message);
+  ['a time zone that is no text', { cron: '* * * * *', timeZone: 1 }, errorMatching(TypeError, 'timeZone')],
+  ['four fields', { cron: '* * * *' }, errorMatching(RangeError, '"* * * *"')],
+  ['seven fields', { cron: '0 0 0 1 1 * 2020' }, errorMatching(RangeError, '0 0 0 1 1 * 2020')],
+  ['a date', { cron: '2027-01-01T00:00:00' }, errorMatching(RangeError, '2027-01-01T00:00:00')],
+  [
+    'a minute that does not exist',
+    { cron: '61 * * * *' },
+    errorMatching(RangeError, /"61 \* \* \* \*".*minute/),
+  ],
+  ['what is no text', { cron: 5 }, errorMatching(TypeError, 'cron')],
+  ['a day that never comes', { cron: '0 0 30 2 *' }, errorMatching(RangeError, '0 0 30 2 *')],
+  ['a time that is none', { cron: '@reboot' }, errorMatching(RangeError, '@reboot')],
+])('a schedule with %s is refused', async (_, timing, error) => {
+  await expect(checkTiming(timing as Timing, 0, 'here')).rejects.toThrow(error);
 });

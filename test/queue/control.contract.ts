@@ -117,7 +117,7 @@ export function controlContract(stage: Stage): void {
     const second = await other.receive();
     expect(await outcome(other.receive({ timeoutMs: 0 }))).toMatchObject({
       code: 'WAIT_TIMEOUT',
-      message: expect.stringContaining('2 jobs run already') as unknown,
+      message: expect.stringMatching(/\b2 (running )?jobs\b/) as unknown,
     });
     const third = other.receive();
     await first.ack();

@@ -33,7 +33,7 @@ describe('the failed attempts of a job', () => {
     world.partition(crashing);
     const delivery = await world.run(queue.receive());
     const [, second] = await errorsOf(queue, 'a');
-    expect(second).toMatchObject({ attempt: 2, error: 'its worker web/7 was lost' });
+    expect(second).toMatchObject({ attempt: 2, error: expect.stringContaining('web/7') as unknown });
     expect(second!.failedAt.getTime()).toBeGreaterThan(start + 1_000);
 
     await delivery.retry();

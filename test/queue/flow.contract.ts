@@ -87,7 +87,7 @@ export function flowContract(stage: Stage): void {
       expect(await one.waitFor('ship')).toEqual({
         state: 'dead',
         reason: 'failed',
-        error: 'the job waits for "charge", which has failed for good, and was dropped',
+        error: expect.stringMatching(/"charge".*dropped/) as unknown,
       });
       await one.deadLetters.retry('ship');
       expect((await take(other)).value).toBe('ship');
@@ -105,7 +105,7 @@ export function flowContract(stage: Stage): void {
       await (await other.receive()).fail('no card');
       await (await other.receive()).fail('no address');
 
-      const error = 'the job waits for "charge", which has failed for good: no card';
+      const error: unknown = expect.stringMatching(/"charge".*no card/);
       for (const id of ['ship', 'invoice'])
         expect(await one.waitFor(id)).toEqual({ state: 'dead', reason: 'failed', error });
       expect((await take(one)).value).toBe('report');
@@ -145,7 +145,7 @@ export function flowContract(stage: Stage): void {
 
       expect(await one.waitFor('ship')).toMatchObject({
         state: 'dead',
-        error: 'the job waits for "charge", which was cancelled',
+        error: expect.stringMatching(/"charge".*cancelled/) as unknown,
       });
       expect((await take(other)).value).toBe('report');
     });
@@ -185,7 +185,9 @@ export function flowContract(stage: Stage): void {
       ['c', ['a']],
       ['d', ['a', 'c']],
     ]);
-    await expect(one.enqueueAll([{ value: 1 }, { value: 2 }, { value: 3 }])).rejects.toThrow('is full');
+    await expect(one.enqueueAll([{ value: 1 }, { value: 2 }, { value: 3 }])).rejects.toMatchObject({
+      code: 'RESOURCE_EXHAUSTED',
+    });
     expect(await other.change('b', { value: 'B', delayMs: 3_600_000 })).toBe(true);
     expect(await other.get('b')).toMatchObject({
       state: 'held',

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { type JobInfo, type JobState, prefix, type Queue } from '../../src/index.js';
+import { UnavailableError, type JobInfo, type JobState, prefix, type Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
+import { errorMatching } from '../support/error-matching.js';
 
 async function idsOf(queue: Queue, state: JobState, limit = 20): Promise<string[]> {
   const ids: string[] = [];
@@ -39,14 +40,14 @@ describe('queue.jobs', () => {
   });
 
   it.each([
-    [{ state: 'dead' }, /state must be one of ready, grouped, delayed, held, running/],
-    [{ limit: 101 }, /limit must be a whole number from 1 to 100/],
-    [{ after: 'elsewhere' }, /after must be the `next` of a page/],
-    [{ before: 'x' }, /unknown option "before"/],
-  ])('refuses %j', async (options, message) => {
+    [{ state: 'dead' }, errorMatching(RangeError, /state.*ready, grouped, delayed, held, running/)],
+    [{ limit: 101 }, errorMatching(RangeError, /limit.*\b100\b/)],
+    [{ after: 'elsewhere' }, errorMatching(RangeError, /after.*next/)],
+    [{ before: 'x' }, errorMatching(TypeError, '"before"')],
+  ])('refuses %j', async (options, error) => {
     await using world = await World.open();
     const client = await world.client();
-    await expect(client.queue('q').jobs(options as object)).rejects.toThrow(message);
+    await expect(client.queue('q').jobs(options as object)).rejects.toThrow(error);
     expect(world.calls(client)).toEqual([]);
   });
 });
@@ -207,7 +208,9 @@ it('a job that stands nowhere, since somebody has deleted its place, is not repl
   await world.store.remove(prefix('conclave/queue/q/ready/'));
   const before = world.calls(client).length;
 
-  await expect(world.run(queue.enqueue('y', { id: 'a', replace: true }))).rejects.toThrow(/cancel it/);
+  await expect(world.run(queue.enqueue('y', { id: 'a', replace: true }))).rejects.toThrow(
+    errorMatching(UnavailableError, /cancel/),
+  );
   expect(world.calls(client).length - before).toBeLessThan(200);
   expect(await world.run(queue.cancel('a'))).toBe('waiting');
 });

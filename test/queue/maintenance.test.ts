@@ -323,7 +323,7 @@ describe('enqueue', () => {
     await queue.enqueue('x', { id: 'one' });
 
     expect(await queue.enqueue('x', { id: 'one' })).toEqual({ id: 'one', created: false, reason: 'waiting' });
-    await expect(queue.enqueue('y', { id: 'two' })).rejects.toThrow('full');
+    await expect(queue.enqueue('y', { id: 'two' })).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
   });
 });
 
@@ -349,7 +349,7 @@ it.each([0, 1, 2, 3, 4, 5, 6])(
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
-    await expect(queue.receive({ timeoutMs: 0 })).rejects.toThrow('receive');
+    await expect(queue.receive({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
     const txn = client.store.txn.bind(client.store);
     let received: Promise<void> | undefined;
     const receive = async (): Promise<void> => {

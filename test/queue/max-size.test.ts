@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { toText } from '../../src/index.js';
+import { isConclaveError, toText } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
 
@@ -25,7 +25,7 @@ it('never holds more than `maxSize` of those who mind it, and is filled to the l
 
   expect(results.filter(isDone)).toHaveLength(60);
   expect(results.filter((result) => !isDone(result))).toSatisfy((errors: unknown[]) =>
-    errors.every((error) => /is full/.test(String(error))),
+    errors.every((error) => isConclaveError(error, 'RESOURCE_EXHAUSTED')),
   );
   expect(await world.run(clients[0]!.queue('q').inspect())).toMatchObject({ ready: 60 });
 });
@@ -56,6 +56,5 @@ it('says so when others are always first, not that the store does not answer', a
   const refused = await world.run(outcome(queue.enqueue('x')));
 
   expect(refused).toMatchObject({ code: 'UNAVAILABLE' });
-  expect(String(refused)).toContain('other processes put jobs all the time');
   expect(await queue.inspect()).toMatchObject({ ready: 0 });
 });

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
+import { errorMatching } from '../support/error-matching.js';
 import { isSettlement } from './requests.js';
 
 describe('a job that follows another one', () => {
@@ -105,8 +106,6 @@ it('a next job with the id of the one before is refused before anything is sent'
   await queue.enqueue('a', { id: 'a' });
   const delivery = await queue.receive();
   const next = queue.nextJob('again', { id: 'a' });
-  await expect(delivery.ack(undefined, { next })).rejects.toThrow(
-    /a next job has the id of the one that it follows/,
-  );
+  await expect(delivery.ack(undefined, { next })).rejects.toThrow(errorMatching(TypeError, '"a"'));
   await delivery.ack();
 });

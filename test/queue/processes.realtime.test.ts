@@ -15,6 +15,7 @@ import {
 import { Pool } from '../../src/queue/processes/pool.js';
 import { VirtualClock } from '../../src/testing/index.js';
 import { programFolder } from '../project/program.js';
+import { errorMatching } from '../support/error-matching.js';
 import { isRunning, patiently, progressOf, untilGone } from './processes.js';
 
 const folder = programFolder();
@@ -137,13 +138,15 @@ describe('a handler in a process of its own', () => {
     const { run } = await start();
     await run('globalThis.earlier = delivery');
     expect(await run('return earlier.fail("late").catch((error) => error.code)')).toBe('HOLD_LOST');
-    expect(await run('return delivery.ack(1, { next: [] }).catch(String)')).toContain('use enqueueFlow');
+    expect(await run('return delivery.ack(1, { next: [] }).catch(String)')).toMatch(
+      /^TypeError: .*enqueueFlow/,
+    );
   });
 
   it('gets what the schema has made of the value, if that is data', async () => {
     const schema = z.string().transform((text) => (text === 'date' ? new Date(5) : () => {}));
     const { run } = await start({}, moduleOf('export default ({ value }) => value.getTime()'), { schema });
-    expect(JSON.stringify(await run('function'))).toContain('only data can go');
+    expect(JSON.stringify(await run('function'))).toMatch(/TypeError: .*could not be cloned/);
     expect(await run('date')).toBe(5);
   });
 
@@ -171,7 +174,7 @@ describe('the process of a handler', () => {
     const { queue, run } = await start({ drainTimeoutMs: Infinity });
     const first = (await run(pid)) as number;
     await queue.enqueue(spin, { id: 'long', timeoutMs: 20 });
-    expect(JSON.stringify(await queue.waitFor('long'))).toContain('timeoutMs of 20');
+    expect(JSON.stringify(await queue.waitFor('long'))).toMatch(/WaitTimeoutError: .*\b20\b/);
     expect(await run('return 1')).toBe(1);
     expect(isRunning(first)).toBe(false);
   });
@@ -191,7 +194,7 @@ describe('the process of a handler', () => {
 
     expect(await run('return 1')).toBe(1);
     expect(isRunning(first)).toBe(false);
-    expect(errors.map(String)).toEqual([expect.stringContaining('had settled job "long"')]);
+    expect(errors.map(String)).toEqual([expect.stringMatching(/"long".*123456/)]);
     expect(await queue.waitFor('long')).toMatchObject({ state: 'completed' });
   });
 
@@ -227,9 +230,7 @@ describe('the process of a handler', () => {
     await clock.advance(29_999);
     expect(warn).not.toHaveBeenCalled();
     await clock.advance(1);
-    expect(warn.mock.calls).toEqual([
-      [expect.stringContaining(`30 s for ${url} to load`), 'ConclaveWarning'],
-    ]);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining(url), 'ConclaveWarning']]);
   });
 
   it('is killed, with what it has started, if it runs on when its job is cancelled', async () => {
@@ -290,15 +291,15 @@ describe('the process of a handler', () => {
 describe('work rejects, and no attempt is spent,', () => {
   it.each([
     ['is missing', pathToFileURL(join(folder, 'missing.js')), 'Cannot find module'],
-    ['has no default export', moduleOf('export function resize() {}'), 'export default handler'],
+    ['has no default export', moduleOf('export function resize() {}'), 'export default'],
     ['throws', moduleOf('throw new Error("no GPU")'), 'no GPU'],
-    ['exits', moduleOf('process.exit(3)'), 'status 3'],
+    ['exits', moduleOf('process.exit(3)'), / 3\b/],
     [
       'works on itself',
       moduleOf(
         `import { connect } from 'conclave'; await (await connect('memory:')).queue('q').work(new URL(import.meta.url));`,
       ),
-      'without end',
+      /TypeError: .*\bwork\b/,
     ],
   ])('if the module %s', async (_, module, message) => {
     await using conclave = await connect('memory:');
@@ -314,20 +315,20 @@ describe('work rejects, and no attempt is spent,', () => {
     await run(pid);
     rmSync(module);
     await queue.enqueueAll([{ value: 'process.exit(1)' }, { value: pid }]);
-    await expect(working).rejects.toThrow('cannot load');
+    await expect(working).rejects.toThrow(module.href);
     expect(await queue.receive()).toMatchObject({ value: pid, attempt: 1 });
   });
 
-  it.each<[unknown, object, string]>([
-    ['./resize.js', {}, 'import.meta.url'],
-    [new URL('node:fs'), {}, 'URL of a file'],
-    [moduleOf(''), { concurrency: 0 }, 'concurrency'],
-    [moduleOf(''), { execArgs: [] }, 'execArgv'],
-    [moduleOf(''), { execArgv: '--inspect' }, 'must be a list'],
-    [moduleOf(''), { execArgv: ['tsx'] }, 'must be a list'],
-    [() => {}, { execArgv: [] }, 'unknown option'],
-  ])('for bad input %#', async (module, options, message) => {
+  it.each<[unknown, object, Error]>([
+    ['./resize.js', {}, errorMatching(TypeError, 'import.meta.url')],
+    [new URL('node:fs'), {}, errorMatching(TypeError, 'node:')],
+    [moduleOf(''), { concurrency: 0 }, errorMatching(RangeError, 'concurrency')],
+    [moduleOf(''), { execArgs: [] }, errorMatching(TypeError, '"execArgs"')],
+    [moduleOf(''), { execArgv: '--inspect' }, errorMatching(TypeError, 'execArgv')],
+    [moduleOf(''), { execArgv: ['tsx'] }, errorMatching(TypeError, 'execArgv')],
+    [() => {}, { execArgv: [] }, errorMatching(TypeError, '"execArgv"')],
+  ])('for bad input %#', async (module, options, error) => {
     const { working } = await start(options, module as URL);
-    await expect(working).rejects.toThrow(message);
+    await expect(working).rejects.toThrow(error);
   });
 });

@@ -31,7 +31,7 @@ describe('a queue', () => {
     expect(delivery.value).toEqual({ x: 1 });
     expect(delivery.attempt).toBe(1);
     await delivery.ack();
-    await expect(delivery.retry()).rejects.toThrow('settled');
+    await expect(delivery.retry()).rejects.toMatchObject({ code: 'CONFLICT' });
   });
 
   // guarantees.md: worker-crash
@@ -178,11 +178,14 @@ describe('receive that does not wait', () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
+    const whenEmpty = await queue.receive({ timeoutMs: 0 }).catch((error: unknown) => String(error));
     await queue.enqueue('x');
     world.partition(client);
     const told = queue.receive({ timeoutMs: 0 }).catch((error: unknown) => String(error));
     await world.advance(20_000);
-    expect(await told).toMatch(/WaitTimeoutError: .*; .*(does not answer|UnavailableError|OutcomeUnknown)/);
+    expect(await told).toMatch(/^WaitTimeoutError: /);
+    const withoutNumbers = (text: unknown): string => String(text).replaceAll(/\d+/g, '');
+    expect(withoutNumbers(await told)).not.toBe(withoutNumbers(whenEmpty));
     world.heal(client);
   });
 });

@@ -1,6 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { WaitTimeoutError } from '../../src/base/errors.js';
 import { World } from '../../src/testing/index.js';
+import { errorMatching } from '../support/error-matching.js';
 import { isClaim, isFill } from './requests.js';
+
+const atMaxRunning = errorMatching(WaitTimeoutError, /\b1 (running )?jobs?\b/);
 
 it('a job that was done although somebody had cancelled it counts as completed, without a result and without an id of its own', async () => {
   await using world = await World.open();
@@ -62,7 +66,7 @@ describe('with a limit for how many jobs run', () => {
       code: 'RESOURCE_EXHAUSTED',
     });
     world.engine.noSpace = false;
-    await expect(queue.receive({ timeoutMs: 0 })).rejects.toThrow('1 jobs run already');
+    await expect(queue.receive({ timeoutMs: 0 })).rejects.toThrow(atMaxRunning);
     await world.advance(1_000);
     const next = await queue.receive({ timeoutMs: 0 });
     expect(next.value).toBe(2);
@@ -82,9 +86,7 @@ describe('with a limit for how many jobs run', () => {
     await expect(waiting).rejects.toThrow('enough');
     await world.settle();
     expect(await other.queue('q').inspect()).toMatchObject({ running: [{}] });
-    await expect(other.queue('q', { maxRunning: 1 }).receive({ timeoutMs: 0 })).rejects.toThrow(
-      'run already',
-    );
+    await expect(other.queue('q', { maxRunning: 1 }).receive({ timeoutMs: 0 })).rejects.toThrow(atMaxRunning);
     const next = await world.run(other.queue('q', { maxRunning: 1 }).receive());
     expect(await other.queue('q').inspect()).toMatchObject({ running: [{ id: next.id }] });
     await next.ack();

@@ -112,7 +112,7 @@ describe.each(kinds)('%s', (_, of) => {
 
     expect(await world.run(taken)).toMatchObject({
       code: 'OUTCOME_UNKNOWN',
-      message: expect.stringMatching(/queue "q": "q\/.*" may have been taken/) as unknown,
+      message: expect.stringMatching(/"q\/.+"/) as unknown,
     });
   });
 
@@ -408,7 +408,7 @@ describe.each(kinds)('%s', (_, of) => {
       world.dropReply(one.peer, { method: 'txn', where: isPlain });
       expect(await outcome(of(one).dequeue())).toMatchObject({
         code: 'OUTCOME_UNKNOWN',
-        message: expect.stringContaining('may have been taken') as unknown,
+        message: expect.stringMatching(/"q\/.+"/) as unknown,
       });
       world.engine.noSpace = false;
     });

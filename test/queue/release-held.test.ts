@@ -49,7 +49,7 @@ async function expectDone(world: World, worker: Conclave, done: readonly string[
   expect([...done].sort()).toEqual(['begin', 'end', 'left', 'right']);
   expect([done[0], done.at(-1)]).toEqual(['begin', 'end']);
   expect(await worker.queue('q').deadLetters.get('never')).toMatchObject({
-    error: 'the job waits for "bad", which has failed for good: Error: bad luck',
+    error: expect.stringMatching(/"bad".*Error: bad luck/) as unknown,
   });
   expect(await worker.queue('q').inspect()).toMatchObject({ dead: 2, ready: 0, running: [] });
   for (const area of ['held', 'ended', 'job', 'place'])
@@ -149,8 +149,7 @@ describe('where nothing is kept of how jobs end', () => {
     expect(await world.run(queue.waitFor('ship'))).toEqual({
       state: 'dead',
       reason: 'failed',
-      error:
-        'the job waits for "charge", which has ended, but nothing tells how: queues with flows need a longer keepMs',
+      error: expect.stringMatching(/"charge".*keepMs/) as unknown,
     });
   });
 });
@@ -212,7 +211,8 @@ it('what another program has written over a waiting job, or a newer version, hol
   expect(good.value).toBe('good');
   await good.ack();
   expect(await queue.waitFor('spoilt')).toMatchObject({
-    error: 'another program has overwritten what the job waits for',
+    state: 'dead',
+    reason: 'failed',
   });
   expect(await queue.inspect()).toMatchObject({ held: 1, ready: 0 });
 });

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import * as v from 'valibot';
 import { type Conclave, prefix, type Queue } from '../../src/index.js';
 import { type Peer, World } from '../../src/testing/index.js';
+import { errorMatching } from '../support/error-matching.js';
 
 /** When worlds begin. */
 const start = Date.parse('2023-11-14T22:13:20.000Z');
@@ -305,19 +306,29 @@ describe('a schedule', () => {
     await expect(queue.schedule('', when, 'x')).rejects.toThrow(TypeError);
     await expect(queue.schedule('x'.repeat(500), when, 'x')).rejects.toThrow(RangeError);
     await expect(queue.schedule('s', { cron: 'often' }, 'x')).rejects.toThrow(
-      /queue "q": schedule "s": cron "often"/,
+      errorMatching(RangeError, /"q".*"s".*"often"/),
     );
     await expect(queue.schedule('s', when, 5 as never)).rejects.toMatchObject({ code: 'INVALID_VALUE' });
-    await expect(queue.schedule('s', when, 'x'.repeat(400_000))).rejects.toThrow('at most 400000');
-    await expect(queue.schedule('s', when, 'x', { catchUp: 'some' as never })).rejects.toThrow(
-      'none, last, all',
+    await expect(queue.schedule('s', when, 'x'.repeat(400_000))).rejects.toThrow(
+      errorMatching(RangeError, '400000'),
     );
-    await expect(queue.schedule('s', when, 'x', { overlap: 'no' as never })).rejects.toThrow('allow, skip');
+    await expect(queue.schedule('s', when, 'x', { catchUp: 'some' as never })).rejects.toThrow(
+      errorMatching(TypeError, 'none, last, all'),
+    );
+    await expect(queue.schedule('s', when, 'x', { overlap: 'no' as never })).rejects.toThrow(
+      errorMatching(TypeError, 'allow, skip'),
+    );
     const one = { name: 's', when, value: 'x' };
-    await expect(queue.scheduleAll('', [one])).rejects.toThrow('name of the set');
-    await expect(queue.scheduleAll('program', [one, one])).rejects.toThrow('two schedules "s"');
-    await expect(queue.scheduleAll('program', one as never)).rejects.toThrow('an array');
-    await expect(queue.schedule('s', when, 'x', { id: 'i' } as never)).rejects.toThrow('unknown option "id"');
+    await expect(queue.scheduleAll('', [one])).rejects.toThrow(errorMatching(TypeError, 'scheduleAll'));
+    await expect(queue.scheduleAll('program', [one, one])).rejects.toThrow(
+      errorMatching(TypeError, /scheduleAll.*"s"/),
+    );
+    await expect(queue.scheduleAll('program', one as never)).rejects.toThrow(
+      errorMatching(TypeError, '{ name, when, value'),
+    );
+    await expect(queue.schedule('s', when, 'x', { id: 'i' } as never)).rejects.toThrow(
+      errorMatching(TypeError, '"id"'),
+    );
     await expect(queue.schedule('s', when, 'x', { priority: 10 })).rejects.toThrow(RangeError);
     await expect(queue.unschedule('')).rejects.toThrow(TypeError);
     await client.close();

@@ -38,7 +38,7 @@ describe('a job with a time limit', () => {
       expect(await jobs.inspect()).toMatchObject({ running: [{ id: 'first' }], grouped: 1 });
       await world.advance(200);
 
-      const error = 'WaitTimeoutError: job "first" was not done within its timeoutMs of 5000';
+      const error: unknown = expect.stringMatching(/^WaitTimeoutError: .*"first".*\b5000\b/);
       expect(await jobs.waitFor('first')).toEqual({ state: 'dead', reason: 'failed', error });
       expect(await world.run(jobs.waitFor('second'))).toEqual({ state: 'completed', result: 'ends' });
       expect(seen).toMatchObject([{ code: 'WAIT_TIMEOUT' }]);

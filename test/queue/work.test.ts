@@ -51,9 +51,7 @@ describe('a handler that returns', () => {
     const { calls, told, end } = await workOn(world, () => result);
     expect(end).toEqual({ state: 'completed', result: undefined });
     expect(calls).toBe(1);
-    expect(told).toEqual([
-      expect.stringMatching(/^job: TypeError: job "job" is done, but what its handler returned is not kept/),
-    ]);
+    expect(told).toEqual([expect.stringMatching(/^job: TypeError: .*"job"/)]);
   });
 
   it('what it goes on changing has the result that it returned #queue-52', async () => {
@@ -140,7 +138,7 @@ describe('a value that the schema of a worker refuses', () => {
     expect(told.length).toBeGreaterThan(2);
     expect(told[0]).toMatchObject({
       code: 'INVALID_VALUE',
-      message: expect.stringContaining('job "new"') as unknown,
+      message: expect.stringContaining('"new"') as unknown,
     });
 
     working.push(queue.work(({ value }) => done.push(`new ${value.kind}`), { signal }));

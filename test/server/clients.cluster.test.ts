@@ -70,7 +70,7 @@ describe.each([
     await etcdctl('compaction', String(server.engine.compactedRevision + 2n));
     await expect(etcdctl('get', 'key', '--rev=1')).rejects.toThrow('required revision has been compacted');
     const snapshot = join(tmpdir(), `conclave-${process.pid}.db`);
-    await expect(etcdctl('snapshot', 'save', snapshot)).rejects.toThrow('start it with --data FILE');
+    await expect(etcdctl('snapshot', 'save', snapshot)).rejects.toThrow('--data');
     await expect(etcdctl('auth', 'enable')).rejects.toThrow();
   });
 });

@@ -26,7 +26,7 @@ const nested = (depth: number): string =>
 
 it.each([
   ['a value of 1.7 MB', 'kv/put', putOf(1_700_000), 'request is too large'],
-  ['a value of 100 MB', 'kv/put', putOf(100_000_000), 'is not read'],
+  ['a value of 100 MB', 'kv/put', putOf(100_000_000), 'bytes'],
   ['600,000 operations', 'kv/txn', json(txnOf(600_000, {})), 'too many operations'],
   ['500,000 operations in lists of 128', 'kv/txn', json(tree), 'too many operations'],
   ['600,000 comparisons', 'kv/txn', json({ compare: Array(600_000).fill({}) }), 'too many operations'],

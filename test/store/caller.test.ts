@@ -12,6 +12,7 @@ import { Endpoints } from '../../src/store/endpoints.js';
 import { HighWater } from '../../src/store/high-water.js';
 import { compare, get, put, remove, txn } from '../../src/store/operations.js';
 import { type Calls, type Method, TransportError } from '../../src/store/transport.js';
+import { errorMatching } from '../support/error-matching.js';
 import { ManualRuntime, settled } from './manual-runtime.js';
 import {
   header,
@@ -124,16 +125,19 @@ describe('a read', () => {
 });
 
 describe('a mutation', () => {
-  it.each(mutations)('(%s) is repeated only while it surely was not done #store-11', async (_, method, request) => {
-    const answer = caller.call(method, request);
-    last().fail(neverSent());
-    await runtime.advance(0);
-    last().fail(new TransportError('unknown', 'etcdserver: too many requests'));
-    await runtime.advance(0);
-    last().fail(unavailable());
-    await expect(answer).rejects.toBeInstanceOf(OutcomeUnknownError);
-    expect(asked()).toEqual(['a', 'b', 'b']);
-  });
+  it.each(mutations)(
+    '(%s) is repeated only while it surely was not done #store-11',
+    async (_, method, request) => {
+      const answer = caller.call(method, request);
+      last().fail(neverSent());
+      await runtime.advance(0);
+      last().fail(new TransportError('unknown', 'etcdserver: too many requests'));
+      await runtime.advance(0);
+      last().fail(unavailable());
+      await expect(answer).rejects.toBeInstanceOf(OutcomeUnknownError);
+      expect(asked()).toEqual(['a', 'b', 'b']);
+    },
+  );
 
   it('on a silent endpoint is unknown at its limit, and cancelled', async () => {
     const call = watched(caller.call('put', put('k', 'v')));
@@ -175,7 +179,7 @@ describe('an unreachable cluster', () => {
         await runtime.advance(dialTimeoutMs + 2_000);
         expect(call.error).toBeInstanceOf(UnavailableError);
         expect(call.error).toMatchObject({
-          message: expect.stringContaining('tried a, b, c for 5000 ms') as string,
+          message: expect.stringMatching(/a, b, c.*\b5000\b/) as string,
         });
         expect(call.at! - startedAt).toBeLessThanOrEqual(dialTimeoutMs);
         expect(new Set(asked())).toEqual(new Set(['a', 'b', 'c']));
@@ -239,11 +243,9 @@ it('a transaction that is not permitted names all of its keys, since any may be 
     call.fail(new TransportError('permission-denied', 'etcdserver: permission denied'));
   const nested = txn({ then: [put('b', ''), get('a')] });
   const parts = txn({ if: [compare.version('c', '=', 0n)], then: [put('a', ''), nested] });
-  await expect(caller.call('txn', parts)).rejects.toThrow(
-    new AuthError(`txn on "a", "b", "c": permission denied; the user's roles do not cover this`),
-  );
+  await expect(caller.call('txn', parts)).rejects.toThrow(errorMatching(AuthError, '"a", "b", "c"'));
   const many = txn({ then: Array.from({ length: 12 }, (_, i) => put(`k${i}`, '')) });
-  await expect(caller.call('txn', many)).rejects.toThrow('"k9" and 2 more: ');
+  await expect(caller.call('txn', many)).rejects.toThrow(/"k9"[^"]*\b2\b/);
 });
 
 it('a wrong password is an AuthError at once, though the request never left', async () => {

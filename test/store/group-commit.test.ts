@@ -309,7 +309,7 @@ describe('transactions in one commit', () => {
     await expect(others[0]).resolves.toMatchObject({ header: header(5n) });
     await expect(others[1]).rejects.toMatchObject({
       code: 'NOT_FOUND',
-      message: expect.stringContaining('txn on "b"') as string,
+      message: expect.stringContaining('"b"') as string,
     });
     await expect(others[2]).resolves.toMatchObject({ header: header(6n) });
   });
@@ -321,7 +321,7 @@ describe('transactions in one commit', () => {
     for (const [i, key] of ['a', 'b'].entries())
       await expect(others[i]).rejects.toMatchObject({
         code: 'OUTCOME_UNKNOWN',
-        message: expect.stringContaining(`txn on "${key}": sent, but no answer`) as string,
+        message: expect.stringContaining(`"${key}"`) as string,
       });
     expect(transport.calls).toHaveLength(2);
   });

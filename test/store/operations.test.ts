@@ -15,6 +15,7 @@ import {
   toRange,
   txn,
 } from '../../src/store/operations.js';
+import { errorMatching } from '../support/error-matching.js';
 
 const bytes = (...values: number[]): Uint8Array => new Uint8Array(values);
 
@@ -54,8 +55,8 @@ describe('a range', () => {
   });
 
   it('refuses an empty start or end', () => {
-    expect(() => range('', 'b')).toThrow('key must not be empty');
-    expect(() => range('a', '')).toThrow('range end must not be empty');
+    expect(() => range('', 'b')).toThrow(errorMatching(TypeError, 'key'));
+    expect(() => range('a', '')).toThrow(errorMatching(TypeError, 'end'));
     expect(() => fromKey('')).toThrow(TypeError);
   });
 });
@@ -113,7 +114,7 @@ describe('an operation', () => {
 
   it('put takes an empty value, but no empty key', () => {
     expect(put('a', '').value).toEqual(bytes());
-    expect(() => put('', 'v')).toThrow('key must not be empty');
+    expect(() => put('', 'v')).toThrow(errorMatching(TypeError, 'key'));
     expect(() => put('a', undefined as unknown as string)).toThrow(TypeError);
   });
 });

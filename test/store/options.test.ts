@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type Conclave } from '../../src/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
+import { errorMatching } from '../support/error-matching.js';
 
 useVirtualClock();
 
@@ -31,13 +32,15 @@ it.each(Object.entries(calls))('store.%s refuses an option it does not know, by 
   const failure = call({ timeoutMS: 5 } as never);
   await expect(failure).rejects.toBeInstanceOf(TypeError);
   await expect(failure).rejects.toThrow(`store.${name}`.replace('store.lease', 'lease'));
-  await expect(failure).rejects.toThrow('unknown option "timeoutMS"');
+  await expect(failure).rejects.toThrow('"timeoutMS"');
 });
 
 it('store.txn refuses a misspelt branch, which would be empty', async () => {
-  await expect(conclave.store.txn({ than: [] } as never)).rejects.toThrow('unknown option "than"');
+  await expect(conclave.store.txn({ than: [] } as never)).rejects.toThrow(errorMatching(TypeError, '"than"'));
 });
 
 it.each(['revoke', 'timeToLive', 'keepAliveOnce'] as const)('lease.%s takes a bigint', async (method) => {
-  await expect(conclave.store.lease[method](5 as never)).rejects.toThrow('a lease id must be a bigint');
+  await expect(conclave.store.lease[method](5 as never)).rejects.toThrow(
+    errorMatching(TypeError, /lease.*bigint/),
+  );
 });

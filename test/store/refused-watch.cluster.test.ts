@@ -44,7 +44,7 @@ it('refuses a wrong password at once, to calls and to watches', async () => {
   try {
     await expect(store.put('k', 'v', { timeoutMs: 20_000 })).rejects.toMatchObject({
       code: 'AUTH',
-      message: expect.stringContaining('wrong user name or password') as string,
+      message: expect.stringContaining('password') as string,
     });
     await expect(store.watch('k').next()).rejects.toBeInstanceOf(AuthError);
   } finally {

@@ -1,9 +1,11 @@
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { ConflictError } from '../../../src/base/errors.js';
 import { Engine } from '../../../src/memory/engine.js';
 import { readData } from '../../../src/server/data/read-data.js';
 import { put, remove } from '../../../src/store/operations.js';
 import { ManualRuntime } from '../../support/fixtures/manual-runtime.js';
+import { errorMatching } from '../../support/error-matching.js';
 import { Files, stateOf } from './files.js';
 
 /** A file, and what the engine knew when the file had grown to a size. */
@@ -82,7 +84,7 @@ describe('a file that is damaged before its end', () => {
       const damaged = Buffer.from(content);
       damaged[at]! ^= 1;
       expect(() => stateIn(damaged), `byte ${at}`).toThrow(
-        /dev.data is damaged in line \d+, which begins at/,
+        errorMatching(ConflictError, /dev.data.*head -c \d+/),
       );
     }
   });
@@ -93,7 +95,7 @@ describe('a file that is damaged before its end', () => {
     for (const changed of [lines.toSpliced(3, 1), lines.toSpliced(3, 0, lines[3]!)]) {
       const text = changed.join('\n');
       await writeFile(files.path, text, 'latin1');
-      await expect(files.open()).rejects.toThrow('is damaged in line');
+      await expect(files.open()).rejects.toThrow(errorMatching(ConflictError, /head -c \d+/));
       expect(await readFile(files.path, 'latin1')).toBe(text);
     }
   });

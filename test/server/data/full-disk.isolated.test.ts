@@ -1,8 +1,10 @@
 import * as fs from 'node:fs';
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { UnavailableError } from '../../../src/base/errors.js';
 import { put, remove } from '../../../src/store/operations.js';
 import { refusalOf } from '../../memory/support.js';
+import { errorMatching } from '../../support/error-matching.js';
 import { Files, stateOf } from './files.js';
 
 vi.mock('node:fs', async (importOriginal) => {
@@ -38,11 +40,13 @@ describe('a full disk', () => {
 
     fillDisk();
     engine.execute('put', put('b', '1'));
-    await expect(flushed()).rejects.toThrow(/dev.data cannot be written .*no space left on device/);
+    await expect(flushed()).rejects.toThrow(/dev.data.*ENOSPC/);
     expect(refusalOf(() => engine.execute('put', put('c', '1')))).toContain('database space exceeded');
     engine.execute('remove', remove('a'));
     await expect(flushed()).rejects.toThrow('no space left');
-    await expect(files.open(`${files.path}2`)).rejects.toThrow('cannot be used to keep data: ');
+    await expect(files.open(`${files.path}2`)).rejects.toThrow(
+      errorMatching(UnavailableError, /dev.data2.*ENOSPC/),
+    );
     const afterKill = await readFile(files.path);
 
     writeSync.mockImplementation(original.writeSync);

@@ -1,10 +1,12 @@
 import { appendFile, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { ConflictError, UnavailableError } from '../../../src/base/errors.js';
 import { systemRuntime } from '../../../src/base/runtime.js';
 import { openData } from '../../../src/server/data/open-data.js';
 import { toText } from '../../../src/base/bytes.js';
 import { get, prefix, put } from '../../../src/store/operations.js';
+import { errorMatching } from '../../support/error-matching.js';
 import { Files } from './files.js';
 
 describe('a store that is kept in a file', () => {
@@ -42,8 +44,11 @@ describe('a store that is kept in a file', () => {
     await using files = await Files.create();
     const first = await files.open();
     await symlink(files.path, join(files.folder, 'link'));
-    await expect(files.open()).rejects.toThrow(`${files.path} is in use by another process`);
-    await expect(files.open(join(files.folder, 'link'))).rejects.toThrow('is in use');
+    await expect(files.open()).rejects.toThrow(errorMatching(UnavailableError, files.path));
+    await expect(files.open(join(files.folder, 'link'))).rejects.toMatchObject({
+      code: 'UNAVAILABLE',
+      cause: { code: 'EADDRINUSE' },
+    });
     await first.close();
     await files.open();
   });
@@ -51,21 +56,23 @@ describe('a store that is kept in a file', () => {
 
 describe('what is refused, and stays as it is', () => {
   it.each([
-    ['a file that is something else', '{"name":"shop"}\n', 'holds something else'],
-    ['one that is not even text', '\0\0\0\0', 'holds something else'],
-    ['one of a newer version', '{"conclave":"data","v":2,"new":1}\n', 'written by a newer version'],
+    ['a file that is something else', '{"name":"shop"}\n', 'dev.data'],
+    ['one that is not even text', '\0\0\0\0', 'dev.data'],
+    ['one of a newer version', '{"conclave":"data","v":2,"new":1}\n', /dev.data.*version/],
   ])('%s', async (_, content, message) => {
     await using files = await Files.create();
     await writeFile(files.path, content);
-    await expect(files.open()).rejects.toThrow(message);
+    await expect(files.open()).rejects.toThrow(errorMatching(ConflictError, message));
     expect(await readFile(files.path, 'utf8')).toBe(content);
   });
 
   it('a folder, a device, a place that does not exist', async () => {
     await using files = await Files.create();
-    await expect(files.open(files.folder)).rejects.toThrow('is no file');
-    await expect(files.open('/dev/null')).rejects.toThrow('is no file');
-    await expect(files.open(join(files.folder, 'none', 'dev.data'))).rejects.toThrow('no such file');
+    await expect(files.open(files.folder)).rejects.toMatchObject({ code: 'CONFLICT' });
+    await expect(files.open('/dev/null')).rejects.toMatchObject({ code: 'CONFLICT' });
+    await expect(files.open(join(files.folder, 'none', 'dev.data'))).rejects.toThrow(
+      errorMatching(UnavailableError, 'ENOENT'),
+    );
   });
 });
 
@@ -75,6 +82,6 @@ it('notices that another program has changed its file, and writes nothing more',
   await appendFile(files.path, 'x');
   const changed = await readFile(files.path);
   engine.execute('put', put('a', '1'));
-  await expect(flushed()).rejects.toThrow('another program has changed');
+  await expect(flushed()).rejects.toThrow(errorMatching(ConflictError, files.path));
   expect(await readFile(files.path)).toEqual(changed);
 });

@@ -176,7 +176,7 @@ describe.each(methods)('$name', ({ name, right, wrong }) => {
     for (const call of [right, ...wrong]) {
       const refused = call(store);
       await expect(refused).rejects.toBeInstanceOf(UnsupportedError);
-      await expect(refused).rejects.toThrow(`${name}: the embedded engine has no members`);
+      await expect(refused).rejects.toThrow(name);
     }
     await store.close();
   });
@@ -244,7 +244,7 @@ describe('a question', () => {
     const status = failure(store.maintenance.status({ endpoint: 'http://b:1', timeoutMs: 100 }));
     await runtime.advance(200);
     expect(await status).toBeInstanceOf(UnavailableError);
-    expect(String(await status)).toMatch(/tried http:..b:1 for 100 ms/);
+    expect(String(await status)).toMatch(/http:..b:1.*\b100\b/);
     expect(new Set(cluster.asked.map(({ endpoint }) => endpoint))).toEqual(new Set(['http://b:1']));
   });
 

@@ -11,6 +11,7 @@ import { Store } from '../../../src/store/store.js';
 import { TransportError } from '../../../src/store/transport.js';
 import { ManualRuntime, settled } from '../manual-runtime.js';
 import { ScriptedTransport } from '../scripted-transport.js';
+import { errorMatching } from '../../support/error-matching.js';
 
 const database = randomBytes(8 * 512);
 const whole = Buffer.concat([database, createHash('sha256').update(database).digest()]);
@@ -60,14 +61,14 @@ describe('a snapshot', () => {
     const damaged = Buffer.from(whole);
     damaged[1_000]! ^= 1;
     const saving = storeOver(() => pieces(damaged), 'a').maintenance.snapshot(path);
-    await expect(saving).rejects.toThrow(/checksum is wrong; nothing was saved/);
+    await expect(saving).rejects.toThrow(/checksum/);
     await expect(saving).rejects.toBeInstanceOf(UnavailableError);
     expect(files()).toEqual([]);
   });
 
   it('that ends early, as if all had come, is refused', async () => {
     const cut = storeOver(() => pieces(whole.subarray(0, 2_048)), 'a').maintenance.snapshot(path);
-    await expect(cut).rejects.toThrow(/without a checksum/);
+    await expect(cut).rejects.toThrow(errorMatching(UnavailableError, /checksum.*\b2048\b/));
     expect(files()).toEqual([]);
   });
 
@@ -122,7 +123,7 @@ describe('a snapshot', () => {
     await settled();
     expect(runtime.pendingTimers).toBe(1);
     await runtime.advance(30_000);
-    await expect(saving).rejects.toThrow(/nothing came for 30000 ms/);
+    await expect(saving).rejects.toThrow(errorMatching(UnavailableError, /\b30000\b/));
     expect(files()).toEqual([]);
   });
 

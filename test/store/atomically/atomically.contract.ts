@@ -203,9 +203,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
         { maxAttempts: 2 },
       );
       const error: unknown = await losing.catch((reason: unknown) => reason);
-      expect(isConclaveError(error, 'CONFLICT') && error.message).toBe(
-        `atomically: lost 2 times against others, last on "${at('a')}"`,
-      );
+      expect(isConclaveError(error, 'CONFLICT') && error.message).toContain(`"${at('a')}"`);
       expect(await valueOf('a')).toBe('7');
     });
 
@@ -215,7 +213,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       });
       await expect(large).rejects.toMatchObject({
         code: 'INVALID_REQUEST',
-        message: expect.stringContaining('relies on 200 keys and ranges and writes 200') as string,
+        message: expect.stringMatching(/\b200\b.*\b200\b.*--max-txn-ops/) as string,
       });
     });
 

@@ -37,7 +37,7 @@ export function leaseRow(surface: Surface): void {
     await store.lease.revoke(id);
     const late = store.put(at('vanish'), 'vanish in 60s', { lease: id });
     await expect(late).rejects.toBeInstanceOf(NotFoundError);
-    await expect(late).rejects.toThrow(/the lease does not exist/);
+    await expect(late).rejects.toThrow(/lease/);
     expect((await store.get(at('vanish'))).count).toBe(0);
   });
 

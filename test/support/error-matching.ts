@@ -1,0 +1,11 @@
+import { expect } from 'vitest';
+
+/**
+ * Matches an error of this class whose message names an identifier or a value, whatever the prose around it. For
+ * `toThrow`, `toEqual` and `toMatchObject`.
+ */
+export function errorMatching(type: { readonly name: string }, names: string | RegExp): Error {
+  const message: unknown =
+    typeof names === 'string' ? expect.stringContaining(names) : expect.stringMatching(names);
+  return expect.objectContaining({ name: type.name, message }) as Error;
+}
