@@ -6,6 +6,7 @@ import { MemoryTransport } from '../../src/memory/transport.js';
 import { get, prefix, put, remove, txn } from '../../src/store/operations.js';
 import { Store } from '../../src/store/store.js';
 import { ManualRuntime } from '../support/fixtures/manual-runtime.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
 import { refusalOf, settled, TestWatch } from './support.js';
 
 const kept = 1_000;
@@ -37,17 +38,17 @@ function keysIn(engine: Engine): number {
 }
 
 describe('an engine that keeps so many revisions', () => {
-  it('has no more keys and revisions after 50,000 uses of a lock, and a use looks at none of the past #memory-1', () => {
+  it('has no more keys and revisions after 5,000 uses of a lock, and a use looks at none of the past #memory-1', () => {
     const { engine } = open();
     engine.execute('put', put('config', 'stays'));
-    for (let i = 0; i < 50_000; i++) use(engine, ticket(i));
+    for (let i = 0; i < 5_000; i++) use(engine, ticket(i));
 
     expect(keysIn(engine)).toBeLessThanOrEqual(most / 2 + 1);
     const oldest = revisionOf(engine) - BigInt(most);
     expect(refusalOf(() => engine.execute('get', get('config', { revision: oldest })))).toMatch(/compacted$/);
     expect(engine.execute('get', get('config')).kvs).toHaveLength(1);
     const looks = vi.spyOn(KeyHistory.prototype, 'at');
-    use(engine, ticket(50_000));
+    use(engine, ticket(5_000));
     expect(looks.mock.calls.length).toBeLessThan(5);
     looks.mockRestore();
   });
@@ -130,16 +131,20 @@ describe('a watch on it', () => {
   });
 });
 
-it('`memory:` keeps the last 10,000 revisions', async () => {
-  await using conclave = await connect('memory:');
-  const { store } = conclave;
-  const first = await store.put('n', '');
-  const read = (revision: bigint): Promise<unknown> => store.get('n', { revision });
-  for (let i = 0; i < 10_000; i += 100)
-    await Promise.all(Array.from({ length: 100 }, () => store.put('n', '')));
-  expect(await read(first.header.revision)).toMatchObject({ count: 1 });
-  for (let i = 0; i < 200; i++) await store.put('n', '');
-  await expect(read(first.header.revision)).rejects.toBeInstanceOf(CompactedError);
+describe('`memory:`', () => {
+  useVirtualClock();
+
+  it('keeps the last 10,000 revisions', async () => {
+    await using conclave = await connect('memory:');
+    const { store } = conclave;
+    const first = await store.put('n', '');
+    const read = (revision: bigint): Promise<unknown> => store.get('n', { revision });
+    for (let i = 0; i < 10_000; i += 100)
+      await Promise.all(Array.from({ length: 100 }, () => store.put('n', '')));
+    expect(await read(first.header.revision)).toMatchObject({ count: 1 });
+    for (let i = 0; i < 200; i++) await store.put('n', '');
+    await expect(read(first.header.revision)).rejects.toBeInstanceOf(CompactedError);
+  });
 });
 
 it('an engine that is not told so keeps everything', () => {

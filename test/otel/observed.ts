@@ -1,12 +1,7 @@
 import { type Attributes, context, metrics, propagation, trace } from '@opentelemetry/api';
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';
-import {
-  InMemorySpanExporter,
-  NodeTracerProvider,
-  type ReadableSpan,
-  SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-node';
-import { expect, vi } from 'vitest';
+import { NodeTracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace-node';
+import { expect } from 'vitest';
 import type { Conclave, Delivery, Queue } from '../../src/index.js';
 import { instrument, type Instrumentation, type InstrumentOptions } from '../../src/otel/index.js';
 import { World } from '../../src/testing/index.js';
@@ -46,9 +41,8 @@ export class Observed implements AsyncDisposable {
   readonly queue: Queue;
   readonly instrumentation: Instrumentation;
   readonly reader: Reader = new Reader();
-  readonly #exporter = new InMemorySpanExporter();
-  readonly #processor = new SimpleSpanProcessor(this.#exporter);
-  readonly #started = vi.spyOn(this.#processor, 'onStart');
+  readonly #ended: ReadableSpan[] = [];
+  #started = 0;
 
   static async open(options: InstrumentOptions = {}): Promise<Observed> {
     const world = await World.open();
@@ -60,12 +54,19 @@ export class Observed implements AsyncDisposable {
     this.client = client;
     this.queue = client.queue('mails');
     this.instrumentation = instrument(options);
-    new NodeTracerProvider({ spanProcessors: [this.#processor] }).register();
+    // The SDK's in-memory exporter would start real timers.
+    const processor = {
+      onStart: () => void this.#started++,
+      onEnd: (span: ReadableSpan) => void this.#ended.push(span),
+      forceFlush: async () => {},
+      shutdown: async () => {},
+    };
+    new NodeTracerProvider({ spanProcessors: [processor] }).register();
     metrics.setGlobalMeterProvider(new MeterProvider({ readers: [this.reader] }));
   }
 
   spans(name?: string): ReadableSpan[] {
-    return this.#exporter.getFinishedSpans().filter((span) => name === undefined || span.name === name);
+    return this.#ended.filter((span) => name === undefined || span.name === name);
   }
 
   /** Each trace, as `parent(child, child that failed!TypeError)`. */
@@ -95,7 +96,7 @@ export class Observed implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     try {
       await this.world[Symbol.asyncDispose]();
-      expect(this.#started).toHaveBeenCalledTimes(this.spans().length);
+      expect(this.#ended).toHaveLength(this.#started);
     } finally {
       this.instrumentation.disable();
       for (const api of [trace, metrics, context, propagation]) api.disable();

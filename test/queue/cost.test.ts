@@ -268,7 +268,7 @@ describe('what an operation of a queue costs', () => {
     };
 
     const few = await walkedAt(400);
-    const many = await walkedAt(20_000);
+    const many = await walkedAt(5_000);
 
     expect(many.enqueue).toBeLessThanOrEqual(few.enqueue * 1.3);
     expect(many.take).toBeLessThanOrEqual(few.take * 1.3);

@@ -106,7 +106,7 @@ async function expectAllDone(world: World, life: Life, observer: Conclave): Prom
 describe.each(kinds)('%s', (_kind, where) => {
   it.each(fates)('%s', async (_fate, strike) => {
     for (const nth of [1, 2]) {
-      await using world = await World.open({ seed: nth });
+      await using world = await World.open({ seed: nth, trace: false });
       const client = await world.client({ sessionTtlMs: 12_000 });
       const observer = await world.client();
       const life = new Life(world);
@@ -124,7 +124,7 @@ describe.each(kinds)('%s', (_kind, where) => {
 
   it.each(['before it is executed', 'after it'])('whose session ends %s', async (when) => {
     for (const nth of [1, 2]) {
-      await using world = await World.open({ seed: nth });
+      await using world = await World.open({ seed: nth, trace: false });
       const client = await world.client({ sessionTtlMs: 12_000 });
       const observer = await world.client();
       const life = new Life(world);
@@ -148,7 +148,7 @@ describe.each(kinds)('%s', (_kind, where) => {
 
   it('while the store is away for a while, or the process stands still', async () => {
     for (const how of ['partition', 'pause'] as const) {
-      await using world = await World.open();
+      await using world = await World.open({ trace: false });
       const client = await world.client({ sessionTtlMs: 12_000 });
       const observer = await world.client();
       const life = new Life(world);

@@ -84,7 +84,7 @@ describe.each([
 ])('%s', (_, where) => {
   it.each(fates)('%s #queue-40', async (_fate, strike) => {
     for (const nth of [1, 2, 3]) {
-      await using world = await World.open({ seed: nth });
+      await using world = await World.open({ seed: nth, trace: false });
       const { keeper, worker } = await opened(world);
       let seen = 0;
       const struck = strike(world, keeper, {
