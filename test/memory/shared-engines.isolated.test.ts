@@ -1,4 +1,4 @@
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import * as first from '../../src/index.js';
 import { outcome } from '../lock/observe.js';
 
@@ -13,7 +13,9 @@ async function secondCopy(): Promise<typeof first> {
 const registry = Symbol.for('conclave.memory');
 const common = globalThis as { [registry]?: unknown };
 
+beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] }));
 afterEach(() => {
+  vi.useRealTimers();
   common[registry] = undefined;
 });
 

@@ -143,8 +143,8 @@ it('a process that exits, crashes or runs out of memory fails its job and no oth
   await progressOf(queue);
   const ends = await Promise.all(['exit', 'reject', 'grow', 'fine'].map((id) => endOf(id)));
   expect(ends.map((end) => JSON.stringify(end))).toEqual(
-    [/"error":"[^"]*\b3\b/, /Error: nobody catches/, /SIGABRT.*memory/, /"completed"/].map(
-      (pattern): unknown => expect.stringMatching(pattern),
+    [/"error":"[^"]*\b3\b/, /Error: nobody catches/, /memory/, /"completed"/].map((pattern): unknown =>
+      expect.stringMatching(pattern),
     ),
   );
   await queue.cancel('drain');

@@ -313,10 +313,10 @@ describe('a schedule', () => {
       errorMatching(RangeError, '400000'),
     );
     await expect(queue.schedule('s', when, 'x', { catchUp: 'some' as never })).rejects.toThrow(
-      errorMatching(TypeError, 'none, last, all'),
+      errorMatching(RangeError, 'none, last, all'),
     );
     await expect(queue.schedule('s', when, 'x', { overlap: 'no' as never })).rejects.toThrow(
-      errorMatching(TypeError, 'allow, skip'),
+      errorMatching(RangeError, 'allow, skip'),
     );
     const one = { name: 's', when, value: 'x' };
     await expect(queue.scheduleAll('', [one])).rejects.toThrow(errorMatching(TypeError, 'scheduleAll'));

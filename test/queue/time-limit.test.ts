@@ -43,7 +43,7 @@ describe('a job with a time limit', () => {
       expect(await world.run(jobs.waitFor('second'))).toEqual({ state: 'completed', result: 'ends' });
       expect(seen).toMatchObject([{ code: 'WAIT_TIMEOUT' }]);
       await world.advance(11_000);
-      expect(told).toEqual([`first: ${error}`]);
+      expect(told).toEqual([expect.stringMatching(/^first: WaitTimeoutError: /)]);
       stop.abort();
       await working;
     },

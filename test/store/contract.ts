@@ -492,7 +492,7 @@ export function storeContract(start: () => Promise<Backend>): void {
     });
 
     it('are kept alive past their time, and end when nobody does', async () => {
-      const ttlSeconds = 6; // outlasts a stall of this process
+      const ttlSeconds = 5; // outlasts a stall of this process
       const kept = await store.lease.grant({ ttlSeconds });
       const left = await store.lease.grant({ ttlSeconds });
       await store.put(at('kept'), '', { lease: kept.id });

@@ -13,6 +13,7 @@ export class Writers implements AsyncDisposable {
   readonly #clients: readonly Conclave[];
   #written = 0;
   #limit = 0;
+  #isExtended = false;
 
   private constructor(clients: readonly Conclave[]) {
     this.#clients = clients;
@@ -23,15 +24,17 @@ export class Writers implements AsyncDisposable {
     return new Writers(await Promise.all(connecting));
   }
 
-  /** Resolves when so many more puts have been acknowledged. */
-  async write(count: number): Promise<void> {
+  /** Resolves when `count` more puts have been acknowledged and `until` has resolved. */
+  async write(count: number, until: Promise<unknown>): Promise<void> {
+    this.#isExtended = true;
+    void until.then(() => (this.#isExtended = false));
     this.#limit = this.acknowledged.size + count;
     const all = this.#clients.flatMap((client) => Array.from({ length: writersPerClient }, () => client));
     await Promise.all(all.map((client) => this.#work(client)));
   }
 
   async #work({ store }: Conclave): Promise<void> {
-    while (this.acknowledged.size < this.#limit) {
+    while (this.#isExtended || this.acknowledged.size < this.#limit) {
       const n = this.#written++;
       const [key, value] = [`${root}${n % keyCount}`, String(n)];
       try {

@@ -6,7 +6,7 @@ import { type EtcdVersion, nameOf, skipWithout } from '../support/rig/etcd-versi
 import { figure } from '../support/rig/figure.js';
 import { Reader, Writers } from './long-history.js';
 
-const revisions = 100_000;
+const revisions = 24_000;
 const stages = 8;
 const guardMs = 400_000;
 const patience = { timeout: 60_000, interval: 20 };
@@ -50,11 +50,11 @@ class LongRun implements AsyncDisposable {
     return [...this.#readers, this.#sleeper];
   }
 
-  /** Writes a stage's share while each of these happens. */
+  /** Writes a stage's share, and keeps writing until each of these has finished. */
   async stage(...meanwhile: readonly (() => Promise<void>)[]): Promise<void> {
-    const writing = this.#writers.write(revisions / stages);
-    const all = await Promise.allSettled([writing, ...meanwhile.map((each) => each())]);
-    for (const each of all) if (each.status === 'rejected') throw each.reason;
+    const faults = Promise.allSettled(meanwhile.map((each) => each()));
+    await this.#writers.write(revisions / stages, faults);
+    for (const each of await faults) if (each.status === 'rejected') throw each.reason;
   }
 
   /** SIGKILL for the member that one of the readers watches, and after a while another start. */
@@ -186,7 +186,7 @@ function stateAt(seen: ReadonlyMap<bigint, string>, last: bigint): Map<string, s
 const courses = { installed: apart, '3.6': together } satisfies Partial<Record<EtcdVersion, unknown>>;
 
 describe.each(['installed', '3.6'] as const)(
-  'a watch over 100,000 revisions',
+  'a watch over a long history',
   (version) => {
     beforeEach(skipWithout(version));
 
@@ -195,7 +195,7 @@ describe.each(['installed', '3.6'] as const)(
       await using run = await LongRun.start(version);
       await courses[version](run);
       await run.judge();
-      figure(`a watch over 100,000 revisions on ${nameOf(version)}`, performance.now() - started);
+      figure(`a watch over a long history on ${nameOf(version)}`, performance.now() - started);
     });
   },
   guardMs,

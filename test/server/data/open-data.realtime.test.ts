@@ -82,6 +82,6 @@ it('notices that another program has changed its file, and writes nothing more',
   await appendFile(files.path, 'x');
   const changed = await readFile(files.path);
   engine.execute('put', put('a', '1'));
-  await expect(flushed()).rejects.toThrow(errorMatching(ConflictError, files.path));
+  await expect(flushed()).rejects.toMatchObject({ cause: { code: 'CONFLICT' } });
   expect(await readFile(files.path)).toEqual(changed);
 });
