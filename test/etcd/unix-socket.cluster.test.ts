@@ -67,8 +67,8 @@ describe('etcd on a unix socket', () => {
 
     const hold = await first.mutex('m').acquire();
     const next = second.mutex('m').acquire();
-    const [ticket] = (await first.store.get(hold.key)).kvs;
-    expect(await first.store.lease.keepAliveOnce(ticket!.lease)).toMatchObject({ ttlSeconds: 60 });
+    const { id } = await first.store.lease.grant({ ttlSeconds: 60 });
+    expect(await first.store.lease.keepAliveOnce(id)).toMatchObject({ ttlSeconds: 60 });
     await hold.release();
     expect((await next).fencingToken).toBeGreaterThan(hold.fencingToken);
 
