@@ -4,12 +4,13 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../../support/rig/cluster.js';
 import { freePorts } from '../../support/rig/ports.js';
-import { programFolder, root } from '../program.js';
-import { type Answer, commandLines, writeAnswers } from './command-lines.js';
-import { released } from './released.js';
+import { programFolder } from '../program.js';
+import { commandLines, record } from './command-lines.js';
+import { fieldsOf, missingFrom } from './fields.js';
+import { current, releases } from './released.js';
 
-/** The released program is asked, and what it answers is written down. */
-const isRecording = process.env['CONCLAVE_RECORD'] !== undefined;
+/** With `CONCLAVE_RECORD=COMMIT`, that release runs instead of the current program, and what it adds is recorded. */
+const recording = releases.find(({ commit }) => commit === process.env['CONCLAVE_RECORD']);
 
 /** `follow N CMD` ends CMD by a signal once it has printed N lines. */
 const follow = `#!/bin/bash
@@ -30,7 +31,7 @@ let env: Record<string, string | undefined>;
 beforeAll(async () => {
   const [port] = await freePorts(1);
   cluster = await Cluster.start();
-  folder = programFolder(isRecording ? released : root);
+  folder = programFolder((recording ?? current).folder);
   writeFileSync(join(folder, 'follow'), follow, { mode: 0o755 });
   env = {
     ...process.env,
@@ -44,38 +45,40 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-function answerTo(command: string): Promise<Answer> {
+const cases = commandLines()
+  .map(([command, results], index) => [command, results, index] as const)
+  .filter(([, [first]]) => !recording || !first || recording.isAtLeast(first.commit));
+
+it.each(cases)('keeps its exit status and JSON fields: %s', async (command, recorded, index) => {
+  const { status, fields, stderr } = await run(command);
+  const results = [...recorded];
+  const added = missingFrom(
+    recorded.flatMap((each) => each.fields),
+    fields,
+  ).sort();
+  if (recording && (results.length === 0 || added.length > 0)) {
+    const result = { commit: recording.commit, status, fields: added };
+    record(index, result);
+    results.push(result);
+  }
+  expect(new Set(results.map((each) => each.status)), stderr).toEqual(new Set([status]));
+  const promised = results.filter(({ commit }) => recording?.isAtLeast(commit) ?? true);
+  expect(
+    missingFrom(
+      fields,
+      promised.flatMap((each) => each.fields),
+    ),
+  ).toEqual([]);
+});
+
+function run(command: string): Promise<{ status: number; fields: string[]; stderr: string }> {
   return new Promise((resolve) => {
     const child = execFile('bash', ['-c', command], { cwd: folder, env }, (error, stdout, stderr) => {
       const lines = stdout.split('\n').filter((line) => line !== '');
       const isJson = lines.every((line) => line.startsWith('{'));
       const fields = isJson ? lines.flatMap((line) => fieldsOf(JSON.parse(line))) : [];
-      const status = `${error?.code ?? 0}${/unknown option/i.test(stderr) ? '?' : ''}`;
-      resolve({ status, fields: [...new Set(fields)].sort() });
+      resolve({ status: error === null ? 0 : Number(error.code ?? Number.NaN), fields, stderr });
     });
     child.stdin?.end();
-  });
-}
-
-function fieldsOf(value: unknown, path = ''): string[] {
-  if (Array.isArray(value)) return [`${path}[]`, ...value.flatMap((each) => fieldsOf(each, `${path}[]`))];
-  if (typeof value !== 'object' || value === null)
-    return [`${path}:${value === null ? 'null' : typeof value}`];
-  const start = path === '' ? '' : `${path}.`;
-  return Object.entries(value).flatMap(([name, each]) => fieldsOf(each, start + name));
-}
-
-if (isRecording) {
-  it('writes down what the released program answers', { timeout: 600_000 }, async () => {
-    const answers: Answer[] = [];
-    for (const [command] of commandLines()) answers.push(await answerTo(command));
-    writeAnswers(answers);
-  });
-} else {
-  it.each(commandLines())('answers as the released program: %s', async (command, { status, fields }) => {
-    expect(await answerTo(command)).toEqual({
-      status,
-      fields: expect.arrayContaining([...fields]) as string[],
-    });
   });
 }

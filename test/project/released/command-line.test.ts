@@ -1,32 +1,27 @@
-import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { commandLines } from './command-lines.js';
-import { released, releasedModule } from './released.js';
+import { releases } from './released.js';
 
-it('the command lines have every option that the released program explains, for each of its commands', () => {
-  const lines = commandLines().map(([line]) => line);
-  const files = readdirSync(join(released, 'dist/cli')).filter(
-    (name) => name.endsWith('.js') && name !== 'main.js',
-  );
-  const modules = files.map((name) => releasedModule(`cli/${name}`) as Record<string, unknown>);
-  const texts = modules.flatMap((module) => Object.values(module)).filter((each) => typeof each === 'string');
+const usageError = 64;
 
-  const untried = texts.flatMap((help) => {
-    const [, command] = /^Usage: conclave ((?:kv |queue )?[a-z]+)/m.exec(help) ?? [];
-    if (command === undefined) return [];
-    const [own = '', common = ''] = help.split('--endpoints URL');
-    const ofCommand = lines.filter((line) => line.includes(`conclave ${command} `));
-    return [
-      ...optionsIn(own).filter((option) => !ofCommand.some((line) => line.includes(option))),
-      ...optionsIn(common).filter((option) => !lines.some((line) => line.includes(option))),
-    ].map((option) => `conclave ${command} ${option}`);
-  });
+it('the recorded command lines use every command and option of the latest release', () => {
+  const latest = releases.at(-1)!;
+  const commands = latest.load('./dist/cli/commands.js')['commands'] as { name: string; options: object }[];
+  const common = latest.load('./dist/cli/connection.js')['commonOptions'] as object;
+  // An option that no longer exists is a usage error too, so such lines prove nothing about their options.
+  const lines = commandLines()
+    .filter(([, [result]]) => result !== undefined && result.status !== usageError)
+    .map(([line]) => `${line} `);
+  const unused = (start: string, options: object): string[] =>
+    ['', ...Object.keys(options).map((name) => `--${name}`)]
+      .filter(
+        (flag) => !lines.some((line) => new RegExp(`${start} ${flag && `(.* )?${flag}[ =]`}`).test(line)),
+      )
+      .map((flag) => `${start} ${flag}`);
 
-  expect(texts.length).toBeGreaterThan(25);
-  expect(untried.filter((each) => !each.endsWith('--help'))).toEqual([]);
+  expect(commands.length).toBeGreaterThan(40);
+  expect([
+    ...unused('conclave', common),
+    ...commands.flatMap(({ name, options }) => unused(`conclave ${name}`, options)),
+  ]).toEqual([]);
 });
-
-function optionsIn(help: string): string[] {
-  return [...help.matchAll(/^ +(--[a-z-]+)/gm)].map(([, option = '']) => option);
-}

@@ -1,31 +1,34 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../program.js';
+import { fixtures } from './released.js';
 
-const path = join(root, 'test/support/fixtures/released/command-lines.txt');
-const exchange = /^\$ (.+)\n(\d.*\n)?/gm;
+const path = join(fixtures, 'command-lines.txt');
+const exchange = /^\$ (.+)\n((?:[0-9a-f]{7} .+\n)*)/gm;
 
-export interface Answer {
-  /** With a `?` if the program does not know an option. */
-  readonly status: string;
-  /** Those of its JSON, each with its type, as in `holders[].key:string`. */
+/** The result of a command line in one release. */
+export interface Recorded {
+  readonly commit: string;
+  readonly status: number;
+  /** The JSON fields that no earlier release printed, as in `holders[].key:string`. */
   readonly fields: readonly string[];
 }
 
-/** Command lines, and what the released program answers. */
-export function commandLines(): [command: string, answer: Answer][] {
-  return [...readFileSync(path, 'utf8').matchAll(exchange)].map(([, command = '', answer = '']) => {
-    const [status = '', ...fields] = answer.trim().split(' ');
-    return [command, { status, fields }];
-  });
+export function commandLines(): [command: string, results: Recorded[]][] {
+  return [...readFileSync(path, 'utf8').matchAll(exchange)].map(([, command = '', lines = '']) => [
+    command,
+    (lines.match(/.+/g) ?? []).map((line) => {
+      const [commit = '', status = '', ...fields] = line.split(' ');
+      return { commit, status: Number(status), fields };
+    }),
+  ]);
 }
 
-/** @param answers to all of them, in order */
-export function writeAnswers(answers: readonly Answer[]): void {
-  const lines = answers.map(({ status, fields }) => [status, ...fields].join(' ')).values();
-  const text = readFileSync(path, 'utf8');
+/** Appends a result to the command line at this index. */
+export function record(index: number, { commit, status, fields }: Recorded): void {
+  let at = 0;
+  const line = `${[commit, status, ...fields].join(' ')}\n`;
   writeFileSync(
     path,
-    text.replace(exchange, (_, command: string) => `$ ${command}\n${lines.next().value ?? ''}\n`),
+    readFileSync(path, 'utf8').replace(exchange, (text) => (at++ === index ? text + line : text)),
   );
 }

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import ts from 'typescript';
+import type { Package } from './released.js';
 
 /** Strictest: whoever compiles with less has less to complain about. */
 export const compilerOptions: ts.CompilerOptions = {
@@ -14,11 +15,11 @@ export const compilerOptions: ts.CompilerOptions = {
   noEmit: true,
 };
 
-const entries = { conclave: 'index.d.ts', 'conclave/testing': 'testing/index.d.ts' } as const;
-
 /** A name that programs can import. */
 export interface Export {
+  /** The name in the declarations, which may differ from `exportedAs`. */
   readonly name: string;
+  readonly exportedAs: string;
   readonly entry: string;
   /** It is there at run time, too. */
   readonly isValue: boolean;
@@ -31,18 +32,18 @@ export class Declarations {
   readonly exports: ReadonlyMap<ts.Symbol, Export>;
   readonly #dist: string;
 
-  constructor(folder: string) {
+  constructor({ folder, entryPoints }: Package) {
     this.#dist = join(folder, 'dist/');
-    const program = ts.createProgram(
-      Object.values(entries).map((file) => this.#dist + file),
-      compilerOptions,
-    );
+    const program = ts.createProgram([...entryPoints.values()], compilerOptions);
     this.checker = program.getTypeChecker();
-    const exported = Object.entries(entries).flatMap(([entry, file]) => {
-      const module = this.checker.getSymbolAtLocation(program.getSourceFile(this.#dist + file)!)!;
+    const exported = [...entryPoints].flatMap(([entry, file]) => {
+      const module = this.checker.getSymbolAtLocation(program.getSourceFile(file)!)!;
       return this.checker.getExportsOfModule(module).map((name): [ts.Symbol, Export] => {
         const symbol = this.#original(name);
-        return [symbol, { name: name.name, entry, isValue: !isTypeOnly(name), symbol }];
+        return [
+          symbol,
+          { name: symbol.name, exportedAs: name.name, entry, isValue: !isTypeOnly(name), symbol },
+        ];
       });
     });
     this.exports = new Map(exported);
@@ -53,6 +54,14 @@ export class Declarations {
     const symbol = this.checker.getSymbolAtLocation(name);
     if (symbol === undefined) throw new Error(`unknown: ${name.getText()}`);
     return this.#original(symbol);
+  }
+
+  /** Returns the import statement for a name that the declarations import from another package. */
+  foreignImportOf(name: ts.Identifier): string | undefined {
+    const specifier = this.checker.getSymbolAtLocation(name)?.declarations?.find(ts.isImportSpecifier);
+    const from = specifier?.parent.parent.parent.moduleSpecifier.getText();
+    if (specifier === undefined || from === undefined || from[1] === '.') return undefined;
+    return `import type { ${(specifier.propertyName ?? name).text} as ${name.text} } from ${from};`;
   }
 
   /** Declared by the package, and not by Node or the language. */

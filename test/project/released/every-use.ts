@@ -30,7 +30,8 @@ class Uses {
   program(): string {
     const exports = [...this.#declarations.exports.values()];
     const imports = exports.map(
-      ({ name, entry, isValue }) => `import ${isValue ? '' : 'type '}{ ${name} } from '${entry}';`,
+      ({ name, exportedAs, entry, isValue }) =>
+        `import ${isValue ? '' : 'type '}{ ${exportedAs} as ${name} } from '${entry}';`,
     );
     const uses = exports.flatMap((each) => [`// ${each.name}`, ...this.#usesOf(each)]);
     return [...imports, ...helpers, ...this.#unexported.values(), ...uses, ''].join('\n');
@@ -81,7 +82,8 @@ class Uses {
     const symbol = this.#declarations.symbolOf(base.expression);
     const declaration = symbol.declarations!.find(
       (each): each is Typed => ts.isClassDeclaration(each) || ts.isInterfaceDeclaration(each),
-    )!;
+    );
+    if (declaration === undefined) return [takes(this.#text(base), 'it')]; // an alias, such as `Pick`
     const isOwn = this.#declarations.isOwn(declaration);
     const asBase = isOwn && !this.#declarations.exports.has(symbol) ? [] : [takes(this.#text(base), 'it')];
     if (!isOwn || !inherits) return asBase;
@@ -106,7 +108,8 @@ class Uses {
 
   #valueOf(member: ts.TypeElement): string {
     if (ts.isPropertySignature(member)) return this.#argument(member.type!);
-    return given(`{ ${this.#text(member)} }${access(member.name!)}`.replace(/\.(\w+)$/, "['$1']"));
+    const method = `{ ${this.#text(member)} }${access(member.name!)}`.replace(/\.(\w+)$/, "['$1']");
+    return given(`NonNullable<${method}>`);
   }
 
   #classUses({ name, symbol }: Export, declaration: ts.ClassDeclaration): string[] {
@@ -128,6 +131,8 @@ class Uses {
     const parts = type.isUnion() ? type.types : [type];
     const text = this.#text(declaration.type);
     const it = name + argumentsOf(declaration);
+    // A copy of an unresolved conditional type is not assignable to the original.
+    if (ts.isConditionalTypeNode(declaration.type)) return this.#within(declaration, [`it: ${it}`], []);
     const isWord = parts.every(({ flags }) => flags & ts.TypeFlags.Literal);
     // There may be more words, and more kinds of what is read; those that there were are there.
     if (isWritten || isWord) return this.#within(declaration, [], [takes(it, given(text))]);
@@ -156,7 +161,7 @@ class Uses {
     const parameters = [...signature.parameters];
     const needed = parameters.filter(({ questionToken, initializer }) => !questionToken && !initializer);
     const call = (some: readonly ts.ParameterDeclaration[]): string => {
-      const values = some.map((each) => this.#argument(each.type!));
+      const values = some.map((each) => (each.dotDotDotToken ? '...' : '') + this.#argument(each.type!));
       return `${callee}${argumentsOf(signature)}(${values.join(', ')})`;
     };
     const { type } = signature;
@@ -201,6 +206,8 @@ class Uses {
   /** A piece of a declaration as it stands. What it names is imported, or copied if it cannot be. */
   #text(node: ts.Node): string {
     for (const name of namesIn(node)) {
+      const foreign = this.#declarations.foreignImportOf(name);
+      if (foreign !== undefined) this.#unexported.set(name.text, foreign);
       const symbol = this.#declarations.symbolOf(name);
       const declaration = symbol.declarations?.find((each) => this.#declarations.isOwn(each));
       const isKnown = this.#declarations.exports.has(symbol) || this.#unexported.has(symbol.name);

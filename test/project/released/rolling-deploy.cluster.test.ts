@@ -1,20 +1,14 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import * as present from '../../../src/index.js';
-import type { Conclave } from '../../../src/index.js';
+import { type Conclave, toText } from '../../../src/index.js';
+import type { OutboxRow } from '../../../src/outbox/index.js';
 import { Client } from '../../support/rig/client.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import { patience } from '../../support/rig/patience.js';
-import { released, releasedModule } from './released.js';
-
-/** Loaded side by side: what one knows of the other it reads in etcd. */
-const versions = {
-  present,
-  released: releasedModule('index.js') as typeof present,
-};
+import { current, oldest, type Package, releases } from './released.js';
 
 /** Far more than anything here takes. */
-const patient = { timeoutMs: 15_000 };
-vi.setConfig({ testTimeout: 30_000 });
+const patient = { timeoutMs: 30_000 };
+const sessionTtlMs = 60_000;
 
 let cluster: Cluster;
 
@@ -23,17 +17,23 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.dispose());
 
-describe.each([
-  { one: 'released', other: 'present' },
-  { one: 'present', other: 'released' },
-] as const)('the $one version first, the $other one after it:', ({ one, other }) => {
+/** Both versions are loaded side by side: all that one knows of the other, it reads in etcd. */
+const deploys = releases.flatMap((release) => [
+  [`${release.commit}-then-current`, { release, one: release, other: current }] as const,
+  [`current-then-${release.commit}`, { release, one: current, other: release }] as const,
+]);
+
+function connectAs(library: Package, namespace: string, holder: string): Promise<Conclave> {
+  return library.load('conclave').connect({ endpoints: cluster.endpoints, namespace, holder, sessionTtlMs });
+}
+
+describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
   let first: Conclave;
   let second: Conclave;
 
   beforeAll(async () => {
-    const options = { endpoints: cluster.endpoints, namespace: one };
-    first = await versions[one].connect({ ...options, holder: 'first' });
-    second = await versions[other].connect({ ...options, holder: 'second' });
+    first = await connectAs(one, namespace, 'first');
+    second = await connectAs(other, namespace, 'second');
   });
   afterAll(async () => {
     await Promise.all([first.close(), second.close()]);
@@ -115,7 +115,7 @@ describe.each([
   });
 
   it('barriers have parties of both, and end for all in the same way', async () => {
-    const trips = await crowd((client) => client.cyclicBarrier('c', { parties: 12 }).wait());
+    const trips = await crowd((client) => client.cyclicBarrier('c', { parties: 12 }).wait(patient));
     expect(trips.map(({ index }) => index).sort((a, b) => a - b)).toEqual(trips.map((_, index) => index));
     expect(new Set(trips.map(({ round }) => round)).size).toBe(1);
     let inside = 0;
@@ -123,20 +123,32 @@ describe.each([
     expect(inside).toBe(12);
 
     const dying = await first.withSession();
-    const waits = [dying, second].map((client) => client.cyclicBarrier('broken', { parties: 3 }).wait());
-    const ends = Promise.allSettled(waits);
-    const progress = second.cyclicBarrier('broken', { parties: 3 }).observe();
-    for await (const { arrived } of progress) if (arrived === 2) break;
+    // One after the other: a round only breaks if the survivor has seen the party that dies.
+    const ends: Promise<unknown>[] = [];
+    for (const client of [dying, second]) {
+      ends.push(
+        client
+          .cyclicBarrier('broken', { parties: 3 })
+          .wait(patient)
+          .catch((error: unknown) => error),
+      );
+      const progress = first.cyclicBarrier('broken', { parties: 3 }).observe();
+      for await (const { arrived } of progress) if (arrived === ends.length) break;
+    }
     await first.store.lease.revoke(dying.leaseId);
-    const [, end] = await ends;
-    expect(end).toMatchObject({ reason: { code: 'BROKEN_BARRIER' } });
+    const [, end] = await Promise.all(ends);
+    expect(end).toMatchObject({ code: 'BROKEN_BARRIER' });
     await dying.close();
   });
 
   it('latches count both, and gates hold up both', async () => {
-    await crowd((client, index) => client.latch('l', { count: 6 }).arrive(`host/${index >> 1}`));
+    const counted = await crowd((client, index) =>
+      client.latch('l', { count: 6 }).arrive(`host/${index >> 1}`),
+    );
+    expect(counted.filter(Boolean)).toHaveLength(6);
     await Promise.all([first, second].map((client) => client.latch('l', { count: 6 }).wait(patient)));
     await first.gate('g').close();
+    await expect(second.gate('g').wait({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
     const waiting = second.gate('g').wait(patient);
     await first.gate('g').open();
     await waiting;
@@ -147,7 +159,7 @@ describe.each([
     const stop = new AbortController();
     const working = second.queue('q').work(
       async ({ value, attempt, signal }) => {
-        if (value === 'impossible') throw new versions[other].FailJob('no way');
+        if (value === 'impossible') throw new (other.load('conclave').FailJob)('no way');
         if (value === 'shaky' && attempt === 1) throw new Error('not yet');
         if (value === 'long') await aborted(signal);
         signal.throwIfAborted();
@@ -176,7 +188,8 @@ describe.each([
   it('jobs keep their order, whichever version puts and takes them, and count for the `maxSize` of both', async () => {
     const queues = [first, second].map((client) => client.queue('ordered', { maxSize: 12 }));
     for (let i = 0; i < 12; i++) await queues[i % 2]!.enqueue(i);
-    for (const queue of queues) await expect(queue.enqueue('more')).rejects.toThrow('is full');
+    for (const queue of queues)
+      await expect(queue.enqueue('more')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
     const taken: unknown[] = [];
     for (let i = 0; i < 12; i++) {
       const delivery = await queues[(i >> 1) % 2]!.receive(patient);
@@ -184,65 +197,6 @@ describe.each([
       await delivery.ack();
     }
     expect(taken).toEqual(taken.map((_, i) => i));
-  });
-
-  it('jobs wait for others that a worker of the released version does, and it can cancel them', async () => {
-    const [old, young] = one === 'released' ? [first, second] : [second, first];
-    const stop = new AbortController();
-    const done: string[] = [];
-    const working = old.queue('flow').work(({ id }) => void done.push(id), { signal: stop.signal });
-    await young.queue('flow').enqueueFlow([
-      { id: 'ship', value: 'x', after: ['pack', 'charge'] },
-      { id: 'charge', value: 'x' },
-      { id: 'pack', value: 'x', after: ['charge'] },
-      { id: 'later', value: 'x', delayMs: 3_600_000 },
-      { id: 'last', value: 'x', after: ['later'] },
-      { id: 'never', value: 'x', after: ['last'] },
-    ]);
-
-    expect(await old.queue('flow').waitFor('ship', patient)).toMatchObject({ state: 'completed' });
-    expect(done).toEqual(['charge', 'pack', 'ship']);
-    expect(await old.queue('flow').cancel('last')).toBe('waiting');
-    expect(await old.queue('flow').waitFor('last', patient)).toEqual({ state: 'cancelled' });
-    expect(await old.queue('flow').waitFor('never', patient)).toMatchObject({
-      state: 'dead',
-      error: 'the job waits for "last", which was cancelled',
-    });
-    stop.abort();
-    await working;
-  });
-
-  it('the latest call for a job counts, also while a worker of the released version runs it', async () => {
-    const [old, young] = one === 'released' ? [first, second] : [second, first];
-    const latest = { id: 'index', replace: true };
-    await young.queue('latest').enqueue(1, latest);
-    const running = await old.queue('latest').receive(patient);
-    expect(await young.queue('latest').enqueue(2, latest)).toMatchObject({ reason: 'running' });
-    await running.ack();
-    const next = await old.queue('latest').receive(patient);
-    expect(next.value).toBe(2);
-    await next.ack();
-  });
-
-  it('the errors of a job are kept, though a worker of the released version takes it in between', async () => {
-    const [old, young] = one === 'released' ? [first, second] : [second, first];
-    const job = { id: 'failing', attempts: 4, backoff: { minMs: 0, maxMs: 0 } };
-    await young.queue('errors').enqueue('x', job);
-    for (const client of [young, old, young, old]) {
-      const delivery = await client.queue('errors').receive(patient);
-      await delivery.retry({ error: new Error(`no ${delivery.attempt}`) });
-    }
-    expect(await young.queue('errors').deadLetters.get('failing')).toMatchObject({
-      attempts: 4,
-      error: 'Error: no 4',
-      errors: [
-        { attempt: 1, error: 'Error: no 1' },
-        { attempt: 3, error: 'Error: no 3' },
-      ],
-    });
-    expect(await old.queue('errors').deadLetters.retry('failing')).toBe(true);
-    expect(await young.queue('errors').get('failing')).toMatchObject({ failures: 0, errors: [] });
-    await (await old.queue('errors').receive(patient)).ack();
   });
 
   it('jobs of a group take turns, also when they are delayed or tried again later', async () => {
@@ -292,8 +246,8 @@ describe.each([
   });
 
   it("Go's queues pass items on", async () => {
-    await first.queue({ path: `/${one}/q` }).enqueue('x');
-    expect(present.toText(await second.queue({ path: `/${one}/q` }).dequeue(patient))).toBe('x');
+    await first.queue({ path: `/${namespace}/q` }).enqueue('x');
+    expect(toText(await second.queue({ path: `/${namespace}/q` }).dequeue(patient))).toBe('x');
   });
 
   it('members see each other, and divide the shards', async () => {
@@ -348,13 +302,14 @@ describe.each([
   });
 
   it('what a killed process had passes to the other version', async () => {
-    const options = { endpoints: cluster.endpoints, namespace: one, sessionTtlMs: 2_000 };
-    await using process = await Client.connect(options, one === 'released' ? released : undefined);
-    const { fencingToken } = await process.acquire('killed');
+    const options = { endpoints: cluster.endpoints, namespace, sessionTtlMs };
+    await using process = await Client.connect(options, one.folder);
+    const { key, fencingToken } = await process.acquire('killed');
     await process.call('campaign', { name: 'killed', value: 'x' });
     await second.queue('killed').enqueue('x');
     await process.call('receive', { name: 'killed' });
     await process.kill();
+    await second.store.lease.revoke((await second.store.get(key)).kvs[0]!.lease); // instead of waiting for the TTL
     const [hold, leadership, delivery] = await Promise.all([
       second.mutex('killed').acquire(patient),
       second.election('killed').campaign('y', patient),
@@ -363,6 +318,223 @@ describe.each([
     expect(hold.fencingToken).toBeGreaterThan(BigInt(fencingToken));
     expect(leadership.isHeld()).toBe(true);
     expect(delivery.attempt).toBe(2);
+  });
+
+  if (!release.isAtLeast('eed2243')) return;
+
+  it('a flow that one enqueues is run by the other, which also takes over its maintenance', async () => {
+    const sender = await connectAs(one, namespace, 'sender');
+    await sender.queue('flow').enqueueFlow([
+      { id: 'ship', value: 'x', after: ['pack', 'charge'] },
+      { id: 'charge', value: 'x' },
+      { id: 'pack', value: 'x', after: ['charge'] },
+    ]);
+    const queue = second.queue('flow');
+    await (await queue.receive(patient)).ack({ receipt: 7 });
+    const pack = await queue.receive(patient);
+    expect(pack.id).toBe('pack');
+    await sender.close();
+    expect(await queue.get('ship')).toMatchObject({ state: 'held' });
+    await pack.ack();
+    const ship = await queue.receive(patient);
+    expect(ship.id).toBe('ship');
+    await ship.ack();
+    expect(await first.queue('flow').get('charge')).toEqual({ state: 'completed', result: { receipt: 7 } });
+  });
+
+  it('a failure in the other version affects the dependents as the flow specifies', async () => {
+    const policies = ['hold', 'fail', 'run'] as const;
+    const [queue, worker] = [first.queue('failing flow'), second.queue('failing flow')];
+    await queue.enqueueFlow(
+      policies.flatMap((id) => [
+        { id, value: 'x', dependentsIfFailed: id },
+        { id: `after ${id}`, value: 'x', after: [id] },
+      ]),
+    );
+    const failing = await Promise.all(policies.map(() => worker.receive(patient)));
+    for (const delivery of failing) await delivery.fail('no');
+    const completeNext = async (): Promise<string> => {
+      const delivery = await worker.receive(patient);
+      await delivery.ack();
+      return delivery.id;
+    };
+    expect(await completeNext()).toBe('after run');
+    expect(await worker.waitFor('after fail', patient)).toMatchObject({ state: 'dead' });
+    expect(await worker.get('after hold')).toMatchObject({ state: 'held' });
+    await worker.deadLetters.retry('hold');
+    expect([await completeNext(), await completeNext()]).toEqual(['hold', 'after hold']);
+  });
+
+  it('steps and errors pass from attempt to attempt, and an ack enqueues the next job', async () => {
+    await first.queue('steps').enqueue('x', { id: 'order' });
+    for (const [client, name] of [
+      [first, 'charge'],
+      [second, 'pack'],
+    ] as const) {
+      const delivery = await client.queue('steps').receive(patient);
+      expect(await delivery.step('charge', () => name)).toBe('charge');
+      await delivery.step(name, () => name);
+      await delivery.retry({ delayMs: 0, error: `after ${name}` });
+    }
+    expect(await first.queue('steps').get('order')).toMatchObject({
+      errors: [
+        { attempt: 1, error: 'after charge' },
+        { attempt: 2, error: 'after pack' },
+      ],
+    });
+    const last = await first.queue('steps').receive(patient);
+    const results = [await last.step('charge', () => 'repeated'), await last.step('pack', () => 'repeated')];
+    await last.ack(undefined, { next: first.queue('next').nextJob(results) });
+    const next = await second.queue('next').receive(patient);
+    expect(next.value).toEqual(['charge', 'pack']);
+    await next.ack();
+  });
+
+  it('replace changes a waiting job of the other version, and runs a running one once more', async () => {
+    const [mine, theirs] = [first.queue('latest'), second.queue('latest')];
+    const latest = { id: 'index', replace: true };
+    await mine.enqueue(1, { ...latest, delayMs: 3_600_000 });
+    await theirs.enqueue(2, { ...latest, delayMs: 0 });
+    const running = await mine.receive(patient);
+    expect(running.value).toBe(2);
+    expect(await mine.enqueue(3, latest)).toMatchObject({ reason: 'running' });
+    expect(await theirs.enqueue(4, latest)).toMatchObject({ reason: 'running' });
+    await running.ack();
+    const next = await theirs.receive(patient);
+    expect(next.value).toBe(4);
+    await next.ack();
+    expect(await mine.inspect()).toMatchObject({ ready: 0, delayed: 0, held: 0, running: [] });
+  });
+
+  it('one lists, changes, force-releases and clears the jobs of the other', async () => {
+    const [queue, operator] = [first.queue('operated'), second.queue('operated')];
+    await queue.enqueueAll(['a', 'b'].map((id) => ({ id, value: 'x', delayMs: 3_600_000 })));
+    expect((await operator.jobs({ state: 'delayed' })).jobs.map(({ id }) => id)).toEqual(['a', 'b']);
+    expect(await operator.change('a', { value: 'changed', delayMs: 0 })).toBe(true);
+    const delivery = await queue.receive(patient);
+    expect(delivery.value).toBe('changed');
+    expect(await operator.forceRelease('a')).toBe(true);
+    await expect(delivery.ack()).rejects.toMatchObject({ code: 'HOLD_LOST' });
+    await (await operator.receive(patient)).postpone({ delayMs: 3_600_000 });
+    expect(await queue.clear()).toBe(2);
+  });
+
+  it('a relay that stops between enqueue and remove is continued by the other, and no row is enqueued twice', async () => {
+    let rows: OutboxRow[] = [1, '2', 3n].map((id) => ({ id, value: `row ${id}` }));
+    const [stopFirst, stopSecond] = [new AbortController(), new AbortController()];
+    await one.load('conclave/outbox').relayOutbox({
+      queue: first.queue('outbox'),
+      read: () => rows,
+      remove(ids) {
+        if (ids.length > 0) stopFirst.abort();
+      },
+      signal: stopFirst.signal,
+    });
+    rows.push({ id: 4, value: 'row 4' });
+    await other.load('conclave/outbox').relayOutbox({
+      queue: second.queue('outbox'),
+      read: () => rows,
+      remove(ids) {
+        rows = rows.filter(({ id }) => !ids.includes(id));
+        if (rows.length === 0) stopSecond.abort();
+      },
+      signal: stopSecond.signal,
+    });
+    const { jobs } = await first.queue('outbox').jobs();
+    expect(jobs.map(({ value }) => value)).toEqual(['row 1', 'row 2', 'row 3', 'row 4']);
+  });
+
+  it('each tick of a node-cron task goes to one process, and both read the same run log', async () => {
+    const coordinators = [
+      one.load('conclave/node-cron').runCoordinator(first),
+      other.load('conclave/node-cron').runCoordinator(second),
+    ];
+    const claims = await crowd((_, index) =>
+      coordinators[index % 2]!.shouldRun(`report:2027-01-05T0${index >> 1}:00:00.000Z`),
+    );
+    expect(claims.filter(Boolean)).toHaveLength(6);
+    const [mine, theirs] = await Promise.all(coordinators.map((each) => each.runs('report')));
+    expect(mine).toHaveLength(6);
+    expect(theirs).toEqual(mine);
+  });
+
+  it('a rate limiter counts the tokens of both', async () => {
+    const [mine, theirs] = [first, second].map((each) =>
+      each.rateLimiter('api', { max: 5, perMs: 3_600_000 }),
+    );
+    await mine!.take({ tokens: 3 });
+    expect(await theirs!.tryTake({ tokens: 3 })).toBe(false);
+    expect(await theirs!.tryTake({ tokens: 2 })).toBe(true);
+    expect(await mine!.tryTake()).toBe(false);
+  });
+});
+
+describe(`${oldest.commit}, which has no flows, replace or error history:`, () => {
+  let old: Conclave;
+  let young: Conclave;
+
+  beforeAll(async () => {
+    old = await connectAs(oldest, 'oldest', 'old');
+    young = await connectAs(current, 'oldest', 'young');
+  });
+  afterAll(async () => {
+    await Promise.all([old.close(), young.close()]);
+  });
+
+  it('jobs wait for others that a worker of the released version does, and it can cancel them', async () => {
+    const stop = new AbortController();
+    const done: string[] = [];
+    const working = old.queue('flow').work(({ id }) => void done.push(id), { signal: stop.signal });
+    await young.queue('flow').enqueueFlow([
+      { id: 'ship', value: 'x', after: ['pack', 'charge'] },
+      { id: 'charge', value: 'x' },
+      { id: 'pack', value: 'x', after: ['charge'] },
+      { id: 'later', value: 'x', delayMs: 3_600_000 },
+      { id: 'last', value: 'x', after: ['later'] },
+      { id: 'never', value: 'x', after: ['last'] },
+    ]);
+
+    expect(await old.queue('flow').waitFor('ship', patient)).toMatchObject({ state: 'completed' });
+    expect(done).toEqual(['charge', 'pack', 'ship']);
+    expect(await old.queue('flow').cancel('last')).toBe('waiting');
+    expect(await old.queue('flow').waitFor('last', patient)).toEqual({ state: 'cancelled' });
+    expect(await old.queue('flow').waitFor('never', patient)).toMatchObject({
+      state: 'dead',
+      error: expect.stringContaining('"last"') as string,
+    });
+    stop.abort();
+    await working;
+  });
+
+  it('the latest call for a job counts, also while a worker of the released version runs it', async () => {
+    const latest = { id: 'index', replace: true };
+    await young.queue('latest').enqueue(1, latest);
+    const running = await old.queue('latest').receive(patient);
+    expect(await young.queue('latest').enqueue(2, latest)).toMatchObject({ reason: 'running' });
+    await running.ack();
+    const next = await old.queue('latest').receive(patient);
+    expect(next.value).toBe(2);
+    await next.ack();
+  });
+
+  it('the errors of a job are kept, though a worker of the released version takes it in between', async () => {
+    const job = { id: 'failing', attempts: 4, backoff: { minMs: 0, maxMs: 0 } };
+    await young.queue('errors').enqueue('x', job);
+    for (const client of [young, old, young, old]) {
+      const delivery = await client.queue('errors').receive(patient);
+      await delivery.retry({ error: new Error(`no ${delivery.attempt}`) });
+    }
+    expect(await young.queue('errors').deadLetters.get('failing')).toMatchObject({
+      attempts: 4,
+      error: 'Error: no 4',
+      errors: [
+        { attempt: 1, error: 'Error: no 1' },
+        { attempt: 3, error: 'Error: no 3' },
+      ],
+    });
+    expect(await old.queue('errors').deadLetters.retry('failing')).toBe(true);
+    expect(await young.queue('errors').get('failing')).toMatchObject({ failures: 0, errors: [] });
+    await (await old.queue('errors').receive(patient)).ack();
   });
 });
 

@@ -1,13 +1,15 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
-import { prefix, toText } from '../../../src/index.js';
+import { propagation } from '@opentelemetry/api';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { type Delivery, prefix, type Queue, toText } from '../../../src/index.js';
+import { runCoordinator } from '../../../src/node-cron/index.js';
+import { instrument } from '../../../src/otel/index.js';
+import { type OutboxRow, relayOutbox } from '../../../src/outbox/index.js';
 import { outcome } from '../../lock/observe.js';
-import { released } from './released.js';
-import { OldStore, stored } from './stored.js';
+import { type Release, releasesSince } from './released.js';
+import { OldStore, storedBy } from './stored.js';
 
-it('what the released version has stored holds every kind of key that its docs/keys.md names', () => {
-  const page = readFileSync(join(released, 'docs/keys.md'), 'utf8');
+it.each(releasesSince())('the fixture of %s has every kind of key that its keys.md lists', (_, release) => {
+  const [page = ''] = release.page('keys.md').split('## Parts of keys');
   const rows = [...page.matchAll(/^\| (`.+?`) \|/gm)].map(([, cell = '']) => cell);
   const patterns = rows.flatMap((cell) => {
     const [first = '', ...others] = [...cell.matchAll(/`(.+?)`/g)].map(([, pattern = '']) => pattern);
@@ -15,19 +17,22 @@ it('what the released version has stored holds every kind of key that its docs/k
     return [first, ...others.map((each) => each.replace('...', start))];
   });
   expect(patterns.length).toBeGreaterThan(50);
-  // The first one is a way to say that a path stands for a name; the other one is removed as soon as it was put.
-  expect(patterns.filter((each) => !isStored(each))).toEqual(['<path>/...', '<ns>/doctor/probe-<pid>']);
+  // The probe is removed immediately, and `<path>/...` is a placeholder for the other kinds.
+  expect(patterns.filter((each) => !isStored(each, release)).sort()).toEqual([
+    '<ns>/doctor/probe-<pid>',
+    '<path>/...',
+  ]);
 });
 
-function isStored(pattern: string): boolean {
+function isStored(pattern: string, release: Release): boolean {
   const start = pattern.replace('<ns>', 'conclave').replace('<path>', '/go/<name>');
   const expression = start.replaceAll('.', '\\.').replace(/<[^>]+>/g, '[^/]+');
-  return stored.keys.some(({ key }) => new RegExp(`^${expression}$`).test(key));
+  return storedBy(release).keys.some(({ key }) => new RegExp(`^${expression}$`).test(key));
 }
 
-describe('while processes of the released version still hold it, the present one', () => {
+describe.each(releasesSince())('while processes of %s still run, the current version', (_, release) => {
   it('sees who holds what, and waits for them', async () => {
-    await using old = await OldStore.open();
+    await using old = await OldStore.open(release);
     const { client, world } = old;
     const seen: string[] = [];
     for await (const { kind, name, holders } of client.list())
@@ -59,7 +64,7 @@ describe('while processes of the released version still hold it, the present one
   });
 
   it('knows the leader, the members and the owners of shards, and comes after them', async () => {
-    await using old = await OldStore.open();
+    await using old = await OldStore.open(release);
     const { client, world } = old;
     expect(await client.election('boss').leader()).toMatchObject({ value: 'living' });
     const member = { id: 'web/7', value: '10.0.0.7:8080' };
@@ -81,7 +86,7 @@ describe('while processes of the released version still hold it, the present one
   });
 
   it('joins the rounds of barriers in which they wait', async () => {
-    await using old = await OldStore.open();
+    await using old = await OldStore.open(release);
     const clients = [old.client, await old.world.client()];
     const parties = { parties: 3 };
     const trips = clients.map((client) => client.cyclicBarrier('waiting', parties).wait());
@@ -91,9 +96,9 @@ describe('while processes of the released version still hold it, the present one
   });
 });
 
-describe('when the processes of the released version are gone, the present one', () => {
+describe.each(releasesSince())('when the processes of %s are gone, the current version', (_, release) => {
   it('does their jobs in order, those that wait, ran or are due later, and fires their schedules', async () => {
-    await using old = await OldStore.open();
+    await using old = await OldStore.open(release);
     const { client, world } = old;
     const queue = client.queue('jobs');
     expect(await queue.inspect()).toMatchObject({
@@ -110,10 +115,13 @@ describe('when the processes of the released version are gone, the present one',
     await world.advance(130_000);
     stop.abort();
     await world.run(working);
+    // Since eed2243 a running job stores the `maxCrashes` of its worker, which is 1 here.
+    const isRetried = !release.isAtLeast('eed2243');
+    expect(await queue.get('running')).toMatchObject({ state: isRetried ? 'completed' : 'dead' });
     expect(done).toEqual([
       ['urgent', { to: 'ann', cents: 250 }, 1],
       ['ready', 'x', 1],
-      ['running', 'x', 2],
+      ...(isRetried ? [['running', 'x', 2]] : []),
       ['grouped', 'x', 1],
       ['retried', 'x', 2],
       ['each minute@2023-11-14T22:14:20.000Z', 'tick', 1],
@@ -125,7 +133,7 @@ describe('when the processes of the released version are gone, the present one',
   });
 
   it('knows how jobs have ended, and retries dead letters', async () => {
-    await using old = await OldStore.open();
+    await using old = await OldStore.open(release);
     const { client, world } = old;
     const queue = client.queue('jobs');
     expect(await queue.waitFor('completed')).toEqual({ state: 'completed', result: { sent: 1 } });
@@ -151,7 +159,7 @@ describe('when the processes of the released version are gone, the present one',
   });
 
   it('keeps a queue paused, finds what a crashed worker had, and keeps to the number that may run', async () => {
-    await using old = await OldStore.open();
+    await using old = await OldStore.open(release);
     const { client, world } = old;
     const paused = client.queue('paused');
     expect(await world.run(outcome(paused.receive({ timeoutMs: 1_000 })))).toMatchObject({
@@ -169,7 +177,7 @@ describe('when the processes of the released version are gone, the present one',
   });
 
   it("takes the items of Go's queues in order", async () => {
-    await using old = await OldStore.open();
+    await using old = await OldStore.open(release);
     const queue = old.client.queue({ path: '/go/queue' });
     const prioritized = old.client.queue({ path: '/go/priorities' }, { prioritized: true });
     const taken = [queue, queue, prioritized, prioritized].map((each) => each.dequeue());
@@ -178,7 +186,7 @@ describe('when the processes of the released version are gone, the present one',
   });
 
   it('waits as long as they had said after a crash', async () => {
-    await using old = await OldStore.open();
+    await using old = await OldStore.open(release);
     let isHeld = false;
     const waiting = old.client.mutex('delayed', { lockDelayMs: 60_000 }).acquire();
     void waiting.then(() => (isHeld = true));
@@ -189,7 +197,7 @@ describe('when the processes of the released version are gone, the present one',
   });
 
   it('opens their gates, ends their latches, and begins new rounds of their barriers', async () => {
-    await using old = await OldStore.open();
+    await using old = await OldStore.open(release);
     const { client, world } = old;
     await old.endOldProcesses();
     await client.gate('while alive').wait({ timeoutMs: 0 });
@@ -219,7 +227,7 @@ describe('when the processes of the released version are gone, the present one',
   });
 
   it('goes on with their numbers and their configuration', async () => {
-    await using old = await OldStore.open();
+    await using old = await OldStore.open(release);
     const { client } = old;
     expect(await client.counter('visits').add(1)).toBe(-4n);
     expect(await client.ids('invoices').next()).toBe(11n);
@@ -235,6 +243,173 @@ describe('when the processes of the released version are gone, the present one',
     await limits.set({ rate: 20 });
   });
 });
+
+describe.each(releasesSince('eed2243'))(
+  'from the features that %s has, the current version',
+  (_, release) => {
+    it('continues a flow: a job starts when its last dependency completes', async () => {
+      await using old = await OldStore.open(release);
+      const queue = old.client.queue('flow');
+      expect(await queue.get('charge')).toEqual({ state: 'completed', result: { receipt: 7 } });
+      expect(await queue.get('ship')).toMatchObject({ state: 'held' });
+      expect(await drain(old, queue, ({ id }) => id)).toEqual(['pack', 'ship', 'mail']);
+    });
+
+    it('starts a job whose dependency completed while no process maintained the queue', async () => {
+      await using old = await OldStore.open(release);
+      const queue = old.client.queue('unmaintained');
+      expect(await queue.inspect()).toMatchObject({ ready: 0, held: 1 });
+      expect(await drain(old, queue, ({ id }) => id)).toEqual(['second']);
+    });
+
+    it('applies the stored dependentsIfFailed, and resumes a flow when its dead letter is retried', async () => {
+      await using old = await OldStore.open(release);
+      const queue = old.client.queue('failing flow');
+      const ran = await drain(old, queue, async (job) => {
+        if (job.value === 'fails') await job.fail('no');
+        return job.id;
+      });
+      expect(ran).toEqual(['fail', 'run', 'after run']);
+      expect(await queue.get('after fail')).toMatchObject({ state: 'dead' });
+      expect(await queue.get('after hold')).toMatchObject({ state: 'held' });
+      await queue.deadLetters.retry('hold');
+      expect(await drain(old, queue, ({ id }) => id)).toEqual(['hold', 'after hold']);
+    });
+
+    it('returns the stored result of a step without repeating it, and keeps the errors of earlier attempts', async () => {
+      await using old = await OldStore.open(release);
+      const queue = old.client.queue('steps');
+      expect(await queue.get('order')).toMatchObject({
+        errors: [{ attempt: 1, error: 'Error: out of paper' }],
+      });
+      const results = await drain(old, queue, async (job) => [
+        job.attempt,
+        await job.step('charge', () => 'repeated'),
+        await job.step('print', () => 'repeated'),
+        await job.step('ship', () => 'new'),
+      ]);
+      expect(results).toEqual([[3, { receipt: 7 }, undefined, 'new']]);
+    });
+
+    it('runs the pending next run of a replaced job, and the latest value of one that waits', async () => {
+      await using old = await OldStore.open(release);
+      expect(await drain(old, old.client.queue('next run'), ({ value }) => value)).toEqual([1, 3]);
+      expect(await drain(old, old.client.queue('replaced'), ({ value }) => value)).toEqual([
+        'changed',
+        'latest',
+      ]);
+    });
+
+    it('honours the stored options of jobs, and the maxSize of their queue', async () => {
+      await using old = await OldStore.open(release);
+      const queue = old.client.queue('options', { maxSize: 3 });
+      await expect(queue.enqueue('x')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+      const ran = await drain(old, queue, async ({ id, attempt, signal }) => {
+        if (id === 'slow') await aborted(signal);
+        return `${id} ${attempt}`;
+      });
+      expect(ran).toEqual(['slow 1', 'postponed 1']);
+      expect(await queue.get('slow')).toMatchObject({ state: 'dead' });
+      expect(await queue.get('expiring')).toMatchObject({ state: 'dead', reason: 'expired' });
+      expect(await queue.get('cancelled')).toEqual({ state: 'cancelled' });
+      expect(await queue.enqueue('x', { id: 'cancelled' })).toMatchObject({ created: true });
+    });
+
+    it('keeps the overlap of a schedule, and the set that it belongs to', async () => {
+      await using old = await OldStore.open(release);
+      const queue = old.client.queue('sets');
+      await old.endOldProcesses();
+      await queue.schedule('yearly', { cron: '0 0 1 1 *', timeZone: 'UTC' }, 'x');
+      await old.world.advance(200_000);
+      expect(await queue.inspect()).toMatchObject({ ready: 1 });
+      await queue.scheduleAll('billing', []);
+      expect((await queue.schedules()).map(({ name }) => name)).toEqual(['yearly']);
+    });
+
+    it('passes the stored trace context of a job to the propagator', async () => {
+      await using old = await OldStore.open(release);
+      const carriers: unknown[] = [];
+      propagation.setGlobalPropagator({
+        fields: () => [],
+        inject: () => {},
+        extract: (context, carrier) => (carriers.push(carrier), context),
+      });
+      const instrumentation = instrument();
+      onTestFinished(() => {
+        instrumentation.disable();
+        propagation.disable();
+      });
+      await (await old.world.run(old.client.queue('traced').receive())).ack();
+      expect(carriers).toEqual([{ traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }]);
+    });
+
+    it('counts the stored tokens of a rate limiter and of a queue until they expire', async () => {
+      await using old = await OldStore.open(release);
+      const { client, world } = old;
+      await old.endOldProcesses();
+      const limiter = client.rateLimiter('api', { max: 5, perMs: 500_000 });
+      expect(await world.run(limiter.tryTake({ tokens: 3 }))).toBe(false);
+      expect(await world.run(limiter.tryTake({ tokens: 2 }))).toBe(true);
+
+      const started: string[] = [];
+      const stop = new AbortController();
+      await client.queue('rated').enqueue('x', { id: 'second' });
+      const options = { rate: { max: 1, perMs: 500_000 }, signal: stop.signal };
+      const working = client.queue('rated').work(({ id }) => void started.push(id), options);
+      await world.advance(400_000);
+      expect(started).toEqual([]);
+      await world.advance(210_000);
+      expect(started).toEqual(['second']);
+      stop.abort();
+      await world.run(working);
+    });
+
+    it('removes the rows of an outbox checkpoint without enqueuing them again', async () => {
+      await using old = await OldStore.open(release);
+      const queue = old.client.queue('outbox');
+      let rows: OutboxRow[] = [1, '2', 3n, 4].map((id) => ({ id, value: `row ${id}` }));
+      const stop = new AbortController();
+      const relaying = relayOutbox({
+        name: 'shop.outbox',
+        queue,
+        read: () => rows,
+        remove: (ids) => (rows = rows.filter(({ id }) => !ids.includes(id))),
+        signal: stop.signal,
+      });
+      await old.world.advance(5_000);
+      stop.abort();
+      await old.world.run(relaying);
+      expect(rows).toEqual([]);
+      expect(await drain(old, queue, ({ value }) => value)).toEqual(['row 1', 'row 2', 'row 3', 'row 4']);
+    });
+
+    it('continues the run log of a node-cron task', async () => {
+      await using old = await OldStore.open(release);
+      const coordinator = runCoordinator(old.client);
+      expect(await coordinator.shouldRun('daily report:2023-11-14T02:00:00.000Z')).toBe(false);
+      expect(await coordinator.shouldRun('daily report:2023-11-15T02:00:00.000Z')).toBe(true);
+      expect(
+        (await coordinator.runs('daily report')).map(({ instant, holder }) => [instant, holder.name]),
+      ).toEqual([
+        ['2023-11-15T02:00:00.000Z', 'client-1'],
+        ['2023-11-14T02:00:00.000Z', 'living'],
+        ['2023-11-13T02:00:00.000Z', 'dead'],
+      ]);
+    });
+  },
+);
+
+/** Ends the old processes, works on the queue for two minutes, and returns the handler's results in order. */
+async function drain(old: OldStore, queue: Queue, handler: (job: Delivery) => unknown): Promise<unknown[]> {
+  await old.endOldProcesses();
+  const results: unknown[] = [];
+  const stop = new AbortController();
+  const working = queue.work(async (job) => void results.push(await handler(job)), { signal: stop.signal });
+  await old.world.advance(120_000);
+  stop.abort();
+  await old.world.run(working);
+  return results;
+}
 
 function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => signal.addEventListener('abort', () => resolve()));

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Conclave, put } from '../../../src/index.js';
-import { World } from '../../../src/testing/index.js';
-import { root } from '../program.js';
+import type { Conclave } from '../../../src/index.js';
+import type { World } from '../../../src/testing/index.js';
+import { current, fixtures, type Package, type Release } from './released.js';
 
 interface StoredKey {
   readonly key: string;
@@ -17,28 +17,36 @@ interface Stored {
   readonly keys: readonly StoredKey[];
 }
 
-/** Everything that the released version can store: see store.js beside it. */
-export const stored: Stored = JSON.parse(
-  readFileSync(join(root, 'test/support/fixtures/released/store.json'), 'utf8'),
-) as Stored;
+/** Returns everything that a release can store, as written by store.js in the fixtures. */
+export function storedBy({ commit }: Release): Stored {
+  return JSON.parse(readFileSync(join(fixtures, `store-${commit}.json`), 'utf8')) as Stored;
+}
 
-const leases = new Set(stored.keys.flatMap(({ lease }) => (lease === undefined ? [] : [BigInt(lease)])));
+function leasesOf(keys: readonly StoredKey[]): Set<bigint> {
+  return new Set(keys.flatMap(({ lease }) => (lease === undefined ? [] : [BigInt(lease)])));
+}
 
 /** A store in which all of it is there, each key with its revisions and its lease, and a client of the present version. */
 export class OldStore implements AsyncDisposable {
   readonly world: World;
   readonly client: Conclave;
+  readonly #sessions: Set<bigint>;
 
-  private constructor(world: World, client: Conclave) {
+  private constructor(world: World, client: Conclave, sessions: Set<bigint>) {
     this.world = world;
     this.client = client;
+    this.#sessions = sessions;
   }
 
-  static async open(): Promise<OldStore> {
+  /** @param library the version of the world and of the client */
+  static async open(release: Release, library: Package = current): Promise<OldStore> {
+    const { put } = library.load('conclave');
+    const { World } = library.load('conclave/testing');
+    const stored = storedBy(release);
     const world = await World.open({ seed: 2 }); // that of store.js is 1: its sessions have other ids
     world.allowKeys('');
     const { store } = world;
-    for (const id of leases) await store.lease.grant({ ttlSeconds: 600, id });
+    for (const id of leasesOf(stored.keys)) await store.lease.grant({ ttlSeconds: 600, id });
     for (let revision = 2; revision <= stored.revision; revision++) {
       const due = stored.keys.filter(
         ({ created, modified }) => created === revision || modified === revision,
@@ -46,12 +54,14 @@ export class OldStore implements AsyncDisposable {
       const puts = due.map(({ key, value, lease = 0 }) => put(key, value, { lease: BigInt(lease) }));
       await store.txn({ then: puts.length > 0 ? puts : [put('nothing', '')] });
     }
-    return new OldStore(world, await world.client());
+    const sessions = leasesOf(stored.keys.filter(({ key }) => key.startsWith('conclave/session/')));
+    return new OldStore(world, await world.client(), sessions);
   }
 
   /** The processes of the released version are gone, and with them what hung on their leases. */
   async endOldProcesses(): Promise<void> {
-    for (const id of leases) await this.world.store.lease.revoke(id);
+    for (const id of this.#sessions) await this.world.store.lease.revoke(id);
+    this.#sessions.clear();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

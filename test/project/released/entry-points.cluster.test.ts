@@ -1,19 +1,22 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { root } from '../program.js';
 import { objections } from './compile.js';
 import { Declarations } from './declarations.js';
 import { everyUse } from './every-use.js';
-import { released } from './released.js';
+import { missingFrom } from './fields.js';
+import { current, oldest, type Package, releasesSince } from './released.js';
 
-let program: string;
+describe.each(releasesSince())('the entry points of %s', (_, release) => {
+  it.each([...release.entryPoints.keys()])('%s keeps its runtime exports', (entryPoint) => {
+    const exportsOf = (library: Package): string[] =>
+      Object.entries(library.load(entryPoint)).map(([name, value]) => `${name}:${typeof value}`);
+    expect(exportsOf(release)).not.toEqual([]);
+    expect(missingFrom(exportsOf(current), exportsOf(release))).toEqual([]);
+  });
 
-beforeAll(() => {
-  program = everyUse(new Declarations(released));
-}, 60_000);
-
-it('a program compiles that uses all released types, members, arguments and options', () => {
-  expect(objections(program, root)).toEqual([]);
-}, 60_000);
+  it('a program that uses all their types, members, arguments and options still compiles', () => {
+    expect(objections(everyUse(new Declarations(release)), current.folder)).toEqual([]);
+  });
+});
 
 /** In the declarations of a type: a file, what stands there, and what stands there instead. */
 type Change = readonly [what: string, type: string, file: string, from: string, to: string];
@@ -51,12 +54,12 @@ describe('that program', () => {
   let said: readonly string[];
 
   beforeAll(() => {
-    said = objections(program, released, (path, text) => {
+    said = objections(everyUse(new Declarations(oldest)), oldest.folder, (path, text) => {
       const changes = [...losses, ...gains].filter(([, , file]) => path.endsWith(`/dist/${file}.d.ts`));
       for (const [, , , from] of changes) expect(text).toContain(from);
       return changes.reduce((changed, [, , , from, to]) => changed.replace(from, to), text);
     });
-  }, 60_000);
+  });
 
   it.each(losses)('does not compile if the package loses %s (%s)', (_, type) => {
     expect(said.filter((each) => each.startsWith(`${type}: `))).not.toEqual([]);

@@ -1,0 +1,55 @@
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { Cluster } from '../../support/rig/cluster.js';
+import { documentedSnippets, runSnippet } from '../snippet-runner.js';
+import { intentOf, type Snippet } from '../snippets.js';
+import { releases } from './released.js';
+
+/** Error messages in the output that the released manuals show, each with the part of it that has to stay. */
+const messages: readonly (readonly [message: string, kept: string])[] = [
+  ['mutex "report/daily": the callback that asks holds … already …', '…report/daily…'],
+  [
+    'hold on mutex "orders/42" … has been lost: the store refused the write, nothing was written',
+    '…orders/42…',
+  ],
+  ['mutex "backup" was released by force by …: stuck', '…stuck…'],
+  ['"why":"…a drill"', '"why":"…a drill…"'],
+];
+
+const released = releases.flatMap(({ commit, folder }) =>
+  documentedSnippets(folder)
+    .filter((snippet) => ['run', 'run on etcd'].includes(intentOf(snippet)))
+    .map((snippet) => ({ ...snippet, file: `${commit} ${snippet.file}` })),
+);
+
+let cluster: Cluster;
+
+beforeAll(async () => {
+  cluster = await Cluster.start();
+});
+afterAll(() => cluster.dispose());
+
+it('the programs of the released manuals run on the current package, and print what the manuals show', async () => {
+  const distinct = new Map(released.map((snippet) => [identityOf(snippet), snippet]));
+  // The tests of the current manual run those that it still contains.
+  for (const snippet of documentedSnippets()) distinct.delete(identityOf(snippet));
+  const endpoint = cluster.endpoints[0]!.replace('http://', '');
+  const failures: unknown[] = [];
+  for (const snippet of distinct.values())
+    await runSnippet(withoutMessages(snippet), endpoint).catch((error: unknown) => failures.push(error));
+  expect(distinct.size).toBeGreaterThan(0);
+  expect(failures).toEqual([]);
+}, 300_000);
+
+it.each(messages)('a released manual shows the message %s', (message) => {
+  expect(released.some(({ output }) => output?.includes(message))).toBe(true);
+});
+
+function identityOf(snippet: Snippet): string {
+  return JSON.stringify([intentOf(snippet), snippet.code, snippet.output]);
+}
+
+function withoutMessages(snippet: Snippet): Snippet {
+  if (snippet.output === undefined) return snippet;
+  const output = messages.reduce((text, [message, kept]) => text.replace(message, kept), snippet.output);
+  return { ...snippet, output };
+}

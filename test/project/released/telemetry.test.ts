@@ -1,0 +1,126 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { MeterProvider } from '@opentelemetry/sdk-metrics';
+import { NodeTracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace-node';
+import { expect, it } from 'vitest';
+import { Reader } from '../../otel/observed.js';
+import { missingFrom } from './fields.js';
+import { current, type Package, releasesSince } from './released.js';
+
+/** A World cannot replace its store. The name and the fields of this channel are checked as part of `DiagnosticEvents`. */
+const unreachableChannel = 'conclave:other-store';
+
+it.each(releasesSince())('the diagnostics channels of %s keep their names and fields', async (_, release) => {
+  const documented = release.page('diagnostics.md').match(/(?<=\| `)conclave:[a-z-]+/g)!;
+  const channels = new Set(documented.filter((name) => name !== unreachableChannel));
+  const before = await diagnosticsOf(release, channels);
+  expect(new Set(before.map(firstWord))).toEqual(channels);
+  expect(missingFrom(await diagnosticsOf(current, channels), before)).toEqual([]);
+});
+
+it.each(releasesSince('eed2243'))(
+  'the OpenTelemetry metrics and spans of %s keep their names, units and attributes',
+  async (_, release) => {
+    const [, table = ''] = release.page('opentelemetry.md').split('| metric |');
+    const documented = table.match(/^\|.+?\|/gm)!.flatMap((cell) => cell.match(/\w+(\.\w+)+/g) ?? []);
+    const before = await telemetryOf(release);
+    expect(new Set(before.metrics.map(firstWord))).toEqual(new Set(documented));
+    expect(new Set(before.spans.map(firstWord))).toEqual(
+      new Set(['wait', 'hold', 'enqueue', 'process', 'ack', 'retry', 'fail', 'release']),
+    );
+    const now = await telemetryOf(current);
+    expect(missingFrom(now.metrics, before.metrics)).toEqual([]);
+    expect(missingFrom(now.spans, before.spans)).toEqual([]);
+  },
+);
+
+function firstWord(text: string): string {
+  return text.split(' ')[0]!;
+}
+
+/** Lists the fields of the published messages, as in `conclave:lost key:string`. */
+async function diagnosticsOf(library: Package, channels: ReadonlySet<string>): Promise<string[]> {
+  const seen: string[] = [];
+  const note = (message: unknown, name: string | symbol): void => {
+    for (const [field, value] of Object.entries(message as object))
+      seen.push(`${String(name)} ${field}:${typeof value}`);
+  };
+  for (const name of channels) subscribe(name, note);
+  try {
+    await exercise(library);
+  } finally {
+    for (const name of channels) unsubscribe(name, note);
+  }
+  return seen;
+}
+
+/** Lists each metric with its unit, type and labels, and each span with its kind and attribute types. */
+async function telemetryOf(library: Package): Promise<{ metrics: string[]; spans: string[] }> {
+  const reader = new Reader();
+  const spans: ReadableSpan[] = [];
+  const processor = {
+    onStart: () => {},
+    onEnd: (span: ReadableSpan) => void spans.push(span),
+    forceFlush: () => Promise.resolve(),
+    shutdown: () => Promise.resolve(),
+  };
+  const instrumentation = library.load('conclave/otel').instrument({
+    meterProvider: new MeterProvider({ readers: [reader] }),
+    tracerProvider: new NodeTracerProvider({ spanProcessors: [processor] }),
+  });
+  try {
+    await exercise(library);
+  } finally {
+    instrumentation.disable();
+  }
+  return {
+    metrics: (await reader.points()).flatMap(({ name, unit, labels, sum }) => [
+      `${name} ${unit} ${sum === undefined ? 'counter' : 'histogram'}`,
+      ...Object.entries(labels).map(([label, value]) => `${name} ${label}=${String(value)}`),
+    ]),
+    spans: spans.flatMap(({ name, kind, attributes }) =>
+      Object.entries(attributes).map(([key, value]) => `${name} ${kind} ${key}:${typeof value}`),
+    ),
+  };
+}
+
+/** Causes every kind of event, using only what the oldest release offers. */
+async function exercise(library: Package): Promise<void> {
+  await using world = await library.load('conclave/testing').World.open();
+  world.allowKeys('conclave/');
+  const client = await world.client();
+  await client.mutex('m').run(async () => {});
+  await client.rwLock('rw').read.run(async () => {});
+  await client.semaphore('s', { limit: 1 }).run(async () => {});
+  await client.multiLock(['a', 'b']).run(async () => {});
+  await (await client.election('e').campaign('me')).resign();
+
+  const limits = client.config('limits', { fallback: 1 });
+  await limits.ready();
+  await limits.set(2);
+  await world.store.put('conclave/config/limits', 'nonsense');
+
+  const queue = client.queue('q');
+  await queue.enqueueAll([{ value: 'x' }, { value: 'y' }]);
+  await (await world.run(queue.receive())).release();
+  await (await world.run(queue.receive())).ack();
+  await (await world.run(queue.receive())).fail('no');
+  const stop = new AbortController();
+  const working = queue.work(() => Promise.reject(new Error('no')), { signal: stop.signal });
+  await queue.enqueue('x', { id: 'x', attempts: 2 });
+  await world.run(queue.waitFor('x'));
+  stop.abort();
+  await world.run(working);
+
+  world.dropRequest(client, { method: 'get' });
+  await world.run(client.store.get('anything'));
+  await client.mutex('m').acquire();
+  await expect(world.run(client.mutex('m').acquire({ timeoutMs: 10 }))).rejects.toMatchObject({
+    code: 'WAIT_TIMEOUT',
+  });
+  world.pause(client); // past the next renewal
+  await world.advance(6_000);
+  world.resume(client);
+  await world.advance(10_000);
+  await world.expireSession(client);
+  await world.advance(1_000);
+}
