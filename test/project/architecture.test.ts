@@ -47,11 +47,22 @@ describe('an import that is refused', () => {
     ['of gRPC outside etcd/', 'connect.ts', "import type { Client } from '@grpc/grpc-js';"],
     ['of a package in base/', 'base/retry.ts', "import retry from 'p-retry';"],
     ['of the package by its own name', 'lock/mutex.ts', "import { connect } from 'conclave';"],
-    ['that loads etcd/ at once', 'connect.ts', "import { dial } from './etcd/dial.js';"],
-    ['that loads etcd/ elsewhere', 'index.ts', "export { dial } from './etcd/dial.js';"],
-    ['that loads etcd/ for one inline type', 'index.ts', "import { type Dial } from './etcd/dial.js';"],
+    ['that loads thread/ at once', 'connect.ts', "import { Launcher } from './thread/launcher.js';"],
+    [
+      'that loads thread/ for one inline type',
+      'connect.ts',
+      "import { type Launcher } from './thread/launcher.js';",
+    ],
   ])('%s', (_, path, text) => {
     expect(importViolations(files({ [path]: text }))).toHaveLength(1);
+  });
+
+  it('lazily loads a module that imports others', () => {
+    const lazy = files({
+      'connect.ts': "export const load = () => import('./thread/launcher.js');",
+      'thread/launcher.ts': "import { report } from '../base/diagnostics.js';",
+    });
+    expect(importViolations(lazy)).toHaveLength(1);
   });
 
   it('closes a cycle, and the cycle is named once', () => {
@@ -72,7 +83,8 @@ it('accepts the imports the design asks for', () => {
     'store/client.ts': "import { sleep } from '../base/runtime.js'; import retry from 'p-retry';",
     'etcd/dial.ts': "import { ConnectionPool } from 'etcd3/lib/connection-pool.js';",
     'lock/mutex.ts': "import { Hold } from '../session/hold.js';",
-    'connect.ts': "export const load = () => import('./etcd/dial.js');",
+    'connect.ts': "export const load = () => import('./thread/launcher.js');",
+    'thread/launcher.ts': "import type { report } from '../base/diagnostics.js';",
     'index.ts': "export { connect } from './connect.js'; export type { Dial } from './etcd/dial.js';",
     'testing/world.ts': "import { Engine } from '../memory/engine.js';",
   });

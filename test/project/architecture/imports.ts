@@ -40,14 +40,13 @@ const mayImport: Layers = {
 
 /** Layers that most programs never need, and who loads them: with import(), when it is asked to. */
 const loadedBy: Layers = {
-  etcd: ['connect.ts'],
   thread: ['connect.ts'],
-  server: ['cli', 'testing'],
+  server: ['cli'],
   overview: ['cli', 'ui'],
   ui: ['cli'],
 };
 
-/** Packages which a program that never speaks to etcd must not load. */
+/** Packages that only administration needs. */
 const grpcPackages = /^(etcd3|@grpc|@protobufjs|protobufjs)(\/|$)/;
 
 interface Import {
@@ -64,7 +63,30 @@ export function importViolations(sources: readonly Source[]): string[] {
   const graph = new Map(
     files.map(({ path, imports }) => [path, imports.flatMap((i) => target(path, i) ?? [])]),
   );
-  return [...arrows, ...cycles(graph)];
+  return [...arrows, ...secondCopies(files), ...cycles(graph)];
+}
+
+/**
+ * Under tsx in a CommonJS project, `import()` loads a second copy of every module that it reaches. The command line is exempt:
+ * it always runs as an ES module.
+ */
+function secondCopies(files: readonly { path: string; imports: readonly Import[] }[]): string[] {
+  const loadsOthers = new Set(
+    files
+      .filter(({ path, imports }) =>
+        imports.some((each) => each.kind !== 'type' && target(path, each) !== undefined),
+      )
+      .map(({ path }) => path),
+  );
+  return files
+    .filter(({ path }) => layerOf(path) !== 'cli')
+    .flatMap(({ path, imports }) =>
+      imports
+        .filter((each) => each.kind === 'dynamic' && loadsOthers.has(target(path, each) ?? ''))
+        .map(({ node, specifier }) =>
+          complaint(node, `${specifier} imports other modules of src: import it statically`),
+        ),
+    );
 }
 
 function importsOf(file: ts.SourceFile): Import[] {
@@ -141,6 +163,7 @@ function wrongFile(path: string, to: string, { kind }: Import): string | undefin
     return `${from} may not import ${to}: only ${allowed.join(', ') || 'nothing'}`;
   const loaders = loadedBy[layer];
   if (loaders === undefined || kind === 'type' || loadedBy[from] !== undefined) return undefined;
+  if (from === 'testing') return undefined; // `devServer` shares state with the rest of the package
   if (loaders.includes(from) && kind === 'dynamic') return undefined;
   return `loads ${to}: only ${loaders.join(' and ')} may, and with import() when it is asked to`;
 }
