@@ -22,7 +22,8 @@ const { values, positionals: filters } = argumentsOf({
 });
 const chosen = testedMutants.filter(
   ({ name, file, test }) =>
-    filters.length === 0 || filters.some((each) => test === each || name.includes(each) || file.includes(each)),
+    filters.length === 0 ||
+    filters.some((each) => test === each || name.includes(each) || file.includes(each)),
 );
 if (chosen.length === 0) {
   console.error(`no mutant matches ${filters.join(', ')}: pass a test id, or part of a name or source path`);

@@ -51,7 +51,11 @@ export class Sandbox {
     const folder = mkdtempSync(join(tmpdir(), 'conclave-mutants-'));
     for (const name of copied) cpSync(join(this.#root, name), join(folder, name), { recursive: true });
     symlinkSync(join(this.#root, 'node_modules'), join(folder, 'node_modules'));
-    const child = fork(new URL('trial.js', import.meta.url), { cwd: folder, stdio: 'ignore', detached: true });
+    const child = fork(new URL('trial.js', import.meta.url), {
+      cwd: folder,
+      stdio: 'ignore',
+      detached: true,
+    });
     const copy = (this.#copy = { folder, child });
     await nextMessage(child);
     return copy;

@@ -25,7 +25,8 @@ export function testFilesById(root: string): Map<string, string[]> {
     const source = readFileSync(join(root, file), 'utf8');
     const ids = [...source.matchAll(idInTitle)].map(([, id = '']) => id);
     for (const id of ids) {
-      if (definedIn.has(id)) throw new Error(`#${id} is in both ${definedIn.get(id)} and ${file}: rename one`);
+      if (definedIn.has(id))
+        throw new Error(`#${id} is in both ${definedIn.get(id)} and ${file}: rename one`);
       definedIn.set(id, file);
     }
     const imports = [...source.matchAll(relativeImport)]

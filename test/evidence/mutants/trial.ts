@@ -20,16 +20,20 @@ export interface TrialResult {
   readonly errors: readonly string[];
 }
 
-// The global setup would rebuild `dist`.
 const vitest = await createVitest(
   'test',
   { watch: false, reporters: [{}] },
-  { plugins: [{ name: 'no-build', config: (config) => void delete config.test?.globalSetup }] },
+  { plugins: [{ name: 'no-build', config: skipGlobalSetup }] },
 );
 
 process.on('message', (trial: Trial) => void run(trial).then((result) => process.send?.(result)));
 process.on('disconnect', () => process.exit(1));
 process.send?.('ready');
+
+/** The global setup would rebuild `dist`. */
+function skipGlobalSetup(config: object): void {
+  delete (config as { test: { globalSetup?: unknown } }).test.globalSetup;
+}
 
 async function run(trial: Trial): Promise<TrialResult> {
   const originals = new Map<string, string>();
