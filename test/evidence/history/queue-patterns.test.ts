@@ -42,7 +42,6 @@ it('the patterns find what the search over the model finds, in 10,000 small hist
     if (bySearch === 'illegal') illegal++;
     if (calls.some(({ to }) => to === Infinity)) withUnknown++;
   }
-  console.info(`${illegal} of 10,000 were illegal, ${withUnknown} had calls of unknown outcome`);
   expect(illegal).toBeGreaterThan(1_000);
   expect(10_000 - illegal).toBeGreaterThan(1_000);
   expect(withUnknown).toBeGreaterThan(1_000);

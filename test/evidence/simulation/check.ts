@@ -11,14 +11,29 @@ export interface Check {
   readonly reason?: string;
 }
 
-/** Says what was tried, at once; for people. */
+/** Unless `isVerbose` is set, only failures are printed in detail. */
+export const output = { isVerbose: false };
+
+const marks = { passed: 'ok     ', failed: 'FAILED ', skipped: 'skipped' };
+
+/** Prints a check if it failed, or if the output is verbose. */
 export function tell(check: Check): Check {
   const { name, state, figures, reason } = check;
-  const mark = { passed: 'ok     ', failed: 'FAILED ', skipped: 'skipped' }[state];
-  console.log(
-    [`${mark} ${name}`, figures, reason].filter((part) => part !== undefined && part !== '').join(': '),
+  const parts = [`${marks[state]} ${name}`, figures, reason].filter(
+    (part) => part !== undefined && part !== '',
   );
+  if (output.isVerbose || state === 'failed') console.log(parts.join(': '));
   return check;
+}
+
+/** The one line that sums up a part of the run. */
+export function summaryOf(name: string, checks: readonly Check[], seconds: number): string {
+  const counts = (['passed', 'failed', 'skipped'] as const).flatMap((state) => {
+    const { length } = checks.filter((each) => each.state === state);
+    return length > 0 ? [`${length} ${state}`] : [];
+  });
+  const mark = checks.some(({ state }) => state === 'failed') ? marks.failed : marks.passed;
+  return `${mark} ${name}: ${counts.join(', ') || 'no checks'} (${Math.round(seconds)} s)`;
 }
 
 /** @param isSo what is demanded */

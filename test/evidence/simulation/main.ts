@@ -8,6 +8,8 @@
  * `--first-seed` alone look for more than CI does in seeds; `--only` runs some parts.
  * `--hunt` looks for the first seed, up to `--last-seed`, that shows each mutant with this in its name; with `--write` it is
  * written beside it. To be done anew (`--hunt '' --write`) when the faults or the workloads have changed.
+ *
+ * Prints one line per part, and failures in full. `--verbose` and `--long` print every check.
  */
 import { constants, setPriority } from 'node:os';
 import { fileURLToPath } from 'node:url';
@@ -15,7 +17,7 @@ import { inspect } from 'node:util';
 import { argumentsOf, numberOf, oneOf, orUsage } from '../../project/arguments.js';
 import { simulatedMutants } from '../mutants/mutants.js';
 import { Batch } from './batch.js';
-import { type Check, check, writeReport } from './check.js';
+import { type Check, check, output, summaryOf, writeReport } from './check.js';
 import { factsOf, type Part, writeEvidence } from './evidence.js';
 import { hunt } from './hunt.js';
 import { partsOf, type Program } from './parts.js';
@@ -32,11 +34,13 @@ const { values } = argumentsOf({
     scenario: { type: 'string', multiple: true },
     connection: { type: 'string' },
     long: { type: 'boolean', default: false },
+    verbose: { type: 'boolean', default: false },
     hunt: { type: 'string' },
     'last-seed': { type: 'string' },
     write: { type: 'boolean', default: false },
   },
 });
+output.isVerbose = values.verbose || values.long;
 const root = fileURLToPath(new URL('../../../../', import.meta.url));
 const chosen = orUsage(() => values.workload?.map(workloadNamed)) ?? workloads;
 const size = orUsage(() => {
@@ -136,13 +140,15 @@ async function playAll(only: readonly string[] | undefined): Promise<void> {
 }
 
 async function play([name, { title, text, run }]: readonly [string, Program]): Promise<Part> {
-  console.log(`\n-- ${name}: ${title}`);
+  if (output.isVerbose) console.log(`\n-- ${name}: ${title}`);
   const began = performance.now();
   // Of what did not come to an end the last line says so, and the other parts go on.
   const checks = await run().catch((error: unknown) => [
     check(`${name} comes to an end`, false, inspect(error)),
   ]);
-  return { title, text, checks, seconds: (performance.now() - began) / 1_000 };
+  const seconds = (performance.now() - began) / 1_000;
+  console.log(summaryOf(name, checks, seconds));
+  return { title, text, checks, seconds };
 }
 
 function divide<T>(all: readonly T[], isFirst: (each: T) => boolean): [T[], T[]] {

@@ -1,7 +1,7 @@
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import type { Workload } from '../workload/workload.js';
-import { type Check, check } from './check.js';
+import { type Check, check, output } from './check.js';
 import type { Job, Report } from './worker.js';
 
 export interface SeedsOptions {
@@ -24,9 +24,10 @@ const worker = fileURLToPath(new URL('worker.js', import.meta.url));
 /** Plays seeds of all workloads on all cores for a while, and says what came of it. */
 export async function playSeeds(options: SeedsOptions): Promise<Check[]> {
   const { workloads, processes, firstSeed, atLeast, timesReached } = options;
-  console.log(
-    `seeds from ${firstSeed}, ${options.seconds} s of processor time in each of ${processes} processes`,
-  );
+  if (output.isVerbose)
+    console.log(
+      `seeds from ${firstSeed}, ${options.seconds} s of processor time in each of ${processes} processes`,
+    );
   const jobs = Array.from({ length: processes }, (_, i) => work(options, firstSeed + i));
   const reports = (await Promise.all(jobs)).flat();
   return workloads.flatMap((workload) => {
