@@ -17,7 +17,7 @@ export async function playCorpus(path: string): Promise<Check[]> {
   const corpus = JSON.parse(readFileSync(path, 'utf8')) as readonly Old[];
   const checks: Check[] = [];
   for (const { what, plan, bugOf } of corpus) {
-    const { violations } = await run(plan, workloadNamed(plan.workload));
+    const { violations } = await run(plan, workloadNamed(plan.workload), { trace: false });
     const details = violations.map(({ rule, what: how }) => `${rule}: ${how}`).join('; ');
     checks.push(check(`corpus: ${bugOf}: ${plan.workload}: ${what}`, violations.length === 0, details));
   }

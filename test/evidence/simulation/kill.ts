@@ -37,10 +37,12 @@ function countByRule(mutants: readonly SimulatedMutant[]): string {
 
 /** @returns what a seed shows though nothing is broken */
 async function playInnocent(mutants: readonly SimulatedMutant[]): Promise<string | undefined> {
-  for (const { simulation } of mutants) {
-    const { workload: name, size, seed } = simulation;
+  const seeds = new Map(
+    mutants.map(({ simulation: each }) => [`${each.workload} ${each.size} ${each.seed}`, each]),
+  );
+  for (const { workload: name, size, seed } of seeds.values()) {
     const workload = workloadNamed(name);
-    const [violation] = (await run(drawFor(workload, size, seed), workload)).violations;
+    const [violation] = (await run(drawFor(workload, size, seed), workload, { trace: false })).violations;
     if (violation) return `${name}, ${size}, seed ${seed}: ${violation.rule}: ${violation.what}`;
   }
   return undefined;

@@ -41,7 +41,7 @@ export async function playLasting(workload: Workload, stride: number): Promise<C
       // What is lost because of it is lost after a TTL, at the earliest.
       quietMs: 2 * calmLimitMs,
     };
-    const { violations } = await run(plan, workload);
+    const { violations } = await run(plan, workload, { trace: false });
     if (violations.length === 0) continue;
     const why = violations.map(({ rule, what }) => `${rule}: ${what}`).join('; ');
     return check(name, false, `${JSON.stringify(plan)}: ${why}`);

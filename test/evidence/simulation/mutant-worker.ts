@@ -31,7 +31,7 @@ async function find({ workload: name, size, firstSeed, lastSeed, rule }: Search)
   const workload = workloadNamed(name);
   let found: Found = {};
   for (let seed = firstSeed; seed <= lastSeed && found.seed === undefined; seed++) {
-    const { violations } = await run(drawFor(workload, size, seed), workload);
+    const { violations } = await run(drawFor(workload, size, seed), workload, { trace: false });
     const violation = violations.find((each) => (rule === undefined ? !isRot(each) : each.rule === rule));
     if (violation) found = { seed, ...violation };
   }

@@ -1,6 +1,6 @@
 /** Preloaded into a process (`node --import`): breaks the library as the environment says, while it is being loaded. */
 import { register } from 'node:module';
 
-const edits = process.env['CONCLAVE_MUTANT'];
-if (edits !== undefined)
-  register('./mutation-hooks.js', import.meta.url, { data: JSON.parse(edits) as unknown });
+const modules = process.env['CONCLAVE_MUTANT'];
+if (modules !== undefined)
+  register('./mutation-hooks.js', import.meta.url, { data: JSON.parse(modules) as unknown });

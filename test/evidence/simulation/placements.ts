@@ -45,7 +45,7 @@ export async function playPlacements(
       lengthMs: 5_000,
       faults,
     };
-    const { violations, entries } = await run(plan, workload);
+    const { violations, entries } = await run(plan, workload, { trace: false });
     const struck = notesOf(entries).filter(({ what }) => what.startsWith('sudden '));
     for (const { facts } of struck) never.delete(textOf(facts, 'probe'));
     runs++;

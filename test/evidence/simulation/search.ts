@@ -1,10 +1,16 @@
 import { fork } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { transformSync } from 'esbuild';
 import type { Found, Search } from './mutant-worker.js';
-import { editsOf, type SimulatedMutant } from '../mutants/mutant.js';
+import type { MutatedModules } from './mutation-hooks.js';
+import { applyEdit, editsOf, type SimulatedMutant } from '../mutants/mutant.js';
 
 const worker = fileURLToPath(new URL('mutant-worker.js', import.meta.url));
 const preload = new URL('mutate.js', import.meta.url).href;
+/** This file runs compiled, below `.evidence` in the checkout. */
+const compiled = new URL('../../../', import.meta.url);
+const checkout = new URL('../', compiled);
 
 export interface SearchOptions {
   readonly firstSeed: number;
@@ -17,7 +23,7 @@ export interface SearchOptions {
 /** Plays seeds in a process whose library is broken, until one shows it. Nothing is found if that takes too long. */
 export function search(mutant: SimulatedMutant, { limitMs, ...seeds }: SearchOptions): Promise<Found> {
   return new Promise((resolve, reject) => {
-    const env = { ...process.env, CONCLAVE_MUTANT: JSON.stringify(editsOf(mutant)) };
+    const env = { ...process.env, CONCLAVE_MUTANT: JSON.stringify(compile(mutant)) };
     const child = fork(worker, { execArgv: ['--import', preload], env });
     const limit = setTimeout(() => {
       child.kill('SIGKILL');
@@ -34,6 +40,22 @@ export function search(mutant: SimulatedMutant, { limitMs, ...seeds }: SearchOpt
     const task: Search = { workload, size, ...seeds };
     child.send(task);
   });
+}
+
+/** Compiles in this process, so that the process of a mutant need not load a compiler. */
+function compile(mutant: SimulatedMutant): MutatedModules {
+  const sources = new Map<string, string>();
+  for (const edit of editsOf(mutant)) {
+    const source = sources.get(edit.file) ?? readFileSync(new URL(edit.file, checkout), 'utf8');
+    sources.set(edit.file, applyEdit(source, edit));
+  }
+  const tsconfigRaw = { compilerOptions: { verbatimModuleSyntax: true } };
+  return Object.fromEntries(
+    [...sources].map(([file, source]) => [
+      new URL(file.replace(/\.ts$/, '.js'), compiled).href,
+      transformSync(source, { loader: 'ts', target: 'es2022', tsconfigRaw }).code,
+    ]),
+  );
 }
 
 /** Two at a time. */
