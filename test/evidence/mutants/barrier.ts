@@ -317,4 +317,11 @@ export const barrierMutants: readonly Mutant[] = [
     replace: 'if: [isUndecided]',
     test: 'barrier-2',
   },
+  {
+    name: 'barrier: the withdrawal key that outlives a crash is not declared as persistent',
+    file: 'src/base/keys.ts',
+    find: '|left$)/,',
+    replace: ')/,',
+    simulation: { workload: 'barrier', size: 'micro', seed: 1, rule: 'I1' },
+  },
 ];

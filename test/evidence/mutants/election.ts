@@ -142,4 +142,11 @@ export const electionMutants: readonly Mutant[] = [
     replace: '',
     test: 'election-41',
   },
+  {
+    name: 'an observer reads the shared view, which skips short terms',
+    file: 'src/election/election.ts',
+    find: 'const [ticket] = this.#line.stateOf(revision, kvs).tickets;',
+    replace: 'const [ticket] = (await this.#connection.views.present(this.#line)).tickets;',
+    test: 'observe-short-term',
+  },
 ];

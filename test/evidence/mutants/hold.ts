@@ -35,6 +35,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'wait.endsWith(this.connection.closing);',
     replace: '',
     test: 'lock-55',
+    simulation: { workload: 'run-callbacks', size: 'micro', seed: 1, rule: 'I1' },
   },
   {
     name: 'a wait goes on until its mark is answered',
@@ -214,6 +215,7 @@ export const holdMutants: readonly Mutant[] = [
     find: "compare.modRevision(receipt.key, '=', receipt.modRevision), ",
     replace: '',
     test: 'hold-1',
+    simulation: { workload: 'recipe-queues', size: 'micro', seed: 1, rule: 'I1' },
   },
   {
     name: 'once: a copy that is answered is taken for the first',
@@ -640,7 +642,8 @@ export const holdMutants: readonly Mutant[] = [
     file: 'src/hold/whenever-held.ts',
     find: 'if (error === reason) return true;',
     replace: '',
-    test: 'election-4',
+    test: 'lead-rethrown-reason',
+    simulation: { workload: 'lead-callbacks', size: 'micro', seed: 1, rule: 'I1' },
   },
   {
     name: 'after a loss every error counts as its consequence',
@@ -676,5 +679,12 @@ export const holdMutants: readonly Mutant[] = [
     find: "'RESOURCE_EXHAUSTED', ",
     replace: '',
     test: 'election-20',
+  },
+  {
+    name: 'a transfer fails when etcd is unavailable',
+    file: 'src/hold/observe.ts',
+    find: "again: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),",
+    replace: 'again: () => false,',
+    test: 'transfer-outage',
   },
 ];

@@ -510,4 +510,18 @@ export const lineMutants: readonly Mutant[] = [
     replace: '',
     test: 'line-1',
   },
+  {
+    name: 'a retry over the quota overlooks the ticket that an applied exchange created',
+    file: 'src/line/remove-ticket.ts',
+    find: 'if (!answer.succeeded)\n    return { wasThere: false, next:',
+    replace: 'if (!answer.succeeded)\n    return { wasThere: false, next: isFull ? undefined :',
+    test: 'lock-34',
+  },
+  {
+    name: 'a semaphore grants one permit too many',
+    file: 'src/line/rules.ts',
+    find: 'return fits(older, mine, limit);',
+    replace: 'return fits(older, mine, limit + 1);',
+    simulation: { workload: 'resized-semaphore', size: 'micro', seed: 1, rule: 'I1' },
+  },
 ];

@@ -128,4 +128,12 @@ export const lockMutants: readonly Mutant[] = [
     replace: 'if: [], then: [ticket]',
     test: 'lock-128',
   },
+  {
+    name: 'a resize is retried without a receipt',
+    file: 'src/lock/semaphore.ts',
+    find: 'await commitExactlyOnceAcrossSessions(\n      this.#connection,\n      { if: [limitKey], then: settings },\n      signal,\n    );',
+    replace:
+      'await this.#connection.store.txn({ if: [limitKey], then: settings }).then((done) => ({ isDone: done.succeeded }), () => ({ isDone: false }));',
+    simulation: { workload: 'resized-semaphore', size: 'micro', seed: 1, rule: 'I1' },
+  },
 ];

@@ -19,7 +19,7 @@ The figures of the last long runs, written by the runs themselves: \`npm run cha
 promised is in [guarantees](../reference/guarantees.md), how this works in \`test/README.md\`. Times are of a machine that
 others used, too: they say what was waited for, not how fast it is.
 
-Not played here: \`lead\`, counters, ids, \`atomically\`, schedules, queues shared with Go, \`resize\` of a semaphore (these have tests of
+Not played here: counters, ids, \`atomically\`, schedules (these have tests of
 their own, most of them with faults); versions of etcd and of Node other than those below (\`npm run test:cluster\` plays etcd 3.5
 and 3.6, too).
 `;

@@ -1,4 +1,5 @@
 import { barrier } from '../workload/barrier.js';
+import { leadCallbacks, runCallbacks } from '../workload/callbacks.js';
 import { config } from '../workload/config.js';
 import { doubleBarrier } from '../workload/double-barrier.js';
 import { election } from '../workload/election.js';
@@ -11,6 +12,8 @@ import { multiLock } from '../workload/multi-lock.js';
 import { mutex } from '../workload/mutex.js';
 import { priorityQueue } from '../workload/priority-queue.js';
 import { queue } from '../workload/queue.js';
+import { recipeQueues } from '../workload/recipe-queues.js';
+import { resizedSemaphore } from '../workload/resized-semaphore.js';
 import { retryQueue } from '../workload/retry-queue.js';
 import { rwLock } from '../workload/rw-lock.js';
 import { semaphore } from '../workload/semaphore.js';
@@ -38,6 +41,10 @@ export const workloads: readonly Workload[] = [
   group,
   shards,
   threadedMutex,
+  resizedSemaphore,
+  leadCallbacks,
+  runCallbacks,
+  recipeQueues,
 ];
 
 /** @throws RangeError if there is none of this name */

@@ -14,6 +14,7 @@ const optionsOf: Readonly<Record<Name, LockOptions>> = { m: {}, delayed: { lockD
 
 /** Counters under mutexes: read and written only under their fence. */
 // guarantees.md: one-holder
+// guarantees.md: guarded-writes
 export const mutex: Workload = {
   name: 'mutex',
 

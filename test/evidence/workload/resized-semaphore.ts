@@ -1,0 +1,126 @@
+import type { SemaphoreState } from '../../../src/index.js';
+import { numberOf } from '../history/facts.js';
+import { judgeErrors } from '../history/invariants/reasons.js';
+import { judgeRemains } from '../history/invariants/remains.js';
+import { describeGrant, grantsOf, weightIn } from '../history/line.js';
+import { isStanding, type Life, livesRightBelow } from '../history/lives.js';
+import { semaphore } from '../history/lock-kinds.js';
+import type { Change, Facts, Operation, Violation } from '../history/record.js';
+import { revisionBy } from '../history/witness.js';
+import { caseOf } from './judge-lines.js';
+import { acquire, giveBack, patienceOf, whole } from './locking.js';
+import type { Workload } from './workload.js';
+
+const name = 'resized';
+const limits = [2, 3, 4];
+
+/** A semaphore whose limit changes while clients hold permits, wait for them and inspect it. */
+// guarantees.md: permit-limit
+export const resizedSemaphore: Workload = {
+  name: 'resized-semaphore',
+  clients: 3,
+  needsNoSession: true,
+
+  async turn(desk) {
+    const { random, conclave } = desk;
+    const lock = conclave.semaphore(name);
+    const { limit } = await desk.call('inspect', name, {}, () => lock.inspect(), factsOf);
+    if (limit === undefined || random.next() < 0.3) {
+      const next = limits[whole(desk, 0, limits.length - 1)] ?? 0;
+      return desk.call('resize', name, { limit: next }, () => lock.resize(next));
+    }
+    const permits = whole(desk, 1, 3);
+    const hold = await acquire(desk, name, { permits }, () => lock.acquire({ permits, ...patienceOf(desk) }));
+    await desk.pause(random.between(0, 600));
+    await giveBack(desk, name, hold);
+  },
+
+  sometimes: ['resize: ok', 'acquire: CONFLICT', 'ticket.waiting', 'lost', 'session.recovered'],
+
+  judge(evidence) {
+    const read = caseOf(evidence);
+    const { operations, changes, lives } = read;
+    const prefix = `${read.namespace}/semaphore/${name}/`;
+    const tickets = livesRightBelow(lives, `${prefix}t/`);
+    const resizes = changes.filter(({ key }) => key === `${prefix}limit`);
+    const admittedAt = admissions(tickets, resizes);
+    const early = grantsOf(operations).filter(
+      ({ token, returnedAt }) => (admittedAt.get(token) ?? Infinity) > revisionBy(read, returnedAt),
+    );
+    return [
+      ...early.map((grant) => ({ rule: 'I1', what: `${describeGrant(grant)} was granted over the limit` })),
+      ...judgeResizes(operations, resizes),
+      ...judgeInspections(operations, { tickets, resizes, admittedAt }),
+      ...judgeErrors(operations),
+      ...judgeRemains(read),
+    ];
+  },
+};
+
+function factsOf({ revision, limit, holders, waiters }: SemaphoreState): Facts {
+  const tokens = [...holders, ...waiters].map(({ fencingToken }) => fencingToken).join();
+  return { revision: Number(revision), limit: limit ?? 0, tokens, holders: holders.length };
+}
+
+/** 0 before the first resize. */
+function limitAt(resizes: readonly Change[], revision: number): number {
+  return Number(resizes.findLast((each) => each.revision <= revision)?.value ?? 0);
+}
+
+/** By token: the first revision at which a ticket and all older ones fit the limit. A smaller limit does not undo that. */
+function admissions(tickets: readonly Life[], resizes: readonly Change[]): Map<number, number> {
+  const revisions = [
+    ...tickets.flatMap(({ createRevision, deleteRevision }) => [createRevision, deleteRevision]),
+    ...resizes.map(({ revision }) => revision),
+  ];
+  const admittedAt = new Map<number, number>();
+  for (const revision of revisions.filter(Number.isFinite).sort((a, b) => a - b)) {
+    const limit = limitAt(resizes, revision);
+    let total = 0;
+    for (const { createRevision: token, forms } of tickets.filter((each) => isStanding(each, revision))) {
+      total += weightIn(semaphore(limit), forms[0]?.value ?? '');
+      if (total <= limit && !admittedAt.has(token)) admittedAt.set(token, revision);
+    }
+  }
+  return admittedAt;
+}
+
+/** An acknowledged resize is applied once, one that failed with UNAVAILABLE never, any other at most once. */
+function judgeResizes(operations: readonly Operation[], resizes: readonly Change[]): Violation[] {
+  return limits.flatMap((limit) => {
+    const calls = operations.filter(({ call, input }) => call === 'resize' && input['limit'] === limit);
+    const least = calls.filter(({ outcome }) => outcome === 'ok').length;
+    const most = calls.filter(({ error }) => error !== 'UNAVAILABLE').length;
+    const applied = resizes.filter(({ value }) => Number(value) === limit).length;
+    if (applied >= least && applied <= most) return [];
+    return [
+      { rule: 'I3', what: `the limit was set to ${limit} ${applied} times, expected ${least} to ${most}` },
+    ];
+  });
+}
+
+interface Stored {
+  readonly tickets: readonly Life[];
+  readonly resizes: readonly Change[];
+  readonly admittedAt: ReadonlyMap<number, number>;
+}
+
+/** `inspect` shows the limit and the tickets of its revision. After a shrink it may count a waiter as a holder, never the reverse. */
+function judgeInspections(operations: readonly Operation[], stored: Stored): Violation[] {
+  const { tickets, resizes, admittedAt } = stored;
+  return operations.flatMap(({ call, outcome, client, output }) => {
+    if (call !== 'inspect' || outcome !== 'ok') return [];
+    const revision = numberOf(output, 'revision');
+    const tokens = tickets.filter((each) => isStanding(each, revision)).map((each) => each.createRevision);
+    const holders = tokens.filter((token) => (admittedAt.get(token) ?? Infinity) <= revision).length;
+    const limit = limitAt(resizes, revision);
+    if (
+      output['tokens'] === tokens.join() &&
+      output['limit'] === limit &&
+      numberOf(output, 'holders') >= holders
+    )
+      return [];
+    const expected = JSON.stringify({ limit, tokens, holders });
+    return [{ rule: 'I10', what: `${client} inspected ${JSON.stringify(output)}, expected ${expected}` }];
+  });
+}
