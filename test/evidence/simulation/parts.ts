@@ -3,6 +3,7 @@ import type { Probe } from '../../../src/base/probes.js';
 import { playEndurances } from '../connections/play.js';
 import { simulatedMutants } from '../mutants/mutants.js';
 import type { Workload } from '../workload/workload.js';
+import { checkLeaks } from './check-leaks.js';
 import type { Check } from './check.js';
 import { playScenarios } from './clusters.js';
 import { playCorpus } from './corpus.js';
@@ -96,6 +97,11 @@ export function partsOf({
       title: 'A queue that is used for a month',
       text: 'One process, replaced by another each day, with clocks up to six minutes apart; the history compacted every five minutes, and etcd away for an hour, twice.',
       run: () => playMonth(isLong ? 30 : 5),
+    },
+    leaks: {
+      title: 'Memory leaks',
+      text: 'Each workload without faults: the number of live functions in the heap does not grow with the number of rounds.',
+      run: () => checkLeaks(workloads),
     },
     mutants: {
       title: 'Planted bugs',
