@@ -322,6 +322,6 @@ export const barrierMutants: readonly Mutant[] = [
     file: 'src/base/keys.ts',
     find: '|left$)/,',
     replace: ')/,',
-    simulation: { workload: 'barrier', size: 'micro', seed: 1, rule: 'I1' },
+    simulation: { workload: 'barrier', size: 'micro', seed: 10, rule: 'error' },
   },
 ];

@@ -35,7 +35,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'wait.endsWith(this.connection.closing);',
     replace: '',
     test: 'lock-55',
-    simulation: { workload: 'run-callbacks', size: 'micro', seed: 1, rule: 'I1' },
+    simulation: { workload: 'run-callbacks', size: 'micro', seed: 2, rule: 'I10' },
   },
   {
     name: 'a wait goes on until its mark is answered',
@@ -215,7 +215,6 @@ export const holdMutants: readonly Mutant[] = [
     find: "compare.modRevision(receipt.key, '=', receipt.modRevision), ",
     replace: '',
     test: 'hold-1',
-    simulation: { workload: 'recipe-queues', size: 'micro', seed: 1, rule: 'I1' },
   },
   {
     name: 'once: a copy that is answered is taken for the first',
@@ -643,7 +642,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'if (error === reason) return true;',
     replace: '',
     test: 'lead-rethrown-reason',
-    simulation: { workload: 'lead-callbacks', size: 'micro', seed: 1, rule: 'I1' },
+    simulation: { workload: 'lead-callbacks', size: 'micro', seed: 2, rule: 'I10' },
   },
   {
     name: 'after a loss every error counts as its consequence',

@@ -522,6 +522,6 @@ export const lineMutants: readonly Mutant[] = [
     file: 'src/line/rules.ts',
     find: 'return fits(older, mine, limit);',
     replace: 'return fits(older, mine, limit + 1);',
-    simulation: { workload: 'resized-semaphore', size: 'micro', seed: 1, rule: 'I1' },
+    simulation: { workload: 'resized-semaphore', size: 'micro', seed: 2, rule: 'I1' },
   },
 ];

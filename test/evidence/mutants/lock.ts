@@ -133,7 +133,7 @@ export const lockMutants: readonly Mutant[] = [
     file: 'src/lock/semaphore.ts',
     find: 'await commitExactlyOnceAcrossSessions(\n      this.#connection,\n      { if: [limitKey], then: settings },\n      signal,\n    );',
     replace:
-      'await this.#connection.store.txn({ if: [limitKey], then: settings }).then((done) => ({ isDone: done.succeeded }), () => ({ isDone: false }));',
-    simulation: { workload: 'resized-semaphore', size: 'micro', seed: 1, rule: 'I1' },
+      'await this.#connection.store.txn({ then: settings }).catch(() => this.#connection.store.txn({ then: settings })).then(() => ({ isDone: true }));',
+    simulation: { workload: 'resized-semaphore', size: 'micro', seed: 31, rule: 'I3' },
   },
 ];

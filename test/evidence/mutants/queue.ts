@@ -561,4 +561,11 @@ export const queueMutants: readonly Mutant[] = [
     replace: '',
     test: 'queue-14',
   },
+  {
+    name: 'queue: a wait for a permit fails on a transient error',
+    file: 'src/queue/permits.ts',
+    find: "if (!isTransient(this.#parts.connection, error, 'COMPACTED')) throw error;",
+    replace: 'if (isConclaveError(error)) throw error;',
+    test: 'queue-permit-retry',
+  },
 ];

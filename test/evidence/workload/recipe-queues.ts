@@ -15,8 +15,8 @@ export const recipeQueues: Workload = {
 
   async turn(desk) {
     const path = desk.random.next() < 0.5 ? 'app/fifo' : 'app/prioritized';
-    if (desk.random.next() < 0.5) await enqueue(desk, path);
-    else await dequeue(desk, path, whole(desk, 0, 600));
+    if (desk.random.next() < 0.4) await enqueue(desk, path);
+    else await dequeue(desk, path, whole(desk, 0, 1_000));
   },
 
   async finish(desk) {
