@@ -9,7 +9,7 @@ const maxWorkers = Math.max(2, availableParallelism() - 1);
 
 /** These kill or pause etcd members, or need a whole core. */
 const serial = [
-  'test/**/*{chaos,outage,faults,failures,takeover,loss,upgrade,endpoints,long-watch}.cluster.test.ts',
+  'test/**/*{outage,faults,failures,takeover,loss,upgrade,endpoints,long-watch}.cluster.test.ts',
   'test/**/{rig,demo,git-install}.cluster.test.ts',
 ];
 const smoke = 'test/**/*.smoke.cluster.test.ts';
@@ -25,8 +25,10 @@ const compiledLibrary: Plugin = {
   resolveId(specifier, importer) {
     if (importer === undefined || !specifier.startsWith('.')) return undefined;
     const path = relative(resolve('src'), resolve(dirname(importer), specifier));
+    // The tests of NestJS 11 mock the packages that this folder imports.
+    if (path.startsWith('..') || path.startsWith('nestjs')) return undefined;
     const compiled = join(resolve('dist'), path);
-    return !path.startsWith('..') && existsSync(compiled) ? compiled : undefined;
+    return existsSync(compiled) ? compiled : undefined;
   },
 };
 

@@ -12,6 +12,9 @@ import { afterAll, afterEach, expect, vi } from 'vitest';
 const violations: Error[] = [];
 const restorers: (() => void)[] = [];
 
+// On first use, the fake timers call the real setTimeout to see what it returns.
+vi.useFakeTimers().useRealTimers();
+
 for (const name of ['setTimeout', 'setInterval']) forbid(globalThis, name, `a real ${name}`);
 for (const name of ['setTimeout', 'setInterval']) forbid(timers, name, `${name} of timers/promises`);
 forbid(AbortSignal, 'timeout', 'AbortSignal.timeout');
