@@ -20,7 +20,7 @@ import {
   withinTotal,
 } from '../../src/line/rules.js';
 import { encodeTicket, readContent, type TicketFields } from '../../src/line/ticket-value.js';
-import { asManyAsFit, type ModelRule, oneAtATime, readersTogether } from '../evidence/model/rules.js';
+import { asManyAsFit, type ModelRule, oneAtATime, readersTogether } from './rule-models.js';
 
 const holder = { name: 'h', host: 'h', pid: 1, ns: 'conclave' };
 
@@ -240,14 +240,9 @@ function asModel(each: KeyValue): Parameters<ModelRule['mayPass']>[1] {
   const content = readContent(each);
   return {
     key: Buffer.from(each.key).toString(),
-    line: 's',
-    name: '',
     create: each.createRevision,
-    mod: each.modRevision,
-    lease: each.lease,
     mode: content?.mode ?? 'write',
     permits: content?.weight ?? Infinity,
-    value: '',
   };
 }
 

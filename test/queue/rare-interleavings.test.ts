@@ -6,7 +6,7 @@ import { isClaim, isFill } from './requests.js';
 
 const atMaxRunning = errorMatching(WaitTimeoutError, /\b1 (running )?jobs?\b/);
 
-it('a job that was done although somebody had cancelled it counts as completed, without a result and without an id of its own', async () => {
+it('a job that was done although somebody had cancelled it counts as completed, without a result and without an id of its own #queue-completed-after-cancel', async () => {
   await using world = await World.open();
   const [producer, worker] = [await world.client(), await world.client()];
   const { id } = await producer.queue('q').enqueue('x');
@@ -17,7 +17,7 @@ it('a job that was done although somebody had cancelled it counts as completed, 
   expect(await world.run(ended)).toEqual({ state: 'completed', result: undefined });
 });
 
-it('a job of a group does not overtake the one before it, when only the slot meant for it has become free', async () => {
+it('a job of a group does not overtake the one before it, when only the slot meant for it has become free #queue-group-order', async () => {
   await using world = await World.open();
   const options = { groupConcurrency: 2 };
   const [early, quick, hidden] = [await world.client(), await world.client(), await world.client()];
@@ -56,7 +56,7 @@ it('a job of a group does not overtake the one before it, when only the slot mea
 });
 
 describe('with a limit for how many jobs run', () => {
-  it('a job whose end waits for space still counts', async () => {
+  it('a job whose end waits for space still counts #queue-permit-settling', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { maxRunning: 1 });
     await queue.enqueueAll([{ value: 1 }, { value: 2 }]);
@@ -74,7 +74,7 @@ describe('with a limit for how many jobs run', () => {
     await (await queue.receive()).ack();
   });
 
-  it('a job that is being taken counts, although whoever wanted it has given up', async () => {
+  it('a job that is being taken counts, although whoever wanted it has given up #queue-permit-claiming', async () => {
     await using world = await World.open();
     const [impatient, other] = [await world.client(), await world.client()];
     await other.queue('q').enqueueAll([{ value: 1 }, { value: 2 }]);

@@ -24,7 +24,7 @@ function valuesOf(deliveries: readonly Delivery[]): unknown[] {
 }
 
 describe('a receive', () => {
-  it('is not given a job while its session is suspect', async () => {
+  it('is not given a job while its session is suspect #queue-suspect-delivery', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 9_000 });
     const queue = client.queue('q');

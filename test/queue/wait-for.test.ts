@@ -275,7 +275,7 @@ describe('waitFor', () => {
   });
 
   // guarantees.md: proven-job-outcome
-  it('is told of a cancel that waited for space, though it was cut off and the past compacted away', async () => {
+  it('is told of a cancel that waited for space, though it was cut off and the past compacted away #queue-cancel-over-quota', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const queue = producer.queue('q');

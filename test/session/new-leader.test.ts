@@ -4,7 +4,7 @@ import { World } from '../../src/testing/index.js';
 const sessionTtlMs = 3_000;
 
 // guarantees.md: etcd-leader-change
-it('a hold is in doubt from the news of a new leader until its lease is renewed under it', async () => {
+it('a hold is in doubt from the news of a new leader until its lease is renewed under it #session-new-leader', async () => {
   await using world = await World.open();
   const holder = await world.client({ sessionTtlMs });
   const hold = await holder.mutex('m').acquire();
@@ -56,7 +56,7 @@ it('nothing is granted while it is in doubt whether the lease was renewed', asyn
 });
 
 // guarantees.md: etcd-leader-change
-it('a writer is not a reader yet while it is in doubt whether the lease was renewed', async () => {
+it('a writer is not a reader yet while it is in doubt whether the lease was renewed #lock-suspect-downgrade', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs });
   const writer = await client.rwLock('rw').write.acquire();

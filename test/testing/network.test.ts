@@ -353,7 +353,7 @@ describe('a renewal', () => {
     await end();
   });
 
-  it('answered by a deposed leader has the same old term when there is a third one', async () => {
+  it('answered by a deposed leader has the same old term when there is a third one #world-stale-term', async () => {
     const { peer, renew, inbox, end } = await renewing(world);
     const old = world.engine.raftTerm - 1n;
     world.staleTerms(peer);

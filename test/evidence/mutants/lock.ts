@@ -136,4 +136,11 @@ export const lockMutants: readonly Mutant[] = [
       'await this.#connection.store.txn({ then: settings }).catch(() => this.#connection.store.txn({ then: settings })).then(() => ({ isDone: true }));',
     simulation: { workload: 'resized-semaphore', size: 'micro', seed: 31, rule: 'I3' },
   },
+  {
+    name: 'a downgrade returns while the session is suspect',
+    file: 'src/lock/rw-lock.ts',
+    find: 'await ticket.session.untilValid(ticket.session.signal);\n      return hold;',
+    replace: 'return hold;',
+    test: 'lock-suspect-downgrade',
+  },
 ];

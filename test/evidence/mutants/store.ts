@@ -633,4 +633,18 @@ export const storeMutants: readonly Mutant[] = [
     replace: 'void Promise.resolve().then(() => this.#ask());\n    this.#send(next);',
     test: 'store-48',
   },
+  {
+    name: 'a new etcd leader does not make leases suspect',
+    file: 'src/store/keep-alive.ts',
+    find: 'highWater.onNewTerm = () => this.#doubt();',
+    replace: '',
+    test: 'session-new-leader',
+  },
+  {
+    name: 'World: a deposed leader answers in the term before the current one',
+    file: 'src/testing/keep-alive-service.ts',
+    find: 'header: { ...header, raftTerm }',
+    replace: 'header: { ...header, raftTerm: header.raftTerm - 1n }',
+    test: 'world-stale-term',
+  },
 ];

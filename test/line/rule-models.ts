@@ -1,12 +1,23 @@
-import type { Line, Ticket } from './want.js';
+interface Ticket {
+  readonly key: string;
+  readonly create: bigint;
+  readonly mode: 'read' | 'write';
+  readonly permits: number;
+}
+
+interface Line {
+  /** Oldest first. */
+  readonly tickets: readonly Ticket[];
+  /** The limit of a semaphore. */
+  readonly limit: number | undefined;
+}
 
 /**
- * The rules once more, as a reader of the documentation would write them down, and not one line of the library's. What
- * they judge is the store's history.
+ * The rules once more, as a reader of the documentation would write them down, and not one line of the library's.
  */
 export interface ModelRule {
   /** May this ticket of the line pass? */
-  readonly mayPass: (line: Pick<Line, 'tickets' | 'limit'>, mine: Ticket) => boolean;
+  readonly mayPass: (line: Line, mine: Ticket) => boolean;
   /** May all of these hold at once, if the last of them was let pass under this limit? */
   readonly mayHoldTogether: (holders: readonly Ticket[], limit: number | undefined) => boolean;
 }
@@ -38,6 +49,6 @@ function sumOf(tickets: readonly Ticket[]): number {
 }
 
 /** The order of a line. */
-export function isBefore(a: Ticket, b: Ticket): boolean {
+function isBefore(a: Ticket, b: Ticket): boolean {
   return a.create < b.create || (a.create === b.create && a.key < b.key);
 }
