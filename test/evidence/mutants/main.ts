@@ -12,7 +12,7 @@ import { testedMutants } from './mutants.js';
 import { Sandbox } from './sandbox.js';
 import { testFilesById, titlePattern } from './test-ids.js';
 import type { TrialResult } from './trial.js';
-import { controlFailure, type Verdict, verdictOf } from './verdict.js';
+import { controlFailure, isTimeout, type Verdict, verdictOf } from './verdict.js';
 
 /** This file runs compiled, below `.evidence`. */
 const root = fileURLToPath(new URL('../../../../', import.meta.url));
@@ -49,11 +49,12 @@ process.exit(failed > 0 ? 1 : 0);
 async function runControl(): Promise<TrialResult> {
   const ids = [...new Set(chosen.map(({ test }) => test))];
   const all = [...new Set(ids.flatMap((id) => filesById.get(id) ?? []))];
+  const recompile = chosen.flatMap(sourcesOf);
   const results = await Promise.all(
     sandboxes.map(async (sandbox, index) => {
       const files = all.filter((_, position) => position % count === index);
       if (files.length === 0) return { tests: [], errors: [] };
-      const result = await sandbox.run({ edits: [], files, ids, testTimeoutMs: 60_000 }, 900_000);
+      const result = await sandbox.run({ edits: [], recompile, files, ids, testTimeoutMs: 60_000 }, 900_000);
       return result ?? { tests: [], errors: ['a test hangs without any mutant'] };
     }),
   );
@@ -82,5 +83,15 @@ async function test(mutant: TestedMutant, sandbox: Sandbox): Promise<Verdict> {
   const testTimeoutMs = Math.ceil(2_000 + 5 * Math.max(...durations));
   const limitMs = 20_000 + testTimeoutMs + 5 * durations.reduce((sum, each) => sum + each);
   const files = filesById.get(mutant.test) ?? [];
-  return verdictOf(await sandbox.run({ edits: editsOf(mutant), files, ids, testTimeoutMs }, limitMs));
+  const trial = { edits: editsOf(mutant), files, ids, testTimeoutMs };
+  const result = await sandbox.run(trial, limitMs);
+  if (!isTimeout(result)) return verdictOf(result);
+  // A busy machine causes timeouts too. One counts only if the test meets the same limits without the mutant.
+  const unchanged = await sandbox.run({ ...trial, edits: [], recompile: sourcesOf(mutant) }, limitMs);
+  if (unchanged && controlFailure(unchanged) === undefined) return verdictOf(result);
+  return verdictOf(await sandbox.run({ ...trial, testTimeoutMs: 60_000 }, 120_000));
+}
+
+function sourcesOf(mutant: TestedMutant): string[] {
+  return editsOf(mutant).map(({ file }) => file);
 }

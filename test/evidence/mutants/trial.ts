@@ -1,5 +1,5 @@
 /** The process of a `Sandbox`: applies edits to the copy in its working directory, runs tests, and restores the copy. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { transformSync } from 'esbuild';
 import { createVitest } from 'vitest/node';
@@ -8,6 +8,8 @@ import { titlePattern } from './test-ids.js';
 
 export interface Trial {
   readonly edits: readonly Edit[];
+  /** Sources to compile unchanged, as an edited one is compiled, so that a control differs from a mutant only by its edits. */
+  readonly recompile?: readonly string[];
   readonly files: readonly string[];
   readonly ids: readonly string[];
   readonly testTimeoutMs: number;
@@ -42,11 +44,10 @@ async function run(trial: Trial): Promise<TrialResult> {
     write(path, text);
   };
   try {
-    for (const edit of trial.edits) {
-      const source = applyEdit(readFileSync(edit.file, 'utf8'), edit);
-      replace(edit.file, source);
-      replace(edit.file.replace(/^src(.*)\.ts$/, 'dist$1.js'), compile(source));
-    }
+    for (const edit of trial.edits) replace(edit.file, applyEdit(readFileSync(edit.file, 'utf8'), edit));
+    for (const file of new Set([...trial.edits.map(({ file }) => file), ...(trial.recompile ?? [])]))
+      if (existsSync(file))
+        replace(file.replace(/^src(.*)\.ts$/, 'dist$1.js'), compile(readFileSync(file, 'utf8')));
     return await runTests(trial);
   } catch (error) {
     return { tests: [], errors: [String(error)] };
@@ -70,6 +71,7 @@ async function runTests({ edits, files, ids, testTimeoutMs }: Trial): Promise<Tr
   const bail = edits.length > 0 ? 1 : 0;
   for (const { config } of [vitest, ...vitest.projects])
     Object.assign(config, { bail, testTimeout: testTimeoutMs, maxWorkers: 1 });
+  vitest.state.filesMap.clear(); // or a file that fails to start would keep the result of the previous mutant
   vitest.setGlobalTestNamePattern(titlePattern(ids));
   const { testModules } = await vitest.runTestSpecifications(await vitest.globTestSpecifications(paths));
   const modules = testModules.filter(({ moduleId }) => paths.includes(moduleId));

@@ -12,6 +12,10 @@ export function controlFailure({ tests, errors }: TrialResult): string | undefin
   return tests.length === 0 ? ['its test did not run', ...errors].join(': ') : undefined;
 }
 
+export function isTimeout(result: TrialResult | undefined): boolean {
+  return result?.tests.some(({ error }) => error?.includes('timed out in')) ?? true;
+}
+
 /** Only a test that fails or hangs kills a mutant. A mutant that does not apply or load has not been tested. */
 export function verdictOf(result: TrialResult | undefined): Verdict {
   if (result === undefined) return { isKilled: true, reason: 'its test hangs' };
