@@ -24,7 +24,8 @@ const smallBytes = 1024 * 1024;
 /** A line ends with the entry that makes it longer than this. */
 const lineBytes = 1024 * 1024;
 
-const dataOnDisk = promisify(fdatasync);
+/** Not promisified at import: `conclave/testing` loads this module, and a user's test may mock only part of `node:fs`. */
+const dataOnDisk = (file: number): Promise<void> => promisify(fdatasync)(file);
 
 /** The journal of an engine, in a file that grows by a line with each write. */
 export class DataFile {
