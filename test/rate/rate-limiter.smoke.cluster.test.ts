@@ -5,18 +5,18 @@ import { etcdBackend } from '../store/backends.js';
 
 it('a rate limiter on etcd keeps to its rate, also when one process takes the place of another', async () => {
   await using backend = await etcdBackend();
-  const times: number[] = [];
-  const startedAt = performance.now();
+  const takes: { calledAt: number; returnedAt: number }[] = [];
   for (let start = 0; start < 2; start++) {
     const client = Conclave.over(backend.transport(), { runtime: systemRuntime, sessionTtlMs: 60_000 });
     const limiter = client.rateLimiter('api', { max: 20, perMs: 500 });
-    await Promise.all(
-      Array.from({ length: 30 }, () => limiter.take().then(() => times.push(performance.now()))),
-    );
+    for (let i = 0; i < 30; i++) {
+      const calledAt = performance.now();
+      await limiter.take();
+      takes.push({ calledAt, returnedAt: performance.now() });
+    }
     await client.close();
   }
-  expect(times).toHaveLength(60);
-  // Measured from the start, so that a stall can only add to the time. 1 ms allows for the rounding of two clocks.
-  for (const [i, at] of times.entries())
-    expect(at - startedAt).toBeGreaterThanOrEqual(Math.floor(i / 20) * 499);
+  // From the call of one take to the return of the 20th after it, so that a stall can only add to the time.
+  const windows = takes.slice(20).map(({ returnedAt }, i) => returnedAt - takes[i]!.calledAt);
+  expect(Math.min(...windows)).toBeGreaterThanOrEqual(499); // two clocks, and their rounding
 });

@@ -57,9 +57,10 @@ it('a lease is kept alive by a worker thread while the main thread stands still'
   const kept = await lease.grant({ ttlSeconds: ttlMs / 1_000 });
   worker.postMessage(kept.id);
 
-  for (const seen of [0, 1]) Atomics.wait(renewals, 0, seen, patience.timeout);
+  // Five renewals outlast the TTL.
+  for (const seen of [0, 1, 2, 3, 4]) Atomics.wait(renewals, 0, seen, patience.timeout);
 
-  expect(Atomics.load(renewals, 0)).toBeGreaterThanOrEqual(2);
+  expect(Atomics.load(renewals, 0)).toBeGreaterThanOrEqual(5);
   const { leases } = await lease.list();
   expect(leases).toContain(kept.id);
   worker.postMessage('close');
