@@ -34,7 +34,8 @@ function foldersOf(file) {
   if (file === 'vitest.config.ts') return ['support'];
   const [top, folder = '', ...rest] = file.split('/');
   if (top === 'src') return rest.length > 0 ? (testedIn[folder] ?? [folder]) : ['session', 'project'];
-  if (top === 'test' && rest.length > 0) return [folder];
+  // Every test of the recipes needs etcd.
+  if (top === 'test' && rest.length > 0 && folder !== 'recipes') return [folder];
   return top === 'deploy' ? ['deploy'] : ['project'];
 }
 

@@ -5,7 +5,8 @@
 import { ChildProcess } from 'node:child_process';
 import { syncBuiltinESMExports } from 'node:module';
 import { Server, Socket } from 'node:net';
-import timers from 'node:timers/promises';
+import timers from 'node:timers';
+import timerPromises from 'node:timers/promises';
 import threads from 'node:worker_threads';
 import { afterAll, afterEach, expect, vi } from 'vitest';
 
@@ -15,8 +16,8 @@ const restorers: (() => void)[] = [];
 // On first use, the fake timers call the real setTimeout to see what it returns.
 vi.useFakeTimers().useRealTimers();
 
-for (const name of ['setTimeout', 'setInterval']) forbid(globalThis, name, `a real ${name}`);
-for (const name of ['setTimeout', 'setInterval']) forbid(timers, name, `${name} of timers/promises`);
+for (const owner of [globalThis, timers, timerPromises])
+  for (const name of ['setTimeout', 'setInterval']) forbid(owner, name, `a real ${name}`);
 forbid(AbortSignal, 'timeout', 'AbortSignal.timeout');
 for (const name of ['waitFor', 'waitUntil']) forbid(vi, name, `vi.${name}`);
 forbid(expect, 'poll', 'expect.poll');
