@@ -95,7 +95,7 @@ async function huntFor(part: string): Promise<void> {
   orUsage(() => {
     const names = simulatedMutants.map(({ name }) => `  ${name}`).join('\n');
     if (named.length === 0)
-      throw new RangeError(`no planted bug has ${JSON.stringify(part)} in its name; there are\n${names}`);
+      throw new RangeError(`no mutant has ${JSON.stringify(part)} in its name; there are\n${names}`);
   });
   const hidden = await hunt({ mutants: named, lastSeed, root: values.write ? root : undefined });
   if (hidden > 0) process.exitCode = 1;
