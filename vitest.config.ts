@@ -42,6 +42,7 @@ function project(name: string, groupOrder: number, options: Options): TestProjec
       maxWorkers,
       sequence: { groupOrder },
       server: { deps: { external: [/\/dist\//] } },
+      execArgv: ['--disable-warning=ExperimentalWarning'], // for v8.queryObjects
       // Timeouts only end a test that hangs: they leave room for a busy machine.
       testTimeout: 60 * seconds,
       hookTimeout: 60 * seconds,

@@ -21,13 +21,10 @@ export class Onlooker implements AsyncDisposable {
 
   /** Resolves when this is the last that was told. */
   async until(value: string | undefined, timeoutMs?: number): Promise<void> {
-    await eventually(
-      () => {
-        expect(this.seen).not.toEqual([]);
-        expect(this.values.at(-1)).toBe(value);
-      },
-      timeoutMs,
-    );
+    await eventually(() => {
+      expect(this.seen).not.toEqual([]);
+      expect(this.values.at(-1)).toBe(value);
+    }, timeoutMs);
   }
 
   /** Stops. @throws what it ended with before */
@@ -46,6 +43,7 @@ export class Onlooker implements AsyncDisposable {
 
 /** Resolves when candidates stand for these values, in this order: the leader's is the first. */
 export async function untilLineUp(election: Election, ...values: readonly string[]): Promise<void> {
-  await eventually(
-    async () => expect((await election.candidates()).map(({ value }) => value)).toEqual(values));
+  await eventually(async () =>
+    expect((await election.candidates()).map(({ value }) => value)).toEqual(values),
+  );
 }

@@ -29,14 +29,11 @@ export function recorded(endpoints: readonly string[], options: ConclaveOptions 
 
 /** Resolves with the line once `waiters` stand behind the holder. */
 export async function untilWaiting(mutex: Mutex, waiters: number): Promise<MutexState> {
-  return eventually(
-    async () => {
-      const state = await mutex.inspect();
-      expect(state.waiters).toHaveLength(waiters);
-      return state;
-    },
-    guardMs,
-  );
+  return eventually(async () => {
+    const state = await mutex.inspect();
+    expect(state.waiters).toHaveLength(waiters);
+    return state;
+  }, guardMs);
 }
 
 /** How a promise ended, as a value. */

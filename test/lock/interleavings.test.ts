@@ -41,23 +41,26 @@ describe('a waiter', () => {
       (client: Conclave) => client.rwLock('m').write,
       (client: Conclave) => client.rwLock('m').read,
     ],
-  ])('whose ticket somebody removed is not granted %s when the holder leaves #lock-25', async (_, held, wanted) => {
-    await using world = await World.open();
-    const holder = await world.client();
-    const other = await world.client();
-    const hold = await held(holder).acquire();
-    const waiting = outcome(wanted(other).acquire());
-    await world.settle();
-    const line = prefix(hold.key.slice(0, hold.key.lastIndexOf('/') + 1));
-    const [, mine] = (await world.store.get(line, { sort: ['create', 'ascend'] })).kvs;
-    world.lagWatches(other, 1_000); // it sees both tickets vanish at once
+  ])(
+    'whose ticket somebody removed is not granted %s when the holder leaves #lock-25',
+    async (_, held, wanted) => {
+      await using world = await World.open();
+      const holder = await world.client();
+      const other = await world.client();
+      const hold = await held(holder).acquire();
+      const waiting = outcome(wanted(other).acquire());
+      await world.settle();
+      const line = prefix(hold.key.slice(0, hold.key.lastIndexOf('/') + 1));
+      const [, mine] = (await world.store.get(line, { sort: ['create', 'ascend'] })).kvs;
+      world.lagWatches(other, 1_000); // it sees both tickets vanish at once
 
-    await world.store.remove(mine?.key ?? '');
-    await hold.release();
-    await world.advance(2_000);
+      await world.store.remove(mine?.key ?? '');
+      await hold.release();
+      await world.advance(2_000);
 
-    expect(await waiting).toMatchObject({ code: 'CONFLICT' });
-  });
+      expect(await waiting).toMatchObject({ code: 'CONFLICT' });
+    },
+  );
 
   // guarantees.md: force-release
   it('rejects as soon as its session is revoked, while the holder still holds', async () => {

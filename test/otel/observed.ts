@@ -56,7 +56,9 @@ export class Observed implements AsyncDisposable {
     this.instrumentation = instrument(options);
     // The SDK's in-memory exporter would start real timers.
     const processor = {
-      onStart: () => void this.#started++,
+      onStart: () => {
+        this.#started++;
+      },
       onEnd: (span: ReadableSpan) => void this.#ended.push(span),
       forceFlush: async () => {},
       shutdown: async () => {},
