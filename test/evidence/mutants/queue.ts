@@ -238,6 +238,7 @@ export const queueMutants: readonly Mutant[] = [
     find: 'if: [isThere]',
     replace: 'if: []',
     test: 'queue-30',
+    simulation: { workload: 'recipe-queues', size: 'micro', seed: 4, rule: 'I5' },
   },
   {
     name: 'takes an item of the recipes without a receipt',
