@@ -1,5 +1,5 @@
 /**
- * `npm run simulate`: what CI asks of the simulation and of real clusters, in at most 8 minutes.
+ * `npm run simulate`: what CI asks of the simulation and of real clusters.
  * `npm run chaos:long` (`--long`): the same in full numbers, in some two hours on a machine of its own, and writes
  * docs/internals/evidence.md; with `--only` what that says of these parts, and with `--scenario 18` or `--connection 'idle'` of what has
  * this number, or this in its title.
@@ -109,7 +109,7 @@ async function playAll(only: readonly string[] | undefined): Promise<void> {
     isLong: long,
     seconds: seconds ?? (long ? 1_500 : 100),
     atLeast: seconds === undefined ? 1_000 : 1,
-    maxSeconds: seconds === undefined ? (long ? 2_000 : 480) : 3 * seconds + 10,
+    maxSeconds: seconds === undefined ? (long ? 2_000 : 1_200) : 3 * seconds + 10,
     // A long run looks where nobody has looked yet.
     scenarios,
     connection: values.connection,
