@@ -61,6 +61,11 @@ export class Endpoints {
     this.onReplaced();
   }
 
+  /** Sends further calls to this endpoint, if it is still in the list. */
+  switchTo(endpoint: string): void {
+    this.#current = this.#find(endpoint) ?? this.#current;
+  }
+
   /** The endpoint to use now. Never refuses: if all have failed, the one whose penalty ends first. */
   pick(): string {
     const { avoidUntil } = this.#current;

@@ -114,7 +114,7 @@ export class Store {
     this.#hub = new WatchHub(context, watchHeartbeatMs);
     this.lease = new Leases(this.#caller, new KeepAlive(context), runtime, timeoutMs);
     const admin = new AdminCaller(this.#caller, this.#endpoints, transport.admin);
-    this.cluster = new Cluster(admin, this.#endpoints);
+    this.cluster = new Cluster(admin, this.#endpoints, runtime, timeoutMs);
     this.auth = new Auth(admin);
     this.maintenance = new Maintenance(admin, this.#endpoints, runtime, timeoutMs);
   }

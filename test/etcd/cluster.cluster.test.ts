@@ -57,7 +57,9 @@ describe('a learner', () => {
     await vi.waitFor(async () => expect((await store.cluster.sync()).endpoints).toHaveLength(2), patience);
     expect(store.endpoints).toContain(`http://127.0.0.1:${client}`);
 
+    await store.maintenance.moveLeader(before[0]!.id); // removing the leader would cause an election
     await store.cluster.remove(id);
+    expect(store.endpoint).toBe(first);
     expect(await find()).toBeUndefined();
     await store.cluster.sync();
     expect(store.endpoints).toEqual([first]);

@@ -3,7 +3,7 @@ import { checkOptions } from '../../base/wait.js';
 import type { Caller, CallOptions } from '../caller.js';
 import type { Endpoints } from '../endpoints.js';
 import type { AdminTransport } from '../transport.js';
-import type { AdminCalls, AdminMethod } from './admin-calls.js';
+import type { AdminCalls, AdminMethod, MemberStatus } from './admin-calls.js';
 
 /** Options of a call that is about one member rather than the cluster. */
 export interface MemberOptions extends CallOptions {
@@ -26,6 +26,9 @@ const ownOptions: { readonly [M in AdminMethod]?: readonly string[] } = {
   'maintenance.defragment': ['endpoint'],
   'maintenance.hash': ['endpoint', 'revision'],
 };
+
+/** How long `findEndpoint` waits for a member's status. */
+const probeMs = 2_000;
 
 /** Makes the calls that administer a cluster. */
 export class AdminCaller {
@@ -83,6 +86,33 @@ export class AdminCaller {
       },
       options,
     );
+  }
+
+  /**
+   * Queries all endpoints in use concurrently, and returns the first whose member's status matches.
+   *
+   * @returns undefined if every member responded and none matches
+   * @throws the error of a member that did not respond, if no other member matches
+   */
+  async findEndpoint(
+    matches: (status: MemberStatus) => boolean,
+    signal: AbortSignal | undefined,
+    limitMs: number,
+  ): Promise<string | undefined> {
+    const timeoutMs = Math.min(probeMs, limitMs);
+    const mismatch = new Error('another member');
+    const probes = this.#endpoints.all.map(async (endpoint) => {
+      if (matches(await this.send('maintenance.status', {}, { endpoint, signal, timeoutMs })))
+        return endpoint;
+      throw mismatch;
+    });
+    try {
+      return await Promise.any(probes);
+    } catch (error) {
+      signal?.throwIfAborted();
+      for (const failure of (error as AggregateError).errors) if (failure !== mismatch) throw failure;
+      return undefined;
+    }
   }
 
   /** @throws TypeError for one that is not in use */

@@ -1,8 +1,9 @@
-import { checkOptions } from '../../base/wait.js';
+import type { Runtime } from '../../base/runtime.js';
+import { checkOptions, checkTimeout } from '../../base/wait.js';
 import type { CallOptions } from '../caller.js';
 import type { Endpoints } from '../endpoints.js';
 import type { AdminCaller } from './admin-caller.js';
-import type { ClusterMember, MembersResult } from './admin-calls.js';
+import type { ClusterMember, MembersResult, MemberStatus } from './admin-calls.js';
 import { type SyncedEndpoints, syncEndpoints } from './cluster-sync.js';
 
 export interface MemberListOptions extends CallOptions {
@@ -33,10 +34,14 @@ export interface AddMemberOptions extends CallOptions {
 export class Cluster {
   readonly #caller: AdminCaller;
   readonly #endpoints: Endpoints;
+  readonly #runtime: Runtime;
+  readonly #timeoutMs: number;
 
-  constructor(caller: AdminCaller, endpoints: Endpoints) {
+  constructor(caller: AdminCaller, endpoints: Endpoints, runtime: Runtime, timeoutMs: number) {
     this.#caller = caller;
     this.#endpoints = endpoints;
+    this.#runtime = runtime;
+    this.#timeoutMs = timeoutMs;
   }
 
   /** All members, learners and those that were added but have not started among them. */
@@ -82,9 +87,28 @@ export class Cluster {
     }));
   }
 
-  /** For good: a removed member ends, and never comes back with its data. @throws NotFoundError */
-  async remove(id: bigint, options?: CallOptions): Promise<MembersResult> {
-    return this.#caller.call('cluster.remove', options, () => ({ id: checkMemberId(id, 'id') }));
+  /**
+   * Removes a member permanently: it shuts down and cannot rejoin with its data. Removing the leader causes an election,
+   * so call `maintenance.moveLeader` first.
+   *
+   * A member may shut down before it responds to its own removal. This request, and the calls after it, therefore go to
+   * another member if one of `store.endpoints` reaches one.
+   *
+   * @throws NotFoundError if no member has this id
+   */
+  async remove(id: bigint, options: CallOptions = {}): Promise<MembersResult> {
+    const method = 'cluster.remove';
+    this.#caller.transport(method);
+    checkOptions(options, ['signal', 'timeoutMs'], method);
+    checkMemberId(id, 'id');
+    const { signal } = options;
+    const limitMs = checkTimeout(options.timeoutMs ?? this.#timeoutMs);
+    const until = this.#runtime.now() + limitMs;
+    const endpoint = await this.#endpointOfOtherThan(id, signal, limitMs / 2);
+    const timeoutMs = Math.max(0, until - this.#runtime.now());
+    const result = await this.#caller.send(method, { id }, { signal, timeoutMs, endpoint });
+    if (endpoint !== undefined) this.#endpoints.switchTo(endpoint);
+    return result;
   }
 
   /**
@@ -102,6 +126,18 @@ export class Cluster {
     checkOptions(options, ['signal', 'timeoutMs'], 'cluster.sync');
     const members = await this.list(options);
     return syncEndpoints({ caller: this.#caller, admin, endpoints: this.#endpoints }, members, options);
+  }
+
+  /** Finds another member that can handle requests. Ignores errors: the request that follows reports them better. */
+  async #endpointOfOtherThan(
+    id: bigint,
+    signal: AbortSignal | undefined,
+    limitMs: number,
+  ): Promise<string | undefined> {
+    if (this.#endpoints.all.length === 1) return undefined;
+    const isSuitable = ({ header, isLearner, leader }: MemberStatus): boolean =>
+      header.memberId !== id && !isLearner && leader !== 0n;
+    return this.#caller.findEndpoint(isSuitable, signal, limitMs).catch(() => undefined);
   }
 }
 

@@ -1,4 +1,4 @@
-import { InvalidRequestError, isConclaveError, UnavailableError } from '../../base/errors.js';
+import { isConclaveError, UnavailableError } from '../../base/errors.js';
 import { type Runtime, sleep } from '../../base/runtime.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
 import type { CallOptions } from '../caller.js';
@@ -15,8 +15,6 @@ export interface HashOptions extends MemberOptions {
   readonly revision?: bigint | undefined;
 }
 
-/** How long a member may take to say whether it is the leader, while others are asked too. */
-const leaderProbeMs = 2_000;
 /** Pause before the leader is looked for again, if it has changed meanwhile. */
 const leaderPauseMs = 100;
 
@@ -131,24 +129,11 @@ export class Maintenance {
 
   /** The endpoint of the leader: the first that says it is. */
   async #leader(what: string, signal: AbortSignal | undefined, until: number): Promise<string> {
-    const timeoutMs = Math.min(leaderProbeMs, this.#remainingMs(until));
-    const asked = this.#endpoints.all.map(async (endpoint) => {
-      const { header, leader } = await this.status({ endpoint, signal, timeoutMs });
-      if (header.memberId === leader) return endpoint;
-      throw new InvalidRequestError(`${endpoint} is not the leader`);
-    });
-    try {
-      return await Promise.any(asked);
-    } catch (error) {
-      signal?.throwIfAborted();
-      const faults: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
-      const fault = faults.find((each) => !isConclaveError(each, 'INVALID_REQUEST'));
-      if (fault !== undefined) throw fault;
-      const known = this.#endpoints.all.join(', ');
-      throw new UnavailableError(`${what}: none of ${known} is the leader; see cluster.sync`, {
-        cause: error,
-      });
-    }
+    const isLeader = ({ header, leader }: MemberStatus): boolean => header.memberId === leader;
+    const endpoint = await this.#caller.findEndpoint(isLeader, signal, this.#remainingMs(until));
+    if (endpoint !== undefined) return endpoint;
+    const known = this.#endpoints.all.join(', ');
+    throw new UnavailableError(`${what}: none of ${known} is the leader; see cluster.sync`);
   }
 
   #remainingMs(until: number): number {

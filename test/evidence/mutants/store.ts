@@ -362,6 +362,20 @@ export const storeMutants: readonly Mutant[] = [
     test: 'store-1',
   },
   {
+    name: 'a removal is sent to the member that it removes',
+    file: 'src/store/admin/cluster.ts',
+    find: 'header.memberId !== id && ',
+    replace: '',
+    test: 'store-65',
+  },
+  {
+    name: 'calls still go to a removed member',
+    file: 'src/store/admin/cluster.ts',
+    find: 'this.#endpoints.switchTo(endpoint);',
+    replace: 'return result;',
+    test: 'store-66',
+  },
+  {
     name: 'an old raft term is not looked into',
     file: 'src/store/high-water.ts',
     find: 'if (raftTerm >= before.raftTerm) return true;\n    this.onDoubt();',

@@ -42,7 +42,13 @@ const rows: readonly (readonly [name: string, right: Ask, ...wrong: Ask[]])[] = 
     (store) => store.cluster.update(1n, []),
     (store) => store.cluster.update(-1n, ['http://a:1']),
   ],
-  ['cluster.remove', (store) => store.cluster.remove(1n), (store) => store.cluster.remove(2n ** 64n)],
+  [
+    'cluster.remove',
+    (store) => store.cluster.remove(1n),
+    (store) => store.cluster.remove(2n ** 64n),
+    (store) => store.cluster.remove(1n, { timeoutMs: -1 }),
+    (store) => store.cluster.remove(1n, { endpoint: 'http://a:1' } as object),
+  ],
   ['cluster.sync', (store) => store.cluster.sync()],
   ['auth.enable', (store) => store.auth.enable()],
   ['auth.disable', (store) => store.auth.disable()],
@@ -157,6 +163,14 @@ class ScriptedCluster extends ScriptedTransport {
       this.admitted.push(endpoint);
     },
   };
+
+  endpointsOf(name: string): string[] {
+    return this.asked.filter(({ method }) => method === name).map(({ endpoint }) => endpoint);
+  }
+}
+
+function statusOf(memberId: bigint, fields: object = {}): object {
+  return { header: { ...header(1n), memberId }, leader: 9n, isLearner: false, ...fields };
 }
 
 function scripted(...endpoints: readonly string[]): {
@@ -198,13 +212,14 @@ const changing = /add|remove|promote|update|enable|disable|change|grant|revoke|d
 describe('a change', () => {
   it.each(methods.filter(({ name }) => changing.test(name)))(
     '$name whose answer is lost ends unknown, and is not sent again',
-    async ({ right }) => {
+    async ({ name, right }) => {
       const { cluster, store } = scripted('http://a:1', 'http://b:1');
-      cluster.answer = () => {
+      cluster.answer = ({ method }) => {
+        if (method === 'maintenance.status') return statusOf(1n);
         throw new TransportError('unavailable', 'connection lost');
       };
       expect(await failure(right(store))).toBeInstanceOf(OutcomeUnknownError);
-      expect(cluster.asked).toHaveLength(1);
+      expect(cluster.endpointsOf(name)).toHaveLength(1);
     },
   );
 });
@@ -264,6 +279,81 @@ describe('a question', () => {
     const status = failure(store.maintenance.status({ signal: stop.signal }));
     stop.abort(new Error('enough'));
     expect(await status).toEqual(new Error('enough'));
+  });
+});
+
+describe('cluster.remove', () => {
+  const [a, b, c] = ['http://a:1', 'http://b:1', 'http://c:1'];
+  const silent = new Promise(() => {});
+
+  /** A client whose calls go to `a`, the endpoint of member 1. */
+  function removing(statuses: Record<string, unknown>, onRemove = (): unknown => ({ members: [] })) {
+    const all = scripted(...Object.keys(statuses));
+    all.cluster.answer = ({ endpoint, method }) =>
+      method === 'maintenance.status' ? statuses[endpoint] : onRemove();
+    expect(all.store.endpoint).toBe(a);
+    return all;
+  }
+
+  it('goes to another member than the one it removes #store-65', async () => {
+    const { cluster, store } = removing({ [a]: statusOf(1n), [b]: statusOf(2n) });
+    await store.cluster.remove(1n);
+    expect(cluster.endpointsOf('cluster.remove')).toEqual([b]);
+  });
+
+  it('moves later calls off the removed member #store-66', async () => {
+    const { store } = removing({ [a]: statusOf(1n), [b]: statusOf(2n) });
+    await store.cluster.remove(1n);
+    expect(store.endpoint).toBe(b);
+  });
+
+  it('does not fail over to the member it removes while etcd rejects the change', async () => {
+    let rejections = 3;
+    const { cluster, store, runtime } = removing({ [a]: statusOf(1n), [b]: statusOf(2n) }, () => {
+      if (rejections-- > 0) throw new TransportError('unavailable', 'etcdserver: unhealthy cluster');
+      return { members: [] };
+    });
+    const removal = store.cluster.remove(2n);
+    await runtime.advance(1_000);
+    await removal;
+    expect(cluster.endpointsOf('cluster.remove')).toEqual([a, a, a, a]);
+    expect(store.endpoint).toBe(a);
+  });
+
+  it.each([
+    ['a second address of the same member', statusOf(1n)],
+    ['a learner', statusOf(2n, { isLearner: true })],
+    ['a member without a leader', statusOf(2n, { leader: 0n })],
+    ['an unresponsive member', silent],
+  ])('skips %s', async (_, status) => {
+    const { cluster, store } = removing({ [a]: statusOf(1n), [b]: status, [c]: statusOf(3n) });
+    await store.cluster.remove(1n);
+    expect(cluster.endpointsOf('cluster.remove')).toEqual([c]);
+  });
+
+  it('falls back to the member itself, within the timeout, if no other responds', async () => {
+    const { cluster, store, runtime } = removing({ [a]: statusOf(1n), [b]: silent }, () => silent);
+    const removal = failure(store.cluster.remove(1n, { timeoutMs: 1_000 }));
+    await runtime.advance(500);
+    expect(cluster.endpointsOf('cluster.remove')).toEqual([a]);
+    await runtime.advance(500);
+    expect(await removal).toBeInstanceOf(OutcomeUnknownError);
+  });
+
+  it('makes one request if there is one endpoint', async () => {
+    const { cluster, store } = removing({ [a]: statusOf(1n) });
+    await store.cluster.remove(1n);
+    expect(cluster.asked).toMatchObject([{ method: 'cluster.remove' }]);
+  });
+
+  it('removes nothing if it is aborted during the search', async () => {
+    const { cluster, store } = removing({ [a]: statusOf(1n), [b]: silent });
+    const controller = new AbortController();
+    const removal = failure(store.cluster.remove(1n, { signal: controller.signal }));
+    await settled();
+    controller.abort(new Error('enough'));
+    expect(await removal).toBe(controller.signal.reason);
+    expect(cluster.endpointsOf('cluster.remove')).toEqual([]);
   });
 });
 
