@@ -36,15 +36,18 @@ export const dev: Command = {
     const server = await DevServer.open(options).catch((error: unknown) => {
       throw refusal(error, options.port);
     });
-    const signals = new Signals(); // before the address: whoever has read that may send one
     const { address } = server;
     const kept = options.data === undefined ? 'nothing is kept' : `kept in ${options.data}`;
-    if (isJson) printJson({ address });
-    else
-      printLine(
-        `etcd for development and tests at ${address}: one process, no replication, ${kept}. Ctrl-C ends it`,
-      );
-    await signals.untilStopped(whenAborted);
+    const signals = new Signals();
+    // Print only once the handlers are installed: a process that has read the address may send a signal.
+    await signals.untilStopped((signal) => {
+      if (isJson) printJson({ address });
+      else
+        printLine(
+          `etcd for development and tests at ${address}: one process, no replication, ${kept}. Ctrl-C ends it`,
+        );
+      return whenAborted(signal);
+    });
     signals.exitAtOnce();
     await server.close();
     return exitStatus.ok;

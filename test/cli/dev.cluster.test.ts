@@ -33,6 +33,15 @@ it('is an etcd for every process of this machine, until it is told to end', { ti
   expect(await dev.ended).toMatchObject({ status: 0, stderr: '' });
 });
 
+it('shuts down cleanly on a signal that arrives as soon as the address is printed', async () => {
+  const signalOnWrite = `const { write } = process.stdout;
+    process.stdout.write = (text) => write.call(process.stdout, text) && process.kill(process.pid, 'SIGTERM');`;
+  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(signalOnWrite)}`;
+  await using dev = new ConclaveProgram(['dev', '--port', '0', '--json'], { NODE_OPTIONS });
+  expect(await dev.ended).toMatchObject({ status: 0, stderr: '' });
+  expect(JSON.parse(dev.stdout)).toHaveProperty('address');
+});
+
 it('says that a port is taken, and what to do', async () => {
   await using first = new ConclaveProgram(['dev', '--port', '0', '--json']);
   await first.printed('}\n');
