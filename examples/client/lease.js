@@ -10,12 +10,14 @@ try {
   console.log(`granted: ${lease.ttlSeconds} s`);
   const { header } = await store.put('/test/vanish', `vanish in ${ttlSeconds}s`, { lease: lease.id });
 
-  const telling = setInterval(() => void tell(lease.id), 1_000);
+  let lastReport;
+  const telling = setInterval(() => (lastReport = tell(lease.id)), 1_000);
   for await (const notice of store.watch('/test/vanish', { startRevision: header.revision + 1n })) {
     if (notice.kind === 'created') await tell(lease.id);
     if (notice.kind === 'events') break;
   }
   clearInterval(telling);
+  await lastReport; // close() would reject a request that is still in flight
   console.log(`vanished: Count: ${(await store.get('/test/vanish')).count}`);
 
   // A lease that has run out is an error: ask for another one, and put again.
