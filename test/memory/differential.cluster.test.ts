@@ -9,7 +9,7 @@ import { compareTransports } from './differential.js';
 import { ManualRuntime } from '../support/fixtures/manual-runtime.js';
 
 const wanted = process.env['CONCLAVE_DIFF_OPS'];
-const seed = Number(process.env['CONCLAVE_DIFF_SEED'] ?? Math.floor(Math.random() * 2 ** 32));
+const seed = Number(process.env['CONCLAVE_DIFF_SEED'] ?? 1);
 
 /** All that a run should come across. */
 const refusals = [

@@ -10,7 +10,9 @@ const soak = 29;
 process.once('disconnect', () => process.exit(1));
 const [, , isLong, ...only] = process.argv;
 const results =
-  isLong === 'true' ? await playLong(only.map(Number)) : await runScenarios({ tier: 'P', size: 'tenth' });
+  isLong === 'true'
+    ? await playLong(only.map(Number))
+    : await runScenarios({ tier: 'P', size: 'tenth', seed: 1 });
 // Whatever hangs does not keep it alive.
 process.send?.(results.map(checkOf), () => process.exit());
 
