@@ -9,6 +9,8 @@ import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
 import { guardMs } from '../support/rig/patience.js';
 
 const wait = { timeout: guardMs, interval: 25 };
+/** Our session watches its own key. */
+const sessionWatches = 1;
 let go: GoBuild;
 let cluster: Cluster;
 let conclave: Conclave;
@@ -19,6 +21,7 @@ beforeAll(async () => {
   go = await GoBuild.make();
   cluster = await Cluster.start();
   conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
+  await conclave.gate('starts the session').close();
 }, 5 * guardMs);
 
 afterAll(async () => {
@@ -44,6 +47,11 @@ async function program(): Promise<GoProgram> {
 async function watchers(): Promise<number> {
   const metrics = await (await fetch(`${cluster.endpoints[0]!}/metrics`)).text();
   return Number(/^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(metrics)?.[1]);
+}
+
+/** Clients cancel a watch after they have passed, so a count taken before then would be too high. */
+async function allWatchesCancelled(): Promise<void> {
+  await vi.waitFor(async () => expect(await watchers()).toBe(sessionWatches), wait);
 }
 
 /** Waits there; resolves when its watch stands. What it says in the end is in the array. */
@@ -78,9 +86,9 @@ describe("a gate that is a barrier of Go's", { timeout: 3 * guardMs }, () => {
     for (const close of [() => theirs.ask('hold'), () => gate.close()]) {
       await close();
       await expect(gate.wait({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
-      const before = await watchers();
+      await allWatchesCancelled();
       const ours = gate.wait();
-      await vi.waitFor(async () => expect(await watchers()).toBe(before + 1), wait);
+      await vi.waitFor(async () => expect(await watchers()).toBe(sessionWatches + 1), wait);
       expect(await theirs.ask('release')).toBe('released');
       await ours;
     }
@@ -93,6 +101,7 @@ describe("a gate that is a barrier of Go's", { timeout: 3 * guardMs }, () => {
     for (const close of [() => gate.close(), () => theirs.ask('hold')]) {
       await close();
       await happenSomethingElse();
+      await allWatchesCancelled();
       const all = [await waiting(theirs), await waiting(others)];
       await happenSomethingElse();
       await gate.open();
@@ -106,6 +115,7 @@ describe("a gate that is a barrier of Go's", { timeout: 3 * guardMs }, () => {
     await using sleeper = await program();
     await theirs.ask('hold');
     await happenSomethingElse();
+    await allWatchesCancelled();
     const { passed } = await waiting(sleeper);
     // A weakness of Go before 3.6: it waits for a put, too.
     await theirs.ask('release');

@@ -121,7 +121,8 @@ describe('a store that is full', () => {
     await using store = storeOn(cluster.endpoints);
     const [endpoint = ''] = cluster.endpoints;
     const fill = async (): Promise<void> => {
-      for (let i = 0; i < 100; i++) await store.put('big', randomBytes(50_000));
+      // etcd checks the quota against the size at its last batch commit, so it accepts more than fits.
+      for (let i = 0; i < 2_000; i++) await store.put('big', randomBytes(50_000));
     };
     await expect(fill()).rejects.toThrow(/space/);
     const { alarms } = await store.maintenance.alarms();

@@ -45,7 +45,7 @@ describe('a watch stream', () => {
       () => expect(eventsOf(messages, 9n)).toEqual(['put w/a=1', 'put w/b=2', 'delete w/a=']),
       patience,
     );
-    expect(eventsOf(messages, 7n)).toEqual(['put w/a=1', 'delete w/a=']);
+    await expect.poll(() => eventsOf(messages, 7n)).toEqual(['put w/a=1', 'delete w/a=']);
     stream.close();
   });
 
@@ -72,7 +72,7 @@ describe('a watch stream', () => {
     await client.call('put', put('f', '1'));
     await client.call('remove', remove('f'));
     await vi.waitFor(() => expect(eventsOf(messages, 3n).length).toBe(2), patience);
-    expect(eventsOf(messages, 1n)).toEqual(['delete f=']);
+    await expect.poll(() => eventsOf(messages, 1n)).toEqual(['delete f=']);
     expect(eventsOf(messages, 2n)).toEqual(['put f=1']);
     stream.close();
   });

@@ -85,6 +85,7 @@ describe('while processes come and go', () => {
       await until(() => askedAfter.has(1), 'it has committed what it has printed');
 
       // News comes only when a leader is out: a request of its own may be under way.
+      await once(feed.server, 'request'); // a pause just before a request would leave it with a closed socket
       paused.child.kill('SIGSTOP');
       await until(async () => (await conclave.election('feed').candidates()).length === 1, 'it is out');
       news.push({ id: 2, title: 'two' });

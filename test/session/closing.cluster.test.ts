@@ -68,7 +68,7 @@ it(
     figure('resources of the process after close', JSON.stringify(resources));
     expect(resources).not.toContain('Timeout');
     expect(resources).not.toContain('TCPSocketWrap');
-    expect(proxy.connections).toBe(0);
+    await expect.poll(() => proxy.connections).toBe(0);
 
     // Each ticket went by a delete of its own, before the lease, whose end would have taken all in one revision.
     const deletions = new Map<string, bigint>();

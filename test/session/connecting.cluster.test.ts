@@ -150,6 +150,7 @@ describe('on an etcd with users', { timeout: guardMs }, () => {
     const hold = await one.mutex(name).acquire();
     expect(await other.mutex(name).tryAcquire()).toBeUndefined();
     const next = other.mutex(name).acquire();
+    await expect.poll(async () => (await one.mutex(name).inspect()).waiters).toHaveLength(1);
     const local = one.mutex(name).acquire();
     await hold.release();
     const order = [(await next).fencingToken];

@@ -69,8 +69,9 @@ describe.each(etcdVersions.map((version) => ({ version, name: nameOf(version) })
     await using root = await connect({ endpoints, username: 'root', password: 'secret' });
     const { raftAppliedIndex } = await root.store.maintenance.status();
     await conclave.store.do(throughTheLog);
-    const after = await root.store.maintenance.status();
-    expect(after.raftAppliedIndex).toBeGreaterThan(raftAppliedIndex);
+    await expect
+      .poll(async () => (await root.store.maintenance.status()).raftAppliedIndex)
+      .toBeGreaterThan(raftAppliedIndex);
     await root.store.auth.disable();
   });
 });

@@ -1,5 +1,6 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync, readFileSync } from 'node:fs';
 
 const guardScript = 'read -r line; kill -9 "$0"; rm -rf "$1"; rmdir "$(dirname "$1")"';
 
@@ -75,7 +76,9 @@ export class Member {
 
   /** Sends a signal; false if the member does not run. */
   signal(name: NodeJS.Signals): boolean {
-    return this.#process?.kill(name) ?? false;
+    const isSent = this.#process?.kill(name) ?? false;
+    if (isSent && name === 'SIGSTOP') blockUntilStopped(this.pid!);
+    return isSent;
   }
 
   /** SIGKILL also ends a stopped process. Resolves when the process is gone. */
@@ -99,4 +102,13 @@ export class Member {
     this.#guard?.kill('SIGKILL');
     this.#guard = undefined;
   }
+}
+
+/** SIGSTOP is asynchronous: until the process is scheduled, its other threads can still serve a request. Linux only. */
+function blockUntilStopped(pid: number): void {
+  const stat = `/proc/${pid}/stat`;
+  if (!existsSync(stat)) return;
+  const cell = new Int32Array(new SharedArrayBuffer(4));
+  for (let ms = 0; ms < 500 && !/\) [TtZ] /.test(readFileSync(stat, 'utf8')); ms++)
+    Atomics.wait(cell, 0, 0, 1);
 }
