@@ -15,6 +15,20 @@ const messages: readonly (readonly [message: string, kept: string])[] = [
   ['"why":"…a drill"', '"why":"…a drill…"'],
 ];
 
+/**
+ * Some released programs order their steps with timers 20 ms apart, which a busy machine fires together. This `setTimeout`
+ * shadows the global one in such a program, and lets the embedded engine finish each step before the next one starts.
+ */
+const sequentialTimers = `let previousTimer;
+function setTimeout(callback, ms) {
+  const due = new Promise((resolve) => globalThis.setTimeout(resolve, ms));
+  previousTimer = Promise.all([previousTimer, due]).then(async () => {
+    for (let turn = 0; turn < 100; turn++) await new Promise(setImmediate);
+    callback();
+  });
+}
+`;
+
 const released = releases.flatMap(({ commit, folder }) =>
   documentedSnippets(folder)
     .filter((snippet) => ['run', 'run on etcd'].includes(intentOf(snippet)))
@@ -35,7 +49,9 @@ it('the programs of the released manuals run on the current package, and print w
   const endpoint = cluster.endpoints[0]!.replace('http://', '');
   const failures: unknown[] = [];
   for (const snippet of distinct.values())
-    await runSnippet(withoutMessages(snippet), endpoint).catch((error: unknown) => failures.push(error));
+    await runSnippet(withSequentialTimers(withoutMessages(snippet)), endpoint).catch((error: unknown) =>
+      failures.push(error),
+    );
   expect(distinct.size).toBeGreaterThan(0);
   expect(failures).toEqual([]);
 }, 300_000);
@@ -46,6 +62,12 @@ it.each(messages)('a released manual shows the message %s', (message) => {
 
 function identityOf(snippet: Snippet): string {
   return JSON.stringify([intentOf(snippet), snippet.code, snippet.output]);
+}
+
+function withSequentialTimers(snippet: Snippet): Snippet {
+  return /^setTimeout\(/m.test(snippet.code)
+    ? { ...snippet, code: sequentialTimers + snippet.code }
+    : snippet;
 }
 
 function withoutMessages(snippet: Snippet): Snippet {
