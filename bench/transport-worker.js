@@ -7,7 +7,7 @@ const [folder, endpoint] = process.argv.slice(2);
 const load = (file) => import(join(folder, file));
 const { EtcdTransport } = await load('etcd/transport.js');
 const { systemRuntime } = await load('base/runtime.js');
-const { compare, get, put, remove, txn } = await load('store/operations.js');
+const { compare, get, put, remove, txn } = await load('store/model/operations.js');
 
 const transport = new EtcdTransport({ endpoints: [endpoint], runtime: systemRuntime, dialTimeoutMs: 20_000 });
 const { signal } = new AbortController();

@@ -141,7 +141,7 @@ export {
 export type { Store } from './store/store.js';
 export { type AtomicOptions, atomically } from './store/atomically/atomically.js';
 export type { Pair, StagedPutOptions, Transaction } from './store/atomically/staged.js';
-export type { CallOptions } from './store/caller.js';
+export type { CallOptions } from './store/request/caller.js';
 export type {
   Access,
   Alarm,
@@ -158,9 +158,9 @@ export type { AddMemberOptions, Cluster, MemberListOptions } from './store/admin
 export type { IgnoredEndpoint, IgnoredReason, SyncedEndpoints } from './store/admin/cluster-sync.js';
 export type { HashOptions, Maintenance } from './store/admin/maintenance.js';
 export type { SavedSnapshot, SnapshotOptions, SnapshotProgress } from './store/admin/snapshot.js';
-export type { GrantOptions, Lease, Leases, LeaseStatus } from './store/lease.js';
-export type { Renewal } from './store/keep-alive.js';
-export type { WatchNotice, WatchOptions } from './store/watch-notices.js';
+export type { GrantOptions, Lease, Leases, LeaseStatus } from './store/lease/lease.js';
+export type { Renewal } from './store/lease/keep-alive.js';
+export type { WatchNotice, WatchOptions } from './store/watch/watch-notices.js';
 export {
   compare,
   type Compare,
@@ -187,7 +187,7 @@ export {
   type TxnOp,
   type TxnParts,
   type ValueCompare,
-} from './store/operations.js';
+} from './store/model/operations.js';
 export type {
   Answer,
   GetResult,
@@ -200,4 +200,4 @@ export type {
   ResultsOf,
   StoreEvent,
   TxnResult,
-} from './store/results.js';
+} from './store/model/results.js';

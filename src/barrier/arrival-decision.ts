@@ -1,8 +1,8 @@
 import { toText } from '../base/bytes.js';
 import { ticketNameIn } from '../base/keys.js';
 import { contentOf } from '../line/ticket-value.js';
-import { compare, put, type PutOp } from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
+import { compare, put, type PutOp } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type BarrierState, isSame, type TicketId } from './barrier-state.js';
 import type { Decision, Proposal } from './decision.js';

@@ -9,7 +9,7 @@ import { leaveLine } from '../line/remove-ticket.js';
 import { takeTicket } from '../line/take.js';
 import type { Ticket } from '../line/ticket.js';
 import type { Session } from '../session/session.js';
-import { prefix } from '../store/operations.js';
+import { prefix } from '../store/model/operations.js';
 import {
   ArrivalDecision,
   type ArrivalResult,

@@ -8,7 +8,7 @@ import { leaveLine } from '../line/remove-ticket.js';
 import { type NotTaken, takeTicketIf } from '../line/take.js';
 import { Ticket } from '../line/ticket.js';
 import type { Dependent } from '../session/session-monitor.js';
-import { compare, prefix, remove, txn } from '../store/operations.js';
+import { compare, prefix, remove, txn } from '../store/model/operations.js';
 import type { Arrival, TrippedArrival } from './arrival.js';
 import type { TrippedRound } from './arrival-decision.js';
 import { type BackgroundCleanup, withBackgroundCleanup } from './background-cleanup.js';

@@ -1,6 +1,6 @@
 import { toBytes } from '../base/bytes.js';
 import { type LineFolder, linePrefix, type Place, placeText, ticketNameIn } from '../base/keys.js';
-import { type KeyRange, prefix, prefixEnd, range } from '../store/operations.js';
+import { type KeyRange, prefix, prefixEnd, range } from '../store/model/operations.js';
 
 export type BarrierKind = 'double barrier' | 'cyclic barrier';
 

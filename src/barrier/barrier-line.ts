@@ -6,7 +6,7 @@ import type { Ticket, TicketRequest } from '../line/ticket.js';
 import { ticketSpec } from '../line/ticket-spec.js';
 import type { TicketFields } from '../line/ticket-value.js';
 import type { Session } from '../session/session.js';
-import type { Op } from '../store/operations.js';
+import type { Op } from '../store/model/operations.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type BarrierState, barrierStateOf } from './barrier-state.js';
 import { type Decision, untilDecided } from './decision.js';

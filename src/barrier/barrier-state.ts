@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { inOrder, type LineState, placeOf } from '../line/line.js';
 import { contentOf } from '../line/ticket-value.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { BarrierKey, BarrierKeys } from './barrier-keys.js';
 import { type Outcome, type Party, readOutcome } from './outcome-value.js';
 

@@ -1,8 +1,8 @@
 import { isConclaveError, type OutcomeUnknownError } from '../base/errors.js';
 import type { Wait } from '../base/wait.js';
 import type { Connection } from '../hold/connection.js';
-import type { Compare, Op } from '../store/operations.js';
-import { retry } from '../store/retry.js';
+import type { Compare, Op } from '../store/model/operations.js';
+import { retry } from '../store/request/retry.js';
 
 /**
  * Sends a transaction until it is answered. Only for transactions that do no harm if they are applied twice or late.

@@ -3,9 +3,9 @@ import { sleep } from '../base/runtime.js';
 import { type Wait, withOwnSignal } from '../base/wait.js';
 import type { LineState } from '../line/line.js';
 import type { Spot, Ticket } from '../line/ticket.js';
-import type { Compare, Op, PutOp } from '../store/operations.js';
-import { kvsOf } from '../store/results.js';
-import { backOffMs } from '../store/retry.js';
+import type { Compare, Op, PutOp } from '../store/model/operations.js';
+import { kvsOf } from '../store/model/results.js';
+import { backOffMs } from '../store/request/retry.js';
 import type { BarrierState } from './barrier-state.js';
 
 /** An outcome that a party has seen to be true and wants to write. */

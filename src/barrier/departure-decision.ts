@@ -1,5 +1,5 @@
-import { compare, put } from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
+import { compare, put } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { TrippedRound } from './arrival-decision.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type BarrierState, isSame, type TicketId } from './barrier-state.js';

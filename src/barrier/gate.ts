@@ -12,9 +12,9 @@ import {
   type ExactlyOnceResult,
 } from '../hold/exactly-once.js';
 import { describeTicket, encodeTicket } from '../line/ticket-value.js';
-import { compare, get, type Op, put, remove } from '../store/operations.js';
-import { isSpaceExceeded } from '../store/outcome.js';
-import type { KeyValue, OpResult } from '../store/results.js';
+import { compare, get, type Op, put, remove } from '../store/model/operations.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
+import type { KeyValue, OpResult } from '../store/model/results.js';
 import { commitIdempotent } from './commit-idempotent.js';
 
 export interface CloseGateOptions {

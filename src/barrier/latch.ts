@@ -10,9 +10,9 @@ import { observe, untilLine } from '../hold/observe.js';
 import { withWait } from '../hold/with-wait.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { encodeTicket } from '../line/ticket-value.js';
-import { kvsOf } from '../store/results.js';
-import { compare, get, prefix, put, remove } from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
+import { kvsOf } from '../store/model/results.js';
+import { compare, get, prefix, put, remove } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
 import { commitIdempotent } from './commit-idempotent.js';
 
 export interface LatchOptions {

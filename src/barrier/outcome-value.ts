@@ -2,7 +2,7 @@ import { toText } from '../base/bytes.js';
 import { ticketNameIn } from '../base/keys.js';
 import { contentOf } from '../line/ticket-value.js';
 import type { Holder } from '../session/holder.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 
 /** A party of a barrier, as an outcome names it. */
 export interface Party {

@@ -1,5 +1,5 @@
 import { toText } from '../base/bytes.js';
-import { type Compare, type Op, remove, txn } from '../store/operations.js';
+import { type Compare, type Op, remove, txn } from '../store/model/operations.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import type { BarrierState } from './barrier-state.js';
 

@@ -1,9 +1,9 @@
 import { isConclaveError } from '../base/errors.js';
 import { ticketNameIn } from '../base/keys.js';
 import type { Ticket } from '../line/ticket.js';
-import { kvsOf } from '../store/results.js';
-import { compare, put, remove, txn } from '../store/operations.js';
-import { retry } from '../store/retry.js';
+import { kvsOf } from '../store/model/results.js';
+import { compare, put, remove, txn } from '../store/model/operations.js';
+import { retry } from '../store/request/retry.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type ArrivalResult, arrivalResultIn } from './arrival-decision.js';
 import { BarrierState } from './barrier-state.js';

@@ -1,4 +1,4 @@
-import { Pipe } from '../store/pipe.js';
+import { Pipe } from '../base/pipe.js';
 
 /** Sends the same items to all readers, each at its own pace. A reader that is far behind misses old items, never the latest. */
 export class Broadcast<T extends object> {

@@ -3,7 +3,7 @@ import { toText } from '../base/bytes.js';
 import { InvalidValueError, isConclaveError, type StoredAt } from '../base/errors.js';
 import { checkJson } from '../base/json.js';
 import { type StandardSchema, validate, validateAtOnce } from '../base/schema.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 
 /** A valid value. */
 export interface GoodValue<T> {

@@ -7,9 +7,9 @@ import { raceSignal, type WaitOptions } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
 import type { Connection } from '../hold/connection.js';
 import { withWait } from '../hold/with-wait.js';
-import { type KeyText, keyText } from '../store/key-text.js';
-import { follow, type RangeChange } from '../store/mirror.js';
-import type { RangeLike } from '../store/operations.js';
+import { type KeyText, keyText } from '../store/model/key-text.js';
+import { follow, type RangeChange } from '../store/read/mirror.js';
+import type { RangeLike } from '../store/model/operations.js';
 import { Broadcast } from './broadcast.js';
 import { checkReadOptions, type ReadOptions } from './options.js';
 

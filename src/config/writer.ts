@@ -4,9 +4,9 @@ import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';
 import type { Connection } from '../hold/connection.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
-import { compare, type Compare, get, type Op, put, remove } from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
-import { retry, tryAgain } from '../store/retry.js';
+import { compare, type Compare, get, type Op, put, remove } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
+import { retry, tryAgain } from '../store/request/retry.js';
 import type { Follower } from './follower.js';
 
 /** Which value may be overwritten. By default only the one that this object saw last, so that no change is lost unnoticed. */

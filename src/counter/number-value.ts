@@ -1,6 +1,6 @@
 import { toText } from '../base/bytes.js';
 import { ConflictError } from '../base/errors.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 
 /** The largest signed 64-bit number: programs in other languages can read it. */
 export const largest: bigint = 2n ** 63n - 1n;

@@ -1,9 +1,9 @@
 import type { Connection } from '../hold/connection.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
-import { compare, get, put } from '../store/operations.js';
-import { kvsOf } from '../store/results.js';
-import type { KeyValue } from '../store/results.js';
-import { retry } from '../store/retry.js';
+import { compare, get, put } from '../store/model/operations.js';
+import { kvsOf } from '../store/model/results.js';
+import type { KeyValue } from '../store/model/results.js';
+import { retry } from '../store/request/retry.js';
 import type { Wait } from '../base/wait.js';
 import { readNumber } from './number-value.js';
 

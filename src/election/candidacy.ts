@@ -3,7 +3,7 @@ import type { TicketSpec, Neighbours } from '../line/ticket-spec.js';
 import { noOlderTicket } from '../line/rules.js';
 import type { Session } from '../session/session.js';
 import { contentOf, encodeTicket, type TicketFields } from '../line/ticket-value.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 
 /** How an election stores its candidates. */
 export interface CandidateFormat {

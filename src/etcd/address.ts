@@ -1,4 +1,4 @@
-import { endpointText } from '../store/endpoints.js';
+import { endpointText } from '../store/request/endpoints.js';
 
 /** Where an endpoint is, for `net.connect`. */
 export type Address = SocketFile | HostAndPort;

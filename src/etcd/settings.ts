@@ -1,6 +1,6 @@
 import { readAddresses } from '../base/addresses.js';
 import type { Runtime } from '../base/runtime.js';
-import { endpointText } from '../store/endpoints.js';
+import { endpointText } from '../store/request/endpoints.js';
 import { checkSocketPath, isSafe, socketPath } from './address.js';
 import { fromEtcd3 } from './etcd3-options.js';
 import { type ConnectionOptions, fromGrpcOptions, type GrpcOptions, warnOfOthers } from './grpc-options.js';

@@ -1,10 +1,18 @@
 import { toText } from '../base/bytes.js';
 import { isConclaveError, OutcomeUnknownError } from '../base/errors.js';
 import { raceSignal, withGrace } from '../base/wait.js';
-import { compare, type Compare, get, type Op, put, remove, type RemoveOp } from '../store/operations.js';
-import { isSpaceExceeded } from '../store/outcome.js';
-import { type KeyValue, kvsOf, type OpResult } from '../store/results.js';
-import { retry } from '../store/retry.js';
+import {
+  compare,
+  type Compare,
+  get,
+  type Op,
+  put,
+  remove,
+  type RemoveOp,
+} from '../store/model/operations.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
+import { type KeyValue, kvsOf, type OpResult } from '../store/model/results.js';
+import { retry } from '../store/request/retry.js';
 import type { Connection } from './connection.js';
 import { commitAndSettle } from '../session/commit-and-settle.js';
 import { readAsItEnded } from '../session/read-as-it-ended.js';

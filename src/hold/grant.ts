@@ -1,8 +1,8 @@
 import { withHeldSince } from '../line/ticket-value.js';
 import { Ticket } from '../line/ticket.js';
 import type { Note } from '../session/session-monitor.js';
-import { compare, put, txn, type TxnOp } from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
+import { compare, put, txn, type TxnOp } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
 
 /** Gives back what the ticket holds: true if it still had it. */
 export type GiveBack = (ticket: Ticket) => Promise<boolean>;

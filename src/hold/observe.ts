@@ -1,9 +1,9 @@
 import { isConclaveError } from '../base/errors.js';
 import { checkOptions, raceSignal, Wait } from '../base/wait.js';
 import type { Line, LineState } from '../line/line.js';
-import { mirror, type RangeState } from '../store/mirror.js';
-import type { RangeLike } from '../store/operations.js';
-import { retry } from '../store/retry.js';
+import { mirror, type RangeState } from '../store/read/mirror.js';
+import type { RangeLike } from '../store/model/operations.js';
+import { retry } from '../store/request/retry.js';
 import type { Connection } from './connection.js';
 
 export interface ObserveOptions {

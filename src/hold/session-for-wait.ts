@@ -1,6 +1,6 @@
 import { isConclaveError } from '../base/errors.js';
 import type { Wait } from '../base/wait.js';
-import { retry } from '../store/retry.js';
+import { retry } from '../store/request/retry.js';
 import type { Connection } from './connection.js';
 import type { Session } from '../session/session.js';
 

@@ -13,8 +13,8 @@ import { takeIfAdmitted, takeTicket } from '../line/take.js';
 import type { Ticket, TicketRequest } from '../line/ticket.js';
 import { ticketSpec } from '../line/ticket-spec.js';
 import type { Session } from '../session/session.js';
-import { put, txn } from '../store/operations.js';
-import { backOffMs, retry } from '../store/retry.js';
+import { put, txn } from '../store/model/operations.js';
+import { backOffMs, retry } from '../store/request/retry.js';
 import type { Connection } from './connection.js';
 import { isTransient } from './is-transient.js';
 

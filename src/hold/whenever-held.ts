@@ -4,7 +4,7 @@ import { checkTimeout, raceSignal, settledWithin, Wait } from '../base/wait.js';
 import type { Connection } from './connection.js';
 import type { Hold } from './hold.js';
 import { isTransient } from './is-transient.js';
-import { backOffMs } from '../store/retry.js';
+import { backOffMs } from '../store/request/retry.js';
 
 /** What all that run a callback for as long as something is held let their callers choose. */
 export interface WheneverHeldOptions {

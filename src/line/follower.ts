@@ -3,9 +3,9 @@ import type { Signal } from '../base/cancellation.js';
 import { CompactedError, type ConclaveError } from '../base/errors.js';
 import type { Link } from '../base/linked-list.js';
 import { whenAborted } from '../base/when-aborted.js';
-import { get } from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
-import type { Watch, WatchListener } from '../store/watch.js';
+import { get } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
+import type { Watch, WatchListener } from '../store/watch/watch.js';
 import type { Look, SlowLook, Watcher } from './slow-look.js';
 import type { Ticket } from './ticket.js';
 

@@ -6,16 +6,16 @@ import {
   isConclaveError,
   UnavailableError,
 } from '../base/errors.js';
-import { ReadsOfATurn } from '../store/reads-of-a-turn.js';
-import { retry } from '../store/retry.js';
+import { ReadsOfATurn } from '../store/read/read-batcher.js';
+import { retry } from '../store/request/retry.js';
 import type { Link } from '../base/linked-list.js';
 import type { Runtime } from '../base/runtime.js';
 import { whenAborted } from '../base/when-aborted.js';
-import { keyText } from '../store/key-text.js';
-import { get } from '../store/operations.js';
-import type { KeyValue, StoreEvent } from '../store/results.js';
+import { keyText } from '../store/model/key-text.js';
+import { get } from '../store/model/operations.js';
+import type { KeyValue, StoreEvent } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
-import type { Watch } from '../store/watch.js';
+import type { Watch } from '../store/watch/watch.js';
 import type { Line, LineState } from './line.js';
 import { type Look, SlowLook, type SlowLookOptions, type Watcher } from './slow-look.js';
 

@@ -10,8 +10,8 @@ import {
   prefixEnd,
   type PutOp,
   toRange,
-} from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
+} from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { LockDelay } from './lock-delay.js';
 import { isAdmitted, type Rule, type RuleBySettings } from './rules.js';
 

@@ -12,10 +12,10 @@ import {
   remove,
   txn,
   type TxnOp,
-} from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
-import { isSpaceExceeded } from '../store/outcome.js';
-import { retry } from '../store/retry.js';
+} from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
+import { retry } from '../store/request/retry.js';
 import type { LockDelayClock } from './lock-delay-clock.js';
 import type { Session } from '../session/session.js';
 

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../base/errors.js';
-import { compare, put, remove, txn, type TxnOp } from '../store/operations.js';
-import { isSpaceExceeded } from '../store/outcome.js';
-import { retry } from '../store/retry.js';
+import { compare, put, remove, txn, type TxnOp } from '../store/model/operations.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
+import { retry } from '../store/request/retry.js';
 import { sightOf } from './sight.js';
 import { namesOf, type Ticket } from './ticket.js';
 

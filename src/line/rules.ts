@@ -1,6 +1,6 @@
 import { ConflictError } from '../base/errors.js';
 import { toText } from '../base/bytes.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import { readContent } from './ticket-value.js';
 
 /**

@@ -1,6 +1,6 @@
 import { toText } from '../base/bytes.js';
-import type { GetOp } from '../store/operations.js';
-import { type GetResult, kvsOf } from '../store/results.js';
+import type { GetOp } from '../store/model/operations.js';
+import { type GetResult, kvsOf } from '../store/model/results.js';
 import type { Line, LineState } from './line.js';
 import { type LineReads, readsOf, type Spot, statesOf, Ticket, type TicketRequest } from './ticket.js';
 

@@ -1,9 +1,9 @@
 import { isConclaveError } from '../base/errors.js';
 import { type Link, LinkedList } from '../base/linked-list.js';
 import type { Runtime, Timer } from '../base/runtime.js';
-import type { GetOp } from '../store/operations.js';
-import { readTogether } from '../store/read-together.js';
-import type { GetResult } from '../store/results.js';
+import type { GetOp } from '../store/model/operations.js';
+import { readTogether } from '../store/read/read-together.js';
+import type { GetResult } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 
 /** How often to look although no event came: some etcd versions lose events (3.4.23 around compactions). */

@@ -1,9 +1,9 @@
 import { toBytes } from '../base/bytes.js';
 import type { Signal } from '../base/cancellation.js';
 import { isConclaveError, ResourceExhaustedError } from '../base/errors.js';
-import { retry } from '../store/retry.js';
-import { compare, type Compare, type Op, put, remove } from '../store/operations.js';
-import { isSpaceExceeded } from '../store/outcome.js';
+import { retry } from '../store/request/retry.js';
+import { compare, type Compare, type Op, put, remove } from '../store/model/operations.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
 import { isAdmittedAtOnce } from './admission.js';
 import { leaveLine } from './remove-ticket.js';
 import { commitAndSettle } from '../session/commit-and-settle.js';

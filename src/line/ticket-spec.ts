@@ -1,5 +1,5 @@
 import type { Bytes } from '../base/bytes.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import { noOlderTicket, type Rule, type RuleBySettings } from './rules.js';
 import type { Session } from '../session/session.js';
 import { encodeTicket, type TicketFields } from './ticket-value.js';

@@ -2,7 +2,7 @@ import { toText } from '../base/bytes.js';
 import { checkFormat } from '../base/json.js';
 import { isoTime, isTime } from '../base/runtime.js';
 import { describeHolder, type Holder, isHolder } from '../session/holder.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 
 /** A ticket as others see it. */
 export interface TicketInfo {

@@ -1,9 +1,9 @@
 import { Mutex } from 'async-mutex';
 import { type Bytes, equalBytes, toBytes } from '../base/bytes.js';
 import { HoldLostError, isConclaveError, ResourceExhaustedError } from '../base/errors.js';
-import { compare, get, put } from '../store/operations.js';
-import { isSpaceExceeded } from '../store/outcome.js';
-import { retry } from '../store/retry.js';
+import { compare, get, put } from '../store/model/operations.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
+import { retry } from '../store/request/retry.js';
 import type { Ticket } from './ticket.js';
 
 /**

@@ -11,8 +11,8 @@ import {
   type RemoveOp,
   txn,
   type TxnOp,
-} from '../store/operations.js';
-import { type KeyValue, kvsOf, type OpResult } from '../store/results.js';
+} from '../store/model/operations.js';
+import { type KeyValue, kvsOf, type OpResult } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import { isSameWish, type TicketSpec } from './ticket-spec.js';
 import { type Line, type LineState } from './line.js';

@@ -1,9 +1,9 @@
 import type { Signal } from '../base/cancellation.js';
 import { isConclaveError, UnavailableError } from '../base/errors.js';
 import { raceSignal } from '../base/wait.js';
-import { get, type GetOp } from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
-import { retry } from '../store/retry.js';
+import { get, type GetOp } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
+import { retry } from '../store/request/retry.js';
 import { Follower, type SeenTicket } from './follower.js';
 import type { OnBlocked, Spot, Ticket } from './ticket.js';
 

@@ -1,7 +1,7 @@
 import { AlreadyHeldError } from '../base/errors.js';
 import { type Place, placeName } from '../base/keys.js';
 import { checkOptions, raceSignal } from '../base/wait.js';
-import { compare, type Compare, remove } from '../store/operations.js';
+import { compare, type Compare, remove } from '../store/model/operations.js';
 import type { Grant } from '../hold/grant.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { Connection } from '../hold/connection.js';

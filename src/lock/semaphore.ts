@@ -2,7 +2,7 @@ import { ConflictError } from '../base/errors.js';
 import { type Place, placeName } from '../base/keys.js';
 import { checkWholeNumber } from '../base/numbers.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
-import { compare, type Op, prefix, put, type PutOp, txn } from '../store/operations.js';
+import { compare, type Op, prefix, put, type PutOp, txn } from '../store/model/operations.js';
 import { Acquirer, type TryOptions } from '../hold/acquirer.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import type { Connection } from '../hold/connection.js';

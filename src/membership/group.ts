@@ -3,7 +3,7 @@ import { checkSchema, type InputOf, type OutputOf, type StandardSchema } from '.
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { Connection } from '../hold/connection.js';
-import { mirror } from '../store/mirror.js';
+import { mirror } from '../store/read/mirror.js';
 import { MemberTicketValue } from './member-ticket-value.js';
 import { GroupLayout } from './group-layout.js';
 import { Membership } from './membership.js';

@@ -2,7 +2,7 @@ import { toText } from '../base/bytes.js';
 import { ConclaveError, InvalidValueError } from '../base/errors.js';
 import type { LineState } from '../line/line.js';
 import { readContent, readTicket, type TicketInfo } from '../line/ticket-value.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { GroupLayout } from './group-layout.js';
 import type { Values } from './values.js';
 

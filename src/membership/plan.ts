@@ -1,6 +1,6 @@
 import { toText } from '../base/bytes.js';
 import { checkFormat } from '../base/json.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { Assignment } from './assignment.js';
 
 /** During a rolling deploy, programs of different versions share plans if this number is the same in both. */

@@ -1,6 +1,13 @@
 import type { Runtime } from '../base/runtime.js';
-import type { GetOp, PutOp, RemoveOp, TxnOp } from '../store/operations.js';
-import type { Answer, GetResult, Header, PutResult, RemoveResult, TxnResult } from '../store/results.js';
+import type { GetOp, PutOp, RemoveOp, TxnOp } from '../store/model/operations.js';
+import type {
+  Answer,
+  GetResult,
+  Header,
+  PutResult,
+  RemoveResult,
+  TxnResult,
+} from '../store/model/results.js';
 import type {
   Calls,
   KeepAliveCommand,

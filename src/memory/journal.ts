@@ -1,4 +1,4 @@
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { KeyChange } from './key-history.js';
 import type { Base } from './mvcc.js';
 

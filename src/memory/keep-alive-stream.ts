@@ -1,4 +1,4 @@
-import type { Header } from '../store/results.js';
+import type { Header } from '../store/model/results.js';
 import type {
   KeepAliveCommand,
   KeepAliveMessage,

@@ -1,5 +1,5 @@
-import type { KeyValue } from '../store/results.js';
-import type { KeyText } from '../store/key-text.js';
+import type { KeyValue } from '../store/model/results.js';
+import type { KeyText } from '../store/model/key-text.js';
 import { firstIndex } from './sorted-map.js';
 
 /** What one put or delete did to one key. For a delete, `kv` has only its key and `modRevision`. */

@@ -1,6 +1,6 @@
 import type { Runtime, Timer } from '../base/runtime.js';
 import type { KeyChange } from './key-history.js';
-import type { KeyText } from '../store/key-text.js';
+import type { KeyText } from '../store/model/key-text.js';
 import { refusal } from './refusal.js';
 
 /** One and a half election timeouts of a server with default settings; shorter requests get this. */

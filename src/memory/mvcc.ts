@@ -1,7 +1,7 @@
-import type { KeyRange } from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyRange } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
 import { type KeyChange, KeyHistory } from './key-history.js';
-import { keyText, type Span, spanOf } from '../store/key-text.js';
+import { keyText, type Span, spanOf } from '../store/model/key-text.js';
 import { refusal } from './refusal.js';
 import { SortedMap } from './sorted-map.js';
 

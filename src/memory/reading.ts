@@ -1,6 +1,6 @@
 import { compareBytes } from '../base/bytes.js';
-import type { Compare, GetOp, SortTarget } from '../store/operations.js';
-import type { GetResult, KeyValue } from '../store/results.js';
+import type { Compare, GetOp, SortTarget } from '../store/model/operations.js';
+import type { GetResult, KeyValue } from '../store/model/results.js';
 import type { View } from './mvcc.js';
 import { refusal } from './refusal.js';
 

@@ -1,5 +1,5 @@
-import type { KeyRange, Op, PutOp, TxnOp } from '../store/operations.js';
-import { type KeyText, keyText } from '../store/key-text.js';
+import type { KeyRange, Op, PutOp, TxnOp } from '../store/model/operations.js';
+import { type KeyText, keyText } from '../store/model/key-text.js';
 import { refusal } from './refusal.js';
 
 /** Per list of a transaction; a nested transaction may use what the longest list around it leaves. */

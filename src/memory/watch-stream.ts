@@ -1,6 +1,6 @@
 import { compareBytes } from '../base/bytes.js';
-import type { KeyRange } from '../store/operations.js';
-import type { Header } from '../store/results.js';
+import type { KeyRange } from '../store/model/operations.js';
+import type { Header } from '../store/model/results.js';
 import type {
   Stream,
   StreamListener,

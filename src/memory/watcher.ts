@@ -1,7 +1,7 @@
-import type { StoreEvent } from '../store/results.js';
+import type { StoreEvent } from '../store/model/results.js';
 import type { WatchRequest } from '../store/transport.js';
 import type { KeyChange } from './key-history.js';
-import { type Span, contains, spanOf } from '../store/key-text.js';
+import { type Span, contains, spanOf } from '../store/model/key-text.js';
 import type { Mvcc } from './mvcc.js';
 import { copyOf } from './reading.js';
 

@@ -1,5 +1,5 @@
-import type { GetOp, Op, PutOp, RemoveOp, TxnOp } from '../store/operations.js';
-import type { OpResult, PutResult, RemoveResult, TxnResult } from '../store/results.js';
+import type { GetOp, Op, PutOp, RemoveOp, TxnOp } from '../store/model/operations.js';
+import type { OpResult, PutResult, RemoveResult, TxnResult } from '../store/model/results.js';
 import type { View, WriteTransaction } from './mvcc.js';
 import { checkRevision, copyOf, holds, read } from './reading.js';
 import { refusal } from './refusal.js';

@@ -6,7 +6,7 @@ import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { encodeTicket, readTicket } from '../line/ticket-value.js';
 import type { Holder } from '../session/holder.js';
-import { compare, prefix, put, remove } from '../store/operations.js';
+import { compare, prefix, put, remove } from '../store/model/operations.js';
 
 /** An instant of a task, and the process that was given it. It does not say how the run ended. */
 export interface CronRun {

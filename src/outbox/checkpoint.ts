@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { ConflictError } from '../base/errors.js';
 import { checkFormat } from '../base/json.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { OutboxId } from './options.js';
 
 /** The rows that are in the queue, and may still be in the table. */

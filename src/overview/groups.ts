@@ -2,7 +2,7 @@ import { toText } from '../base/bytes.js';
 import { decodeName } from '../base/keys.js';
 import { inOrder } from '../line/line.js';
 import { contentOf } from '../line/ticket-value.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import { holderOf, sinceOf } from './lines.js';
 import { isoTime } from '../base/runtime.js';
 import type { Entry, NamespaceCopy } from './namespace-copy.js';

@@ -4,7 +4,7 @@ import { lineAt, type LineKind, lineKinds } from '../line/line-kinds.js';
 import { limitIn } from '../line/rules.js';
 import { contentOf, readTicket } from '../line/ticket-value.js';
 import type { Holder } from '../session/holder.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { Entry, NamespaceCopy } from './namespace-copy.js';
 import type { LineView, TicketView } from './views.js';
 

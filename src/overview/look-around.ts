@@ -1,6 +1,6 @@
 import { type Bytes, toBytes, toText } from '../base/bytes.js';
-import { keyText } from '../store/key-text.js';
-import { range } from '../store/operations.js';
+import { keyText } from '../store/model/key-text.js';
+import { range } from '../store/model/operations.js';
 import type { Store } from '../store/store.js';
 
 /** A look at a store of any size costs this many reads at most, of this many keys each, without values. */

@@ -1,10 +1,10 @@
 import { toText } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
-import { keyText, type KeyText } from '../store/key-text.js';
-import { follow, type RangeChange, type RangeState } from '../store/mirror.js';
-import { prefix } from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
+import { keyText, type KeyText } from '../store/model/key-text.js';
+import { follow, type RangeChange, type RangeState } from '../store/read/mirror.js';
+import { prefix } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 
 /** What is read whole, and watched. Queues are counted instead: see `queue-counts.ts`. */

@@ -6,7 +6,7 @@ import type { FailedAttempt } from '../queue/failed-attempt.js';
 import type { JobInfo } from '../queue/find-jobs.js';
 import { QueueLayout } from '../queue/layout.js';
 import type { Schedule } from '../queue/schedule.js';
-import { prefixEnd, range } from '../store/operations.js';
+import { prefixEnd, range } from '../store/model/operations.js';
 import type { JobView, Page, Problem, ScheduleView } from './views.js';
 
 /** Values may be large. */

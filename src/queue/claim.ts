@@ -1,12 +1,12 @@
 import { toBytes, toText } from '../base/bytes.js';
-import { retry } from '../store/retry.js';
+import { retry } from '../store/request/retry.js';
 import type { Connection } from '../hold/connection.js';
 import { ticketSpec } from '../line/ticket-spec.js';
 import { Line } from '../line/line.js';
 import { noOlderTicket } from '../line/rules.js';
 import type { Session } from '../session/session.js';
 import { Ticket } from '../line/ticket.js';
-import { kvsOf } from '../store/results.js';
+import { kvsOf } from '../store/model/results.js';
 import { commitAndSettle } from '../session/commit-and-settle.js';
 import {
   compare,
@@ -18,9 +18,9 @@ import {
   type RemoveOp,
   txn,
   type TxnOp,
-} from '../store/operations.js';
-import type { Reading } from '../store/reads-of-a-turn.js';
-import type { GetResult, KeyValue, OpResult } from '../store/results.js';
+} from '../store/model/operations.js';
+import type { Reading } from '../store/read/read-batcher.js';
+import type { GetResult, KeyValue, OpResult } from '../store/model/results.js';
 import { encode, type JobRecord, type JobRun } from './job.js';
 import type { QueueLayout } from './layout.js';
 import type { WaitingJob } from './search.js';

@@ -10,9 +10,9 @@ import {
   removeExactlyOnce,
 } from '../hold/exactly-once.js';
 import { checkOptions } from '../base/wait.js';
-import { compare, get, type Op, prefix, remove } from '../store/operations.js';
-import { readTogether } from '../store/read-together.js';
-import type { KeyValue } from '../store/results.js';
+import { compare, get, type Op, prefix, remove } from '../store/model/operations.js';
+import { readTogether } from '../store/read/read-together.js';
+import type { KeyValue } from '../store/model/results.js';
 import { type FailedAttempt, failedAttemptsIn } from './failed-attempt.js';
 import { heldRecord } from './held.js';
 import { decode, freshRecord, type JobBody, type Prerequisite } from './job.js';

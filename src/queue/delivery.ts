@@ -10,8 +10,8 @@ import { Grant } from '../hold/grant.js';
 import { Hold } from '../hold/hold.js';
 import { TicketWriter } from '../line/ticket-writer.js';
 import { encodeTicket } from '../line/ticket-value.js';
-import { put } from '../store/operations.js';
-import { retry } from '../store/retry.js';
+import { put } from '../store/model/operations.js';
+import { retry } from '../store/request/retry.js';
 import {
   beginProcessing,
   beginSending,

@@ -8,11 +8,11 @@ import {
   type ExactlyOnceResult,
 } from '../hold/exactly-once.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
-import type { TxnOp } from '../store/operations.js';
-import { readTogether } from '../store/read-together.js';
-import type { Reading } from '../store/reads-of-a-turn.js';
-import type { GetResult, OpResult } from '../store/results.js';
-import { backOffMs } from '../store/retry.js';
+import type { TxnOp } from '../store/model/operations.js';
+import { readTogether } from '../store/read/read-together.js';
+import type { Reading } from '../store/read/read-batcher.js';
+import type { GetResult, OpResult } from '../store/model/results.js';
+import { backOffMs } from '../store/request/retry.js';
 import type { Lane } from './lane.js';
 import {
   aboveFloors,

@@ -1,6 +1,6 @@
 import { isConclaveError } from '../base/errors.js';
 import { Wait } from '../base/wait.js';
-import { prefix } from '../store/operations.js';
+import { prefix } from '../store/model/operations.js';
 import { type QueueChange, eventsIn } from './job-events.js';
 import type { QueueParts } from './settle.js';
 

@@ -2,7 +2,7 @@ import { inspect } from 'node:util';
 import { isNativeError } from 'node:util/types';
 import { checkJson } from '../base/json.js';
 import { type Runtime, toDate } from '../base/runtime.js';
-import { backOffMs } from '../store/retry.js';
+import { backOffMs } from '../store/request/retry.js';
 import { attemptOf, type JobRecord, type StoredError } from './job.js';
 import type { DeadReason, KnownJob } from './moves.js';
 import type { Disposition } from './settle.js';

@@ -1,7 +1,7 @@
 import { checkOptions } from '../base/wait.js';
 import { checkReason, messageOf, takeAway } from '../hold/request-release.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
-import { prefix } from '../store/operations.js';
+import { prefix } from '../store/model/operations.js';
 import type { QueueParts } from './settle.js';
 
 /** See `Queue.forceRelease`. */

@@ -1,5 +1,5 @@
 import { toText } from '../base/bytes.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import { decode, freshRecord, type JobBody, type JobRecord, type Prerequisite } from './job.js';
 
 /** What is stored at `held/<id>`. */

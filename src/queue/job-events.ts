@@ -3,7 +3,7 @@ import { decodeName } from '../base/keys.js';
 import { toDate } from '../base/runtime.js';
 import { readContent } from '../line/ticket-value.js';
 import type { Holder } from '../session/holder.js';
-import type { StoreEvent } from '../store/results.js';
+import type { StoreEvent } from '../store/model/results.js';
 import { attemptOf, bodyIn, decode, type JobRecord, recordIn } from './job.js';
 import type { QueueLayout } from './layout.js';
 import type { DeadReason } from './moves.js';

@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { checkFormat } from '../base/json.js';
 import type { Holder } from '../session/holder.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 
 /**
  * How long to wait before another attempt: `minMs` after the first failure, doubled with each further one, `maxMs` at most.

@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { decodeName, encodeName } from '../base/keys.js';
-import { compare, type Compare, get, type GetOp, range } from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
+import { compare, type Compare, get, type GetOp, range } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
 
 /** A revision as part of a key, so that the keys sort like the revisions. */
 export function hex16(revision: bigint): string {

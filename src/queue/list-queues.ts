@@ -1,7 +1,7 @@
 import { toBytes, toText } from '../base/bytes.js';
 import { decodeName, folderPrefix } from '../base/keys.js';
 import type { Connection } from '../hold/connection.js';
-import { prefix, prefixEnd } from '../store/operations.js';
+import { prefix, prefixEnd } from '../store/model/operations.js';
 
 /** See `Conclave.queues`. One short read for each queue, however many jobs it has. */
 export async function* listQueues({

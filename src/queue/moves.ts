@@ -1,10 +1,10 @@
 import { toText } from '../base/bytes.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import { type Delay, encode, type JobBody, type JobRecord, recordIn } from './job.js';
 import { type Lane, revisionIn } from './lane.js';
 import type { QueueLayout } from './layout.js';
 import type { Removal } from '../hold/exactly-once.js';
-import { type Compare, type Op, put, remove, type RemoveOp } from '../store/operations.js';
+import { type Compare, type Op, put, remove, type RemoveOp } from '../store/model/operations.js';
 
 /** What has to be known of a job to move it. */
 export interface KnownJob {

@@ -1,4 +1,4 @@
-import { readTogether } from '../store/read-together.js';
+import { readTogether } from '../store/read/read-together.js';
 import { aboveFloors, floorReads, lanesOfAll, putPrepared } from './put-job.js';
 import type { Move } from './moves.js';
 import { jobsPerTransaction, type PreparedJob } from './prepare-job.js';

@@ -10,7 +10,7 @@ import { Line } from '../line/line.js';
 import { amongTheFirst } from '../line/rules.js';
 import { isTransient } from '../hold/is-transient.js';
 import { type JobsLeft, permitLost, permitSpare } from './consumer.js';
-import { backOffMs } from '../store/retry.js';
+import { backOffMs } from '../store/request/retry.js';
 import type { QueueParts } from './settle.js';
 
 /**

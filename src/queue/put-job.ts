@@ -8,8 +8,8 @@ import {
   remove,
   txn,
   type TxnOp,
-} from '../store/operations.js';
-import type { GetResult } from '../store/results.js';
+} from '../store/model/operations.js';
+import type { GetResult } from '../store/model/results.js';
 import { heldRecord } from './held.js';
 import { encode, freshRecord, type JobBody, type JobRecord } from './job.js';
 import { hex16, type Lane } from './lane.js';

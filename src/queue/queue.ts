@@ -8,7 +8,7 @@ import { handledOnClose } from '../hold/handled-on-close.js';
 import type { Hold } from '../hold/hold.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { encodeTicket } from '../line/ticket-value.js';
-import { compare, put } from '../store/operations.js';
+import { compare, put } from '../store/model/operations.js';
 import { beginSending, withTrace } from './activities.js';
 import { atRate } from './at-rate.js';
 import type { Timing } from './calendar.js';

@@ -1,9 +1,9 @@
 import { sleep } from '../base/runtime.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
-import { compare, get, put } from '../store/operations.js';
-import { kvsOf } from '../store/results.js';
-import { backOffMs } from '../store/retry.js';
+import { compare, get, put } from '../store/model/operations.js';
+import { kvsOf } from '../store/model/results.js';
+import { backOffMs } from '../store/request/retry.js';
 import { changeWaiting } from './change-job.js';
 import type { NextRunRecord } from './held.js';
 import { encode, freshRecord } from './job.js';

@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { decodeName } from '../base/keys.js';
 import { isoTime, toDate } from '../base/runtime.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { Calendar, CheckedTiming } from './calendar.js';
 import { type Backoff, decode, type JobBody } from './job.js';
 

@@ -2,7 +2,7 @@ import { encodeName } from '../base/keys.js';
 import { checkOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../hold/exactly-once.js';
-import { compare, prefix, put } from '../store/operations.js';
+import { compare, prefix, put } from '../store/model/operations.js';
 import { calendarOf, checkTiming, type Timing } from './calendar.js';
 import { snapshotValue } from './prepare-job.js';
 import { type Backoff, encode } from './job.js';

@@ -1,8 +1,8 @@
 import { toText } from '../base/bytes.js';
-import { compare, type Compare, type GetOp, get, prefix, put } from '../store/operations.js';
-import { readTogether } from '../store/read-together.js';
-import type { Reading } from '../store/reads-of-a-turn.js';
-import type { GetResult, KeyValue } from '../store/results.js';
+import { compare, type Compare, type GetOp, get, prefix, put } from '../store/model/operations.js';
+import { readTogether } from '../store/read/read-together.js';
+import type { Reading } from '../store/read/read-batcher.js';
+import type { GetResult, KeyValue } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import { floorIn, hex16, idIn, type Lane, revisionIn } from './lane.js';
 import { type Lanes, priorities } from './layout.js';

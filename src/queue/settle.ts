@@ -4,12 +4,12 @@ import {
   OutcomeUnknownError,
   ResourceExhaustedError,
 } from '../base/errors.js';
-import { retry, tryAgain } from '../store/retry.js';
+import { retry, tryAgain } from '../store/request/retry.js';
 import type { Connection } from '../hold/connection.js';
 import type { Ticket } from '../line/ticket.js';
-import { compare, get, remove, txn } from '../store/operations.js';
-import { type KeyValue, kvsOf } from '../store/results.js';
-import { isSpaceExceeded } from '../store/outcome.js';
+import { compare, get, remove, txn } from '../store/model/operations.js';
+import { type KeyValue, kvsOf } from '../store/model/results.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
 import { floorIn } from './lane.js';
 import type { QueueLayout } from './layout.js';
 import {

@@ -1,6 +1,6 @@
 import { toText } from '../base/bytes.js';
-import { compare, get, type GetOp, prefix, put } from '../store/operations.js';
-import type { GetResult } from '../store/results.js';
+import { compare, get, type GetOp, prefix, put } from '../store/model/operations.js';
+import type { GetResult } from '../store/model/results.js';
 import { idIn } from './lane.js';
 import type { QueueLayout } from './layout.js';
 import type { Move } from './moves.js';

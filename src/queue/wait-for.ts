@@ -1,11 +1,11 @@
 import { isConclaveError, NotFoundError } from '../base/errors.js';
 import type { WaitOptions } from '../base/wait.js';
 import { withWait } from '../hold/with-wait.js';
-import { mirror } from '../store/mirror.js';
-import { get, type GetOp } from '../store/operations.js';
-import { readTogether } from '../store/read-together.js';
-import type { GetResult, KeyValue } from '../store/results.js';
-import { retry } from '../store/retry.js';
+import { mirror } from '../store/read/mirror.js';
+import { get, type GetOp } from '../store/model/operations.js';
+import { readTogether } from '../store/read/read-together.js';
+import type { GetResult, KeyValue } from '../store/model/results.js';
+import { retry } from '../store/request/retry.js';
 import type { FailedAttempt } from './failed-attempt.js';
 import { decode } from './job.js';
 import type { DeadReason, DeadRecord, EndRecord } from './moves.js';

@@ -6,7 +6,7 @@ import { outsideCallbacks } from '../base/outside-callbacks.js';
 import { abortWith, checkOptions, checkTimeout, raceSignal, settledWithin, Wait } from '../base/wait.js';
 import type { Connection } from '../hold/connection.js';
 import type { Rate } from '../hold/token-supply.js';
-import { backOffMs } from '../store/retry.js';
+import { backOffMs } from '../store/request/retry.js';
 import type { Delivery } from './delivery.js';
 import { checkWholeNumber } from '../base/numbers.js';
 

@@ -1,9 +1,9 @@
 import { isConclaveError, type OutcomeUnknownError } from '../base/errors.js';
 import type { Probe } from '../base/probes.js';
-import type { Compare, Op } from '../store/operations.js';
-import { kvsOf, type OpResult } from '../store/results.js';
-import type { Apart } from '../store/group-commit.js';
-import { tryAgain } from '../store/retry.js';
+import type { Compare, Op } from '../store/model/operations.js';
+import { kvsOf, type OpResult } from '../store/model/results.js';
+import type { Apart } from '../store/request/group-commit.js';
+import { tryAgain } from '../store/request/retry.js';
 import type { Session } from './session.js';
 
 /** What the store has answered to a transaction. */

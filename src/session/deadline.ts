@@ -1,5 +1,5 @@
 import type { Runtime } from '../base/runtime.js';
-import type { Renewal } from '../store/keep-alive.js';
+import type { Renewal } from '../store/lease/keep-alive.js';
 
 /**
  * Until when a lease can be trusted, judged by this process alone.

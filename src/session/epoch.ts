@@ -1,9 +1,16 @@
 import { isConclaveError, NotFoundError } from '../base/errors.js';
-import { retry } from '../store/retry.js';
+import { retry } from '../store/request/retry.js';
 import type { Runtime } from '../base/runtime.js';
 import { raceSignal } from '../base/wait.js';
-import { compare, type Compare, get, type GetOp, type NumberCompare, put } from '../store/operations.js';
-import type { GetResult, KeyValue } from '../store/results.js';
+import {
+  compare,
+  type Compare,
+  get,
+  type GetOp,
+  type NumberCompare,
+  put,
+} from '../store/model/operations.js';
+import type { GetResult, KeyValue } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { Origin } from './open-lease.js';
 

@@ -1,6 +1,6 @@
 import { report } from '../base/diagnostics.js';
 import type { Timer } from '../base/runtime.js';
-import { backOffMs } from '../store/retry.js';
+import { backOffMs } from '../store/request/retry.js';
 import type { Store } from '../store/store.js';
 import { SessionInThread, type SessionToKeep } from './session-in-thread.js';
 import type { Command, FromThread, StartThread, Thread } from './thread-protocol.js';

@@ -1,6 +1,6 @@
 import { type Link, LinkedList } from '../base/linked-list.js';
 import type { Runtime, Timer } from '../base/runtime.js';
-import type { KeptLease } from '../store/keep-alive.js';
+import type { KeptLease } from '../store/lease/keep-alive.js';
 import { Store } from '../store/store.js';
 import type { Transport } from '../store/transport.js';
 import { type MonitoredKey, SessionMonitor } from './session-monitor.js';

@@ -1,10 +1,10 @@
 import { isConclaveError, NotFoundError, UnavailableError } from '../base/errors.js';
 import { sessionKey } from '../base/keys.js';
 import type { Runtime } from '../base/runtime.js';
-import type { Lease } from '../store/lease.js';
-import { compare, get, put } from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
-import { retry } from '../store/retry.js';
+import type { Lease } from '../store/lease/lease.js';
+import { compare, get, put } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
+import { retry } from '../store/request/retry.js';
 import type { Store } from '../store/store.js';
 import type { Holder } from './holder.js';
 import type { KeepAliveThread } from './keep-alive-thread.js';

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
-import type { Answer, GetResult, KeyValue } from '../store/results.js';
-import { retry } from '../store/retry.js';
+import type { Answer, GetResult, KeyValue } from '../store/model/results.js';
+import { retry } from '../store/request/retry.js';
 import type { Session } from './session.js';
 
 /** How often to look whether a session that was lost by its clock has ended in the store as well. */

@@ -1,6 +1,6 @@
-import type { HighWater } from '../store/high-water.js';
-import type { GrantedLease, Renewal } from '../store/keep-alive.js';
-import type { KeyValue } from '../store/results.js';
+import type { HighWater } from '../store/request/high-water.js';
+import type { GrantedLease, Renewal } from '../store/lease/keep-alive.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { MonitoredKey } from './session-monitor.js';
 import type { FromThread, SessionCommand, StandingKey } from './thread-protocol.js';
 

@@ -3,10 +3,10 @@ import { ClosedError, CompactedError, type ConclaveError, type SessionLostError 
 import { messageIn, ticketNameIn } from '../base/keys.js';
 import type { Link, LinkedList } from '../base/linked-list.js';
 import type { Runtime, Timer } from '../base/runtime.js';
-import { get, prefix, type TxnOp } from '../store/operations.js';
-import type { KeyValue, StoreEvent } from '../store/results.js';
+import { get, prefix, type TxnOp } from '../store/model/operations.js';
+import type { KeyValue, StoreEvent } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
-import type { Watch } from '../store/watch.js';
+import type { Watch } from '../store/watch/watch.js';
 import type { SessionMessages } from './ticket-messages.js';
 
 /** Something that ends with its session and that the store may remove by itself: a hold on a ticket. */

@@ -4,10 +4,10 @@ import { isConclaveError, SessionLostError, type SessionLostReason } from '../ba
 import { receiptPrefix, sessionKey } from '../base/keys.js';
 import { type Link, LinkedList } from '../base/linked-list.js';
 import { PublicAbortController } from '../base/outside-callbacks.js';
-import { retry } from '../store/retry.js';
+import { retry } from '../store/request/retry.js';
 import { type Runtime, sleep, type Timer } from '../base/runtime.js';
 import { raceSignal, settledWithin } from '../base/wait.js';
-import type { KeptLease, Renewal } from '../store/keep-alive.js';
+import type { KeptLease, Renewal } from '../store/lease/keep-alive.js';
 import type { Store } from '../store/store.js';
 import { Deadline } from './deadline.js';
 import { Epoch } from './epoch.js';

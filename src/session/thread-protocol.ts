@@ -1,6 +1,6 @@
-import type { Mark } from '../store/high-water.js';
-import type { Renewal } from '../store/keep-alive.js';
-import type { KeyValue } from '../store/results.js';
+import type { Mark } from '../store/request/high-water.js';
+import type { Renewal } from '../store/lease/keep-alive.js';
+import type { KeyValue } from '../store/model/results.js';
 
 /** What the main thread knows of the store. It comes with every command, so that the other thread never knows less. */
 export interface Knowledge {

@@ -2,7 +2,7 @@ import { Cancellation } from '../base/cancellation.js';
 import { ConflictError } from '../base/errors.js';
 import { type MessageKind, ticketNameIn } from '../base/keys.js';
 import { whenAborted } from '../base/when-aborted.js';
-import type { KeyValue } from '../store/results.js';
+import type { KeyValue } from '../store/model/results.js';
 import { ForcedRelease, type ReleaseMessage, readMessage, ReleaseRequest } from './release-message.js';
 
 /** What others have told a session about one of its tickets. */

@@ -4,14 +4,14 @@ import { checkOptions, checkTimeout } from '../base/wait.js';
 import type { Clock, Runtime } from '../base/runtime.js';
 import { AdminCaller } from './admin/admin-caller.js';
 import { Auth } from './admin/auth.js';
-import { Caller, type CallOptions, describe, type Request } from './caller.js';
+import { Caller, type CallOptions, describe, type Request } from './request/caller.js';
 import { Cluster } from './admin/cluster.js';
-import type { StoreContext } from './context.js';
-import { Endpoints } from './endpoints.js';
-import { type Apart, GroupCommit } from './group-commit.js';
-import { HighWater } from './high-water.js';
-import { KeepAlive } from './keep-alive.js';
-import { Leases } from './lease.js';
+import type { StoreContext } from './request/context.js';
+import { Endpoints } from './request/endpoints.js';
+import { type Apart, GroupCommit } from './request/group-commit.js';
+import { HighWater } from './request/high-water.js';
+import { KeepAlive } from './lease/keep-alive.js';
+import { Leases } from './lease/lease.js';
 import { Maintenance } from './admin/maintenance.js';
 import {
   checkOp,
@@ -29,13 +29,21 @@ import {
   txn,
   type TxnOp,
   type TxnParts,
-} from './operations.js';
-import type { Answer, GetResult, Header, PutResult, RemoveResult, ResultOf, TxnResult } from './results.js';
-import { clockWithoutStalls } from './stall-timer.js';
+} from './model/operations.js';
+import type {
+  Answer,
+  GetResult,
+  Header,
+  PutResult,
+  RemoveResult,
+  ResultOf,
+  TxnResult,
+} from './model/results.js';
+import { clockWithoutStalls } from './request/stall-timer.js';
 import type { Transport } from './transport.js';
-import type { Watch, WatchListener } from './watch.js';
-import { WatchHub } from './watch-hub.js';
-import { watchNotices, type WatchNotice, type WatchOptions } from './watch-notices.js';
+import type { Watch, WatchListener } from './watch/watch.js';
+import { WatchHub } from './watch/watch-hub.js';
+import { watchNotices, type WatchNotice, type WatchOptions } from './watch/watch-notices.js';
 
 export interface StoreOptions {
   readonly runtime: Runtime;

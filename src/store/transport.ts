@@ -1,7 +1,15 @@
 import type { Signal } from '../base/cancellation.js';
 import type { AdminCalls, AdminMethod, SnapshotPiece } from './admin/admin-calls.js';
-import type { GetOp, KeyRange, PutOp, RemoveOp, TxnOp } from './operations.js';
-import type { Answer, GetResult, Header, PutResult, RemoveResult, StoreEvent, TxnResult } from './results.js';
+import type { GetOp, KeyRange, PutOp, RemoveOp, TxnOp } from './model/operations.js';
+import type {
+  Answer,
+  GetResult,
+  Header,
+  PutResult,
+  RemoveResult,
+  StoreEvent,
+  TxnResult,
+} from './model/results.js';
 
 /**
  * The only door to the network. Everything that needs judgement (which endpoint, when to retry, what an error means,
@@ -186,7 +194,7 @@ export type TransportStatus =
 export class TransportError extends Error {
   override readonly name = 'TransportError';
   readonly status: TransportStatus;
-  /** The server's own text, unchanged: `store/outcome.ts` reads it. */
+  /** The server's own text, unchanged: `store/request/outcome.ts` reads it. */
   readonly detail: string;
   /** The request surely never left this process: no connection was there. */
   readonly neverSent: boolean;

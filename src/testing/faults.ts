@@ -1,6 +1,6 @@
 import { Conclave } from '../conclave.js';
 import type { Engine } from '../memory/engine.js';
-import { get, prefix, put, remove } from '../store/operations.js';
+import { get, prefix, put, remove } from '../store/model/operations.js';
 import { type Method, TransportError } from '../store/transport.js';
 import type { CallFilter, Fate, Fault, Target } from './call-faults.js';
 import type { CatchUp } from './catch-up.js';

@@ -12,7 +12,7 @@ import {
   type WatchMessage,
   type WatchRequest,
 } from '../store/transport.js';
-import type { GetOp } from '../store/operations.js';
+import type { GetOp } from '../store/model/operations.js';
 import { CallFaults, type RequestTo, type Target } from './call-faults.js';
 import { FaultyCall } from './faulty-call.js';
 import type { CatchUp } from './catch-up.js';

@@ -1,7 +1,7 @@
 import { isSetting } from '../base/keys.js';
 import type { Engine } from '../memory/engine.js';
-import { get, type Op, prefix } from '../store/operations.js';
-import type { KeyValue } from '../store/results.js';
+import { get, type Op, prefix } from '../store/model/operations.js';
+import type { KeyValue } from '../store/model/results.js';
 import type { Peer } from './peer.js';
 
 /** Something that should be gone and is not. */

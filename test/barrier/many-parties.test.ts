@@ -5,7 +5,7 @@ import { BarrierKeys } from '../../src/barrier/barrier-keys.js';
 import { BarrierState } from '../../src/barrier/barrier-state.js';
 import type { Conclave, KeyValue } from '../../src/index.js';
 import { encodeTicket } from '../../src/line/ticket-value.js';
-import type { OpResult } from '../../src/store/results.js';
+import type { OpResult } from '../../src/store/model/results.js';
 import { World } from '../../src/testing/index.js';
 import { isProposal } from './parties.js';
 

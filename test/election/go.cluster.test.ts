@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vites
 import type { Conclave } from '../../src/conclave.js';
 import { connect } from '../../src/connect.js';
 import type { Election } from '../../src/election/election.js';
-import { put } from '../../src/store/operations.js';
+import { put } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
 import { patience } from '../support/rig/patience.js';

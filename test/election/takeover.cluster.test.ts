@@ -5,7 +5,7 @@ import type { Conclave } from '../../src/conclave.js';
 import { connect } from '../../src/connect.js';
 import type { Election } from '../../src/election/election.js';
 import type { Leadership } from '../../src/election/leadership.js';
-import { put } from '../../src/store/operations.js';
+import { put } from '../../src/store/model/operations.js';
 import { Recorder } from '../evidence/chaos/recorder.js';
 import { livesOf } from '../evidence/history/lives.js';
 import { outcome } from '../lock/fixture.js';

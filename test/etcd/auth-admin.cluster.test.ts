@@ -7,7 +7,7 @@ import {
   NotFoundError,
   UnsupportedError,
 } from '../../src/base/errors.js';
-import { fromKey, prefix, range } from '../../src/store/operations.js';
+import { fromKey, prefix, range } from '../../src/store/model/operations.js';
 import type { Store } from '../../src/store/store.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { storeOn } from './admin-fixture.js';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
-import { get, put, toRange } from '../../src/store/operations.js';
+import { get, put, toRange } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { Client, watchOf } from './fixture.js';
 import { patience } from '../support/rig/patience.js';

@@ -3,7 +3,7 @@ import { promisify } from 'node:util';
 
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
-import { get, put, toRange } from '../../src/store/operations.js';
+import { get, put, toRange } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { refusingEndpoint } from '../support/rig/ports.js';
 import { Proxy } from '../support/rig/proxy.js';

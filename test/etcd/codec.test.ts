@@ -7,7 +7,15 @@ import { describe, expect, it } from 'vitest';
 import { MalformedMessage } from '../../src/etcd/wire/reader.js';
 import { keepAliveRpc, type RpcDefinition, toFrame, unaryRpcs, watchRpc } from '../../src/etcd/wire/rpcs.js';
 import { framePrefixBytes, Writer } from '../../src/etcd/wire/writer.js';
-import type { Compare, GetOp, KeyRange, Op, PutOp, RemoveOp, TxnOp } from '../../src/store/operations.js';
+import type {
+  Compare,
+  GetOp,
+  KeyRange,
+  Op,
+  PutOp,
+  RemoveOp,
+  TxnOp,
+} from '../../src/store/model/operations.js';
 import type { KeepAliveCommand, WatchCommand } from '../../src/store/transport.js';
 import { keepAliveTranslation, methods, watchTranslation } from './reference/methods.js';
 

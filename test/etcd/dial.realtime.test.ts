@@ -7,7 +7,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
 import { dial } from '../../src/etcd/dial.js';
-import { get } from '../../src/store/operations.js';
+import { get } from '../../src/store/model/operations.js';
 import { patience } from '../support/rig/patience.js';
 import { Client, failLookups, manualTimers } from './fixture.js';
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
-import { get, put, toRange } from '../../src/store/operations.js';
+import { get, put, toRange } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { Client, errorOf, failLookups, manualTimers, watchOf } from './fixture.js';

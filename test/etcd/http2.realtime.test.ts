@@ -19,7 +19,7 @@ import { systemRuntime } from '../../src/base/runtime.js';
 import { openHttp2 } from '../../src/etcd/http2.js';
 import type { EtcdTransportOptions } from '../../src/etcd/options.js';
 import { MalformedMessage } from '../../src/etcd/wire/reader.js';
-import { get, put } from '../../src/store/operations.js';
+import { get, put } from '../../src/store/model/operations.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { patience } from '../support/rig/patience.js';
 import { Client, manualTimers } from './fixture.js';

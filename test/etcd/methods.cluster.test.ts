@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import { toText } from '../../src/base/bytes.js';
 import { systemRuntime } from '../../src/base/runtime.js';
-import { get, put, txn } from '../../src/store/operations.js';
+import { get, put, txn } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { Client } from './fixture.js';
 

@@ -5,7 +5,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
-import { get } from '../../src/store/operations.js';
+import { get } from '../../src/store/model/operations.js';
 import type { TransportError } from '../../src/store/transport.js';
 import { guardMs, patience } from '../support/rig/patience.js';
 import { Client, errorOf } from './fixture.js';

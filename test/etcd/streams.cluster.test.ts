@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
 import { toBytes, toText } from '../../src/base/bytes.js';
-import { prefix, put, remove, toRange, txn } from '../../src/store/operations.js';
+import { prefix, put, remove, toRange, txn } from '../../src/store/model/operations.js';
 import type { WatchMessage } from '../../src/store/transport.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { Proxy } from '../support/rig/proxy.js';

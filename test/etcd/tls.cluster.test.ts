@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
-import { get } from '../../src/store/operations.js';
+import { get } from '../../src/store/model/operations.js';
 import { Certificates } from '../support/rig/certificates.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { Proxy } from '../support/rig/proxy.js';

@@ -15,7 +15,7 @@ import {
   type SortOrder,
   type SortTarget,
   txn,
-} from '../../src/store/operations.js';
+} from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { Client } from './fixture.js';
 

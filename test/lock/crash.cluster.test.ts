@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import type { Conclave } from '../../src/conclave.js';
 import { connect } from '../../src/connect.js';
-import { prefix } from '../../src/store/operations.js';
+import { prefix } from '../../src/store/model/operations.js';
 import { Client } from '../support/rig/client.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { aborted, figure, guardMs, outcome, untilWaiting } from './fixture.js';

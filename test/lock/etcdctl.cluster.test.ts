@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { toText } from '../../src/base/bytes.js';
 import type { Conclave } from '../../src/conclave.js';
 import { connect } from '../../src/connect.js';
-import { get } from '../../src/store/operations.js';
+import { get } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { EtcdctlLock } from '../support/rig/etcdctl-program.js';
 import { figure, guardMs, untilWaiting } from './fixture.js';

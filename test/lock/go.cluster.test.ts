@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 
 import type { Conclave } from '../../src/conclave.js';
 import { connect } from '../../src/connect.js';
-import { put } from '../../src/store/operations.js';
+import { put } from '../../src/store/model/operations.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
 import { figure, guardMs, untilWaiting } from './fixture.js';

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { expect, it } from 'vitest';
 
 import { connect } from '../../src/connect.js';
-import { prefix } from '../../src/store/operations.js';
+import { prefix } from '../../src/store/model/operations.js';
 import { Client } from '../support/rig/client.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { untilWaiting } from './fixture.js';

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { Conclave } from '../../src/conclave.js';
 import type { Place } from '../../src/index.js';
-import { prefix } from '../../src/store/operations.js';
+import { prefix } from '../../src/store/model/operations.js';
 import type { Backend } from '../store/contract.js';
 import { eventually } from '../support/eventually.js';
 

@@ -3,7 +3,7 @@ import { systemRuntime } from '../../src/base/runtime.js';
 import { EtcdTransport } from '../../src/etcd/transport.js';
 import { Engine } from '../../src/memory/engine.js';
 import { MemoryTransport } from '../../src/memory/transport.js';
-import { get, prefix, put, remove, txn } from '../../src/store/operations.js';
+import { get, prefix, put, remove, txn } from '../../src/store/model/operations.js';
 import type { Calls, Method, Transport, WatchMessage } from '../../src/store/transport.js';
 import { TransportError } from '../../src/store/transport.js';
 import { Cluster } from '../support/rig/cluster.js';

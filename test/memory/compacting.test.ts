@@ -3,7 +3,7 @@ import { CompactedError, connect } from '../../src/index.js';
 import { Engine } from '../../src/memory/engine.js';
 import { KeyHistory } from '../../src/memory/key-history.js';
 import { MemoryTransport } from '../../src/memory/transport.js';
-import { get, prefix, put, remove, txn } from '../../src/store/operations.js';
+import { get, prefix, put, remove, txn } from '../../src/store/model/operations.js';
 import { Store } from '../../src/store/store.js';
 import { ManualRuntime } from '../support/fixtures/manual-runtime.js';
 import { useVirtualClock } from '../support/virtual-clock.js';

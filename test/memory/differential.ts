@@ -1,4 +1,4 @@
-import { put, toRange } from '../../src/store/operations.js';
+import { put, toRange } from '../../src/store/model/operations.js';
 import type { Calls, Method, Transport, TransportError, WatchCommand } from '../../src/store/transport.js';
 import { Comparison, type Tally } from './comparison.js';
 import { Random } from './random.js';

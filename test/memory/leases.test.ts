@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { toText } from '../../src/base/bytes.js';
-import { get, prefix, put, remove } from '../../src/store/operations.js';
+import { get, prefix, put, remove } from '../../src/store/model/operations.js';
 import type { KeepAliveMessage } from '../../src/store/transport.js';
 import { Inbox, TestWatch, open, refusalOf, settled } from './support.js';
 

@@ -1,5 +1,5 @@
-import type { GetOp, Op } from '../../src/store/operations.js';
-import type { GetResult, KeyValue, OpResult } from '../../src/store/results.js';
+import type { GetOp, Op } from '../../src/store/model/operations.js';
+import type { GetResult, KeyValue, OpResult } from '../../src/store/model/results.js';
 import { type Calls, type Method, TransportError } from '../../src/store/transport.js';
 
 /** A value as text, for comparing and for printing. Of a header only the revision: the rest differs between servers. */

@@ -17,7 +17,7 @@ import {
   range,
   remove,
   txn,
-} from '../../src/store/operations.js';
+} from '../../src/store/model/operations.js';
 import type { Random } from './random.js';
 
 const bytes = (...values: readonly number[]): Uint8Array => Uint8Array.from(values);

@@ -10,7 +10,7 @@ import {
   range,
   remove,
   txn,
-} from '../../src/store/operations.js';
+} from '../../src/store/model/operations.js';
 import { open, refusalOf } from './support.js';
 
 function filled(...keys: readonly string[]): Engine {

@@ -1,5 +1,5 @@
 import { Engine } from '../../src/memory/engine.js';
-import type { StoreEvent } from '../../src/store/results.js';
+import type { StoreEvent } from '../../src/store/model/results.js';
 import {
   type Stream,
   type StreamListener,

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { releases } from '../../scripts/etcd-versions.js';
 import type { Engine } from '../../src/memory/engine.js';
 import { MemoryTransport } from '../../src/memory/transport.js';
-import { compare, get, prefix, put, remove, txn } from '../../src/store/operations.js';
+import { compare, get, prefix, put, remove, txn } from '../../src/store/model/operations.js';
 import type { WatchMessage } from '../../src/store/transport.js';
 import { Inbox, open, settled } from './support.js';
 

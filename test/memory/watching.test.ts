@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/memory/engine.js';
-import { fromKey, prefix, put, range, remove, toRange, txn } from '../../src/store/operations.js';
+import { fromKey, prefix, put, range, remove, toRange, txn } from '../../src/store/model/operations.js';
 import { TestWatch, open, settled } from './support.js';
 
 /** Revisions: 2 puts a, 3 puts b, 4 deletes a. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/memory/engine.js';
-import { compare, fromKey, get, prefix, put, range, remove, txn } from '../../src/store/operations.js';
+import { compare, fromKey, get, prefix, put, range, remove, txn } from '../../src/store/model/operations.js';
 import { open, refusalOf } from './support.js';
 
 const leaseNotFound = 'not-found: etcdserver: requested lease not found';

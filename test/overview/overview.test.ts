@@ -2,8 +2,8 @@ import { describe, expect, it, vi } from 'vitest';
 import { ClosedError } from '../../src/index.js';
 import { openOverview } from '../../src/overview/open-overview.js';
 import type { View, ViewRequest } from '../../src/overview/views.js';
-import { prefix } from '../../src/store/operations.js';
-import type { GetResult } from '../../src/store/results.js';
+import { prefix } from '../../src/store/model/operations.js';
+import type { GetResult } from '../../src/store/model/results.js';
 import { mentioning } from '../support/mentioning.js';
 import { mails, problem, sceneForEach, times } from './scene.js';
 

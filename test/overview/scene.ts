@@ -3,7 +3,7 @@ import type { Conclave } from '../../src/index.js';
 import { openOverview } from '../../src/overview/open-overview.js';
 import type { Overview } from '../../src/overview/overview.js';
 import type { Problem, QueueView, Thing, View, ViewRequest } from '../../src/overview/views.js';
-import { put } from '../../src/store/operations.js';
+import { put } from '../../src/store/model/operations.js';
 import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 

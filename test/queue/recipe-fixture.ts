@@ -3,7 +3,7 @@ import { toText } from '../../src/base/bytes.js';
 import { RecipePriorityQueue } from '../../src/queue/go/recipe-priority-queue.js';
 import { RecipeQueue } from '../../src/queue/go/recipe-queue.js';
 import { Connection } from '../../src/hold/connection.js';
-import { prefix } from '../../src/store/operations.js';
+import { prefix } from '../../src/store/model/operations.js';
 import { Store } from '../../src/store/store.js';
 import type { Transport } from '../../src/store/transport.js';
 import type { Peer, RequestTo, World } from '../../src/testing/index.js';

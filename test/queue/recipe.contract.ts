@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { toText } from '../../src/base/bytes.js';
-import { put } from '../../src/store/operations.js';
+import { put } from '../../src/store/model/operations.js';
 import { eventually } from '../support/eventually.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 import type { Backend } from '../store/contract.js';

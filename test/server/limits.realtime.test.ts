@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { EtcdTransport } from '../../src/etcd/transport.js';
 import { Writer } from '../../src/etcd/wire/writer.js';
-import { put, type TxnOp } from '../../src/store/operations.js';
+import { put, type TxnOp } from '../../src/store/model/operations.js';
 import { type DevServer, devServer } from '../../src/testing/index.js';
 
 let server: DevServer;

@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import { expect, it } from 'vitest';
-import { put } from '../../src/store/operations.js';
+import { put } from '../../src/store/model/operations.js';
 import { type DevServer, devServer } from '../../src/testing/index.js';
 
 interface Told {

@@ -7,7 +7,7 @@ import { sessionKey } from '../../src/base/keys.js';
 import { toText } from '../../src/base/bytes.js';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { EtcdTransport } from '../../src/etcd/transport.js';
-import { prefix } from '../../src/store/operations.js';
+import { prefix } from '../../src/store/model/operations.js';
 import { Store } from '../../src/store/store.js';
 import { figure, guardMs } from '../lock/fixture.js';
 import { programFolder, run } from '../project/program.js';

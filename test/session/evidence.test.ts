@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Deadline } from '../../src/session/deadline.js';
 import { Epoch } from '../../src/session/epoch.js';
-import type { KeyValue } from '../../src/store/results.js';
+import type { KeyValue } from '../../src/store/model/results.js';
 import { World } from '../../src/testing/index.js';
 
 const kv = (createRevision: bigint, modRevision: bigint): KeyValue => ({

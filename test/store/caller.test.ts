@@ -7,10 +7,10 @@ import {
   OutcomeUnknownError,
   UnavailableError,
 } from '../../src/base/errors.js';
-import { Caller } from '../../src/store/caller.js';
-import { Endpoints } from '../../src/store/endpoints.js';
-import { HighWater } from '../../src/store/high-water.js';
-import { compare, get, put, remove, txn } from '../../src/store/operations.js';
+import { Caller } from '../../src/store/request/caller.js';
+import { Endpoints } from '../../src/store/request/endpoints.js';
+import { HighWater } from '../../src/store/request/high-water.js';
+import { compare, get, put, remove, txn } from '../../src/store/model/operations.js';
 import { type Calls, type Method, TransportError } from '../../src/store/transport.js';
 import { errorMatching } from '../support/error-matching.js';
 import { ManualRuntime, settled } from './manual-runtime.js';

@@ -13,11 +13,11 @@ import {
   range,
   remove,
   txn,
-} from '../../src/store/operations.js';
-import type { GetResult, StoreEvent } from '../../src/store/results.js';
+} from '../../src/store/model/operations.js';
+import type { GetResult, StoreEvent } from '../../src/store/model/results.js';
 import { Store } from '../../src/store/store.js';
 import type { Transport } from '../../src/store/transport.js';
-import type { WatchNotice, WatchOptions } from '../../src/store/watch-notices.js';
+import type { WatchNotice, WatchOptions } from '../../src/store/watch/watch-notices.js';
 
 /** A store that runs, and ways to it. */
 export interface Backend extends AsyncDisposable {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Endpoints, endpointText } from '../../src/store/endpoints.js';
+import { Endpoints, endpointText } from '../../src/store/request/endpoints.js';
 import { ManualRuntime } from './manual-runtime.js';
 
 describe('endpoints', () => {

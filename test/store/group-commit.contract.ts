@@ -16,8 +16,8 @@ import {
   remove,
   txn,
   type TxnOp,
-} from '../../src/store/operations.js';
-import type { Answer, KeyValue, OpResult, TxnResult } from '../../src/store/results.js';
+} from '../../src/store/model/operations.js';
+import type { Answer, KeyValue, OpResult, TxnResult } from '../../src/store/model/results.js';
 import { Store } from '../../src/store/store.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 import type { Backend } from './contract.js';

@@ -10,8 +10,8 @@ import {
   remove,
   txn,
   type TxnOp,
-} from '../../src/store/operations.js';
-import type { Answer, TxnResult } from '../../src/store/results.js';
+} from '../../src/store/model/operations.js';
+import type { Answer, TxnResult } from '../../src/store/model/results.js';
 import { type CommitOptions, Store } from '../../src/store/store.js';
 import { TransportError } from '../../src/store/transport.js';
 import { ManualRuntime, settled } from './manual-runtime.js';

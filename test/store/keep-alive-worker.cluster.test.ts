@@ -14,7 +14,7 @@ const program = `
   const load = (file) => import(new URL(file, workerData.dist).href);
   void (async () => {
     const [{ systemRuntime: runtime }, { EtcdTransport }, { Endpoints }, { HighWater }, { KeepAlive }] = await Promise.all(
-      ['base/runtime.js', 'etcd/transport.js', 'store/endpoints.js', 'store/high-water.js', 'store/keep-alive.js'].map(load),
+      ['base/runtime.js', 'etcd/transport.js', 'store/request/endpoints.js', 'store/request/high-water.js', 'store/lease/keep-alive.js'].map(load),
     );
     const { endpoint, ttlMs, renewals } = workerData;
     const transport = new EtcdTransport({ endpoints: [endpoint], runtime, dialTimeoutMs: 5_000 });

@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { AlreadyExistsError, ClosedError, type ConclaveError } from '../../src/base/errors.js';
-import { Endpoints } from '../../src/store/endpoints.js';
-import { HighWater } from '../../src/store/high-water.js';
-import { KeepAlive, type KeptLease, type Renewal } from '../../src/store/keep-alive.js';
+import { Endpoints } from '../../src/store/request/endpoints.js';
+import { HighWater } from '../../src/store/request/high-water.js';
+import { KeepAlive, type KeptLease, type Renewal } from '../../src/store/lease/keep-alive.js';
 import { TransportError } from '../../src/store/transport.js';
 import { ManualRuntime } from './manual-runtime.js';
 import { header, type KeepAliveStream, ScriptedTransport } from './scripted-transport.js';

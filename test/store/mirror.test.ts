@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { toText } from '../../src/base/bytes.js';
 import { AuthError, type KeyValue } from '../../src/index.js';
 import { sleep } from '../../src/base/runtime.js';
-import { mirror, type MirrorOptions, type RangeState } from '../../src/store/mirror.js';
-import { put } from '../../src/store/operations.js';
+import { mirror, type MirrorOptions, type RangeState } from '../../src/store/read/mirror.js';
+import { put } from '../../src/store/model/operations.js';
 import type { Store } from '../../src/store/store.js';
 import { World } from '../../src/testing/index.js';
 

@@ -14,7 +14,7 @@ import {
   remove,
   toRange,
   txn,
-} from '../../src/store/operations.js';
+} from '../../src/store/model/operations.js';
 import { errorMatching } from '../support/error-matching.js';
 
 const bytes = (...values: number[]): Uint8Array => new Uint8Array(values);

@@ -2,7 +2,7 @@ import { cpSync, rmSync } from 'node:fs';
 import { createConnection, createServer, type Server } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { connect, isConclaveError, prefix } from '../../src/index.js';
-import { throughTheLog } from '../../src/store/proof.js';
+import { throughTheLog } from '../../src/store/request/proof.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { etcdVersions, nameOf, skipWithout } from '../support/rig/etcd-version.js';
 import { guardMs, patience } from '../support/rig/patience.js';

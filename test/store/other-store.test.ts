@@ -4,7 +4,7 @@ import { toText } from '../../src/base/bytes.js';
 import { Conclave } from '../../src/conclave.js';
 import { Engine } from '../../src/memory/engine.js';
 import { MemoryTransport } from '../../src/memory/transport.js';
-import { prefix, put } from '../../src/store/operations.js';
+import { prefix, put } from '../../src/store/model/operations.js';
 import type { Calls, Method, Transport } from '../../src/store/transport.js';
 import { ManualRuntime } from './manual-runtime.js';
 

@@ -7,7 +7,7 @@ import {
   type RequestOutcome,
   outcomeOf,
   toConclaveError,
-} from '../../src/store/outcome.js';
+} from '../../src/store/request/outcome.js';
 import { TransportError, type TransportStatus } from '../../src/store/transport.js';
 
 type Row = readonly [

@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { retry, type RetryOptions, tryAgain } from '../../src/store/retry.js';
+import { retry, type RetryOptions, tryAgain } from '../../src/store/request/retry.js';
 import { ManualRuntime, settled } from './manual-runtime.js';
 
 const error = new Error('no');

@@ -1,5 +1,5 @@
 import { whenAborted } from '../../src/base/when-aborted.js';
-import type { Header, StoreEvent } from '../../src/store/results.js';
+import type { Header, StoreEvent } from '../../src/store/model/results.js';
 import {
   type Calls,
   type KeepAliveCommand,

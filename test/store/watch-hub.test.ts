@@ -1,12 +1,12 @@
 import { toText } from '../../src/base/bytes.js';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { AuthError, ClosedError, CompactedError, type ConclaveError } from '../../src/base/errors.js';
-import { Endpoints } from '../../src/store/endpoints.js';
-import { HighWater } from '../../src/store/high-water.js';
-import { toRange } from '../../src/store/operations.js';
-import type { StoreEvent } from '../../src/store/results.js';
-import type { Watch } from '../../src/store/watch.js';
-import { WatchHub } from '../../src/store/watch-hub.js';
+import { Endpoints } from '../../src/store/request/endpoints.js';
+import { HighWater } from '../../src/store/request/high-water.js';
+import { toRange } from '../../src/store/model/operations.js';
+import type { StoreEvent } from '../../src/store/model/results.js';
+import type { Watch } from '../../src/store/watch/watch.js';
+import { WatchHub } from '../../src/store/watch/watch-hub.js';
 import { TransportError, type WatchRequest } from '../../src/store/transport.js';
 import { ManualRuntime } from './manual-runtime.js';
 import { header, neverSent, put, ScriptedTransport, type WatchStream } from './scripted-transport.js';

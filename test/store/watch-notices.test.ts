@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ClosedError, CompactedError } from '../../src/base/errors.js';
 import { Store } from '../../src/store/store.js';
-import type { WatchNotice } from '../../src/store/watch-notices.js';
+import type { WatchNotice } from '../../src/store/watch/watch-notices.js';
 import { ManualRuntime, settled } from './manual-runtime.js';
 import { header, ScriptedTransport, type WatchStream } from './scripted-transport.js';
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { get, put } from '../../src/store/operations.js';
+import { get, put } from '../../src/store/model/operations.js';
 import { type Calls, type Method, TransportError } from '../../src/store/transport.js';
 import { type Peer, World } from '../../src/testing/index.js';
 

@@ -1,4 +1,4 @@
-import { prefix } from '../../src/store/operations.js';
+import { prefix } from '../../src/store/model/operations.js';
 import type {
   KeepAliveMessage,
   StreamListener,

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { get, put } from '../../src/store/operations.js';
+import { get, put } from '../../src/store/model/operations.js';
 import type { KeepAliveMessage, WatchMessage } from '../../src/store/transport.js';
 import { type Peer, World } from '../../src/testing/index.js';
 import { Inbox, keysSeen, ttlsSeen, watchOf } from './inbox.js';

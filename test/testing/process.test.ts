@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { put } from '../../src/store/operations.js';
+import { put } from '../../src/store/model/operations.js';
 import type { WatchMessage } from '../../src/store/transport.js';
 import { type Peer, World } from '../../src/testing/index.js';
 import { Inbox, keysSeen, watchOf } from './inbox.js';

@@ -28,8 +28,8 @@ import type {
   MemberStatus,
   Permission,
 } from '../../store/admin/admin-calls.js';
-import type { KeyRange } from '../../store/operations.js';
-import type { Header } from '../../store/results.js';
+import type { KeyRange } from '../../store/model/operations.js';
+import type { Header } from '../../store/model/results.js';
 import { toBuffer } from '../tls.js';
 import type { Service, UnaryMethod } from './grpc.js';
 

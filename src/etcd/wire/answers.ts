@@ -8,7 +8,7 @@ import type {
   RemoveResult,
   StoreEvent,
   TxnResult,
-} from '../../store/results.js';
+} from '../../store/model/results.js';
 import type { Calls, KeepAliveMessage, WatchMessage } from '../../store/transport.js';
 import { MalformedMessage, Reader } from './reader.js';
 

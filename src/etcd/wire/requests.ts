@@ -10,7 +10,7 @@ import type {
   SortOrder,
   SortTarget,
   TxnOp,
-} from '../../store/operations.js';
+} from '../../store/model/operations.js';
 import type { WatchCommand } from '../../store/transport.js';
 import type { Writer } from './writer.js';
 

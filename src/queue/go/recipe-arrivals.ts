@@ -1,9 +1,9 @@
 import { CompactedError, type ConclaveError } from '../../base/errors.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { raceSignal } from '../../base/wait.js';
-import type { KeyRange } from '../../store/operations.js';
+import type { KeyRange } from '../../store/model/operations.js';
 import type { Store } from '../../store/store.js';
-import type { Watch } from '../../store/watch.js';
+import type { Watch } from '../../store/watch/watch.js';
 
 /** How often to read again even if the watch is silent: some versions of etcd lose events (3.4.23 around compactions). */
 const recheckMs = 15_000;

@@ -1,10 +1,10 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError, OutcomeUnknownError } from '../../base/errors.js';
 import { Wait, type WaitOptions } from '../../base/wait.js';
-import { compare, type KeyRange, prefix, remove } from '../../store/operations.js';
-import { isSpaceExceeded } from '../../store/outcome.js';
-import type { KeyValue } from '../../store/results.js';
-import { retry } from '../../store/retry.js';
+import { compare, type KeyRange, prefix, remove } from '../../store/model/operations.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { retry } from '../../store/request/retry.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import type { Connection } from '../../hold/connection.js';
 import { type ExactlyOnceParts, commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';

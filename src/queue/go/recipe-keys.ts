@@ -1,4 +1,4 @@
-import { prefix, type KeyRange } from '../../store/operations.js';
+import { prefix, type KeyRange } from '../../store/model/operations.js';
 
 /**
  * The keys of Go's `recipes.Queue` and `recipes.PriorityQueue`. Programs in both languages share them: nothing here may

@@ -1,6 +1,6 @@
 import { equalBytes } from '../../base/bytes.js';
-import type { KeyRange } from '../../store/operations.js';
-import type { KeyValue } from '../../store/results.js';
+import type { KeyRange } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
 import type { Store } from '../../store/store.js';
 
 /** A queue of at least this many items is long: their order is remembered. */

@@ -1,7 +1,7 @@
 import { type Bytes, toBytes } from '../../base/bytes.js';
 import type { WaitOptions } from '../../base/wait.js';
 import type { Connection } from '../../hold/connection.js';
-import { compare, put } from '../../store/operations.js';
+import { compare, put } from '../../store/model/operations.js';
 import { RecipeItems } from './recipe-items.js';
 import { itemName, itemPrefix } from './recipe-keys.js';
 

@@ -1,8 +1,8 @@
 import { toText } from '../../base/bytes.js';
 import { decodeName } from '../../base/keys.js';
-import { compare, get, prefix, prefixEnd, range, remove, txn } from '../../store/operations.js';
-import { readTogether } from '../../store/read-together.js';
-import type { GetResult, KeyValue } from '../../store/results.js';
+import { compare, get, prefix, prefixEnd, range, remove, txn } from '../../store/model/operations.js';
+import { readTogether } from '../../store/read/read-together.js';
+import type { GetResult, KeyValue } from '../../store/model/results.js';
 import { WakeTimer } from './wake-timer.js';
 import type { QueueLayout } from '../layout.js';
 import { delayIn } from '../moves.js';

@@ -1,8 +1,8 @@
 import { isConclaveError } from '../../base/errors.js';
 import { toBytes, toText } from '../../base/bytes.js';
-import { compare, get, type Op, prefix, put } from '../../store/operations.js';
-import { readTogether } from '../../store/read-together.js';
-import type { KeyValue } from '../../store/results.js';
+import { compare, get, type Op, prefix, put } from '../../store/model/operations.js';
+import { readTogether } from '../../store/read/read-together.js';
+import type { KeyValue } from '../../store/model/results.js';
 import { isStillEmpty } from './is-still-empty.js';
 import { repeatWithTimer, type WakeTimer } from './wake-timer.js';
 import { type Calendar, calendarOf } from '../calendar.js';

@@ -1,7 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { decodeName } from '../../base/keys.js';
-import type { KeyValue, StoreEvent } from '../../store/results.js';
+import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { type HeldRecord, heldIn } from '../held.js';
 import type { IfFailed } from '../job.js';
 import { idIn } from '../lane.js';

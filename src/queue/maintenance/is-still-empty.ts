@@ -1,5 +1,5 @@
-import { get, prefix } from '../../store/operations.js';
-import { readTogether } from '../../store/read-together.js';
+import { get, prefix } from '../../store/model/operations.js';
+import { readTogether } from '../../store/read/read-together.js';
 import type { Store } from '../../store/store.js';
 
 /**

@@ -1,9 +1,9 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
-import { compare, get, put, prefix, range, remove, txn, type TxnOp } from '../../store/operations.js';
-import { readTogether } from '../../store/read-together.js';
-import type { KeyValue, StoreEvent } from '../../store/results.js';
-import { retry } from '../../store/retry.js';
+import { compare, get, put, prefix, range, remove, txn, type TxnOp } from '../../store/model/operations.js';
+import { readTogether } from '../../store/read/read-together.js';
+import type { KeyValue, StoreEvent } from '../../store/model/results.js';
+import { retry } from '../../store/request/retry.js';
 import { WakeTimer } from './wake-timer.js';
 import { bodyIn, encode, recordIn } from '../job.js';
 import { idIn } from '../lane.js';

@@ -1,6 +1,6 @@
 import { toText } from '../../base/bytes.js';
-import { compare, get, prefix, put, remove, txn } from '../../store/operations.js';
-import { readTogether } from '../../store/read-together.js';
+import { compare, get, prefix, put, remove, txn } from '../../store/model/operations.js';
+import { readTogether } from '../../store/read/read-together.js';
 import { encode, runIn } from '../job.js';
 import type { Move } from '../moves.js';
 import { Search, type WaitingJob } from '../search.js';

@@ -1,9 +1,9 @@
 import { isConclaveError } from '../../base/errors.js';
 import { encodeName } from '../../base/keys.js';
 import { sleep } from '../../base/runtime.js';
-import { compare, get, prefix, put, remove, txn, type TxnOp } from '../../store/operations.js';
-import { readTogether } from '../../store/read-together.js';
-import type { KeyValue, StoreEvent } from '../../store/results.js';
+import { compare, get, prefix, put, remove, txn, type TxnOp } from '../../store/model/operations.js';
+import { readTogether } from '../../store/read/read-together.js';
+import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { bodyIn, encode, freshRecord, type JobBody } from '../job.js';
 import { delayedRecord, type Move, toDead } from '../moves.js';
 import { splitForTransactions } from '../prepare-job.js';

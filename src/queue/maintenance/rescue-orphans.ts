@@ -1,8 +1,8 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
-import { compare, get, prefix, remove } from '../../store/operations.js';
-import { readTogether } from '../../store/read-together.js';
-import type { KeyValue, StoreEvent } from '../../store/results.js';
+import { compare, get, prefix, remove } from '../../store/model/operations.js';
+import { readTogether } from '../../store/read/read-together.js';
+import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { isStillEmpty } from './is-still-empty.js';
 import { repeatWithTimer, type WakeTimer } from './wake-timer.js';
 import { withError } from '../failed-attempt.js';

@@ -1,4 +1,4 @@
-import type { Compare, Op } from '../../store/operations.js';
+import type { Compare, Op } from '../../store/model/operations.js';
 import type { ProcessDelivery } from './process-handler.js';
 import type { PackedError } from './packed-error.js';
 import type { PackedJson } from './packed-json.js';

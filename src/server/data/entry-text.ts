@@ -1,7 +1,7 @@
 import type { JournalEntry } from '../../memory/journal.js';
 import type { KeyChange } from '../../memory/key-history.js';
-import { keyText } from '../../store/key-text.js';
-import type { KeyValue } from '../../store/results.js';
+import { keyText } from '../../store/model/key-text.js';
+import type { KeyValue } from '../../store/model/results.js';
 
 /** Key, value, create revision, mod revision, version, lease. Bytes as text with one character for each. */
 type PairText = readonly [string, string, number, number, number, string];

@@ -1,5 +1,5 @@
 import type { Engine } from '../../memory/engine.js';
-import type { Header } from '../../store/results.js';
+import type { Header } from '../../store/model/results.js';
 import { TransportError, type TransportStatus } from '../../store/transport.js';
 import { bool, list, Message, nested, text, uint64 } from '../message.js';
 import { type Rpc, unary } from '../rpc.js';

@@ -1,5 +1,5 @@
-import type { KeyRange } from '../../store/operations.js';
-import type { Header, KeyValue } from '../../store/results.js';
+import type { KeyRange } from '../../store/model/operations.js';
+import type { Header, KeyValue } from '../../store/model/results.js';
 import { type Field, int64, bytes, Message, nested, translated, uint64 } from '../message.js';
 
 /**

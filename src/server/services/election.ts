@@ -1,8 +1,8 @@
 import { compareBytes } from '../../base/bytes.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import type { Engine } from '../../memory/engine.js';
-import { compare, get, type Op, put, remove, txn } from '../../store/operations.js';
-import type { Answer, Header, KeyValue } from '../../store/results.js';
+import { compare, get, type Op, put, remove, txn } from '../../store/model/operations.js';
+import type { Answer, Header, KeyValue } from '../../store/model/results.js';
 import { TransportError } from '../../store/transport.js';
 import { bytes, int64, Message, nested, type ValuesOf } from '../message.js';
 import { type Caller, type Rpc, stream, unary } from '../rpc.js';

@@ -1,6 +1,6 @@
 import type { Engine } from '../../memory/engine.js';
 import { refusal } from '../../memory/refusal.js';
-import type { Compare, GetOp, Op, PutOp, RemoveOp, TxnOp } from '../../store/operations.js';
+import type { Compare, GetOp, Op, PutOp, RemoveOp, TxnOp } from '../../store/model/operations.js';
 import type {
   Answer,
   GetResult,
@@ -9,7 +9,7 @@ import type {
   PutResult,
   RemoveResult,
   TxnResult,
-} from '../../store/results.js';
+} from '../../store/model/results.js';
 import {
   bool,
   bytes,

@@ -1,5 +1,5 @@
 import type { Engine } from '../../memory/engine.js';
-import { get, remove } from '../../store/operations.js';
+import { get, remove } from '../../store/model/operations.js';
 import { TransportError } from '../../store/transport.js';
 import { bytes, int64, Message } from '../message.js';
 import { type Rpc, unary } from '../rpc.js';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Engine } from '../../memory/engine.js';
-import { fromKey, get } from '../../store/operations.js';
-import type { Header } from '../../store/results.js';
+import { fromKey, get } from '../../store/model/operations.js';
+import type { Header } from '../../store/model/results.js';
 import { TransportError } from '../../store/transport.js';
 import { bool, int64, integer, list, Message, nested, type SaidOf, text, uint64, word } from '../message.js';
 import { type Rpc, unary } from '../rpc.js';

@@ -1,7 +1,7 @@
 import { whenAborted } from '../../base/when-aborted.js';
 import type { Engine } from '../../memory/engine.js';
-import { compare, get, type KeyRange, prefix, put, txn } from '../../store/operations.js';
-import type { Header, KeyValue } from '../../store/results.js';
+import { compare, get, type KeyRange, prefix, put, txn } from '../../store/model/operations.js';
+import type { Header, KeyValue } from '../../store/model/results.js';
 import { TransportError } from '../../store/transport.js';
 
 /** As Go's `concurrency` has it: who comes first below a prefix has the lock, or leads. */

@@ -1,7 +1,7 @@
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import type { Engine } from '../../memory/engine.js';
-import type { StoreEvent } from '../../store/results.js';
+import type { StoreEvent } from '../../store/model/results.js';
 import type { WatchMessage } from '../../store/transport.js';
 import {
   bool,

@@ -1,7 +1,7 @@
 import { UnsupportedError } from '../../base/errors.js';
 import { checkOptions } from '../../base/wait.js';
-import type { Caller, CallOptions } from '../caller.js';
-import type { Endpoints } from '../endpoints.js';
+import type { Caller, CallOptions } from '../request/caller.js';
+import type { Endpoints } from '../request/endpoints.js';
 import type { AdminTransport } from '../transport.js';
 import type { AdminCalls, AdminMethod, MemberStatus } from './admin-calls.js';
 

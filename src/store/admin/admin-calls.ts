@@ -1,5 +1,5 @@
-import type { KeyRange } from '../operations.js';
-import type { Header } from '../results.js';
+import type { KeyRange } from '../model/operations.js';
+import type { Header } from '../model/results.js';
 
 /** A member of the cluster. */
 export interface ClusterMember {

@@ -1,5 +1,5 @@
-import type { CallOptions } from '../caller.js';
-import { type RangeLike, toRange } from '../operations.js';
+import type { CallOptions } from '../request/caller.js';
+import { type RangeLike, toRange } from '../model/operations.js';
 import type { AdminCaller } from './admin-caller.js';
 import type { Access, Done, Permission } from './admin-calls.js';
 

@@ -1,5 +1,5 @@
-import type { CallOptions } from '../caller.js';
-import type { Endpoints } from '../endpoints.js';
+import type { CallOptions } from '../request/caller.js';
+import type { Endpoints } from '../request/endpoints.js';
 import type { AdminTransport } from '../transport.js';
 import type { AdminCaller } from './admin-caller.js';
 import type { ClusterMember, MembersResult } from './admin-calls.js';

@@ -1,7 +1,7 @@
 import type { Runtime } from '../../base/runtime.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
-import type { CallOptions } from '../caller.js';
-import type { Endpoints } from '../endpoints.js';
+import type { CallOptions } from '../request/caller.js';
+import type { Endpoints } from '../request/endpoints.js';
 import type { AdminCaller } from './admin-caller.js';
 import type { ClusterMember, MembersResult, MemberStatus } from './admin-calls.js';
 import { type SyncedEndpoints, syncEndpoints } from './cluster-sync.js';

@@ -1,10 +1,10 @@
 import { isConclaveError, UnavailableError } from '../../base/errors.js';
 import { type Runtime, sleep } from '../../base/runtime.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
-import type { CallOptions } from '../caller.js';
-import type { Endpoints } from '../endpoints.js';
-import { revisionOption } from '../operations.js';
-import type { Header } from '../results.js';
+import type { CallOptions } from '../request/caller.js';
+import type { Endpoints } from '../request/endpoints.js';
+import { revisionOption } from '../model/operations.js';
+import type { Header } from '../model/results.js';
 import type { AdminCaller, MemberOptions } from './admin-caller.js';
 import type { Alarm, MemberStatus, StoreHash } from './admin-calls.js';
 import { checkMemberId } from './cluster.js';

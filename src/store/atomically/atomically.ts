@@ -3,7 +3,7 @@ import { checkWholeNumber } from '../../base/numbers.js';
 import { checkOptions, raceSignal, Wait, type WaitOptions } from '../../base/wait.js';
 import type { ChangeSet } from './change-set.js';
 import { commit, type Committed } from './commit.js';
-import { retry } from '../retry.js';
+import { retry } from '../request/retry.js';
 import { SnapshotReader } from './snapshot-reader.js';
 import { Staged, type Transaction } from './staged.js';
 import type { Store } from '../store.js';

@@ -7,8 +7,8 @@ import {
   type KeyRange,
   type PutOp,
   type RemoveOp,
-} from '../operations.js';
-import type { KeyValue, OpResult } from '../results.js';
+} from '../model/operations.js';
+import type { KeyValue, OpResult } from '../model/results.js';
 
 /** A key as it was at the revision of the snapshot. */
 export interface KnownKey {

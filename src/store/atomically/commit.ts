@@ -7,10 +7,10 @@ import {
   conflictReads,
   unchangedCompares,
 } from './change-set.js';
-import { compare, get, put, txn } from '../operations.js';
-import { isSpaceExceeded } from '../outcome.js';
-import type { KeyValue, OpResult } from '../results.js';
-import { retry } from '../retry.js';
+import { compare, get, put, txn } from '../model/operations.js';
+import { isSpaceExceeded } from '../request/outcome.js';
+import type { KeyValue, OpResult } from '../model/results.js';
+import { retry } from '../request/retry.js';
 import type { Store } from '../store.js';
 
 /** undefined if the change was made; otherwise the keys that others have changed: then it was not made, and never will be. */

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../../base/errors.js';
-import { get, type KeyRange } from '../operations.js';
-import { readTogether } from '../read-together.js';
-import type { GetResult } from '../results.js';
+import { get, type KeyRange } from '../model/operations.js';
+import { readTogether } from '../read/read-together.js';
+import type { GetResult } from '../model/results.js';
 import type { Store } from '../store.js';
 
 /** What one transaction carries. */

@@ -1,7 +1,7 @@
 import { type Bytes, toBytes, toText } from '../../base/bytes.js';
 import { ClosedError } from '../../base/errors.js';
 import type { ChangeSet, KnownKey } from './change-set.js';
-import { contains, keyText, spanOf } from '../key-text.js';
+import { contains, keyText, spanOf } from '../model/key-text.js';
 import {
   type KeyRange,
   put,
@@ -10,8 +10,8 @@ import {
   remove,
   type RemoveOp,
   toRange,
-} from '../operations.js';
-import type { KeyValue } from '../results.js';
+} from '../model/operations.js';
+import type { KeyValue } from '../model/results.js';
 import type { SnapshotReader } from './snapshot-reader.js';
 
 /** A key and its value, as a transaction sees them. */

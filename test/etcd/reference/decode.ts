@@ -19,7 +19,7 @@ import type {
   RemoveResult,
   StoreEvent,
   TxnResult,
-} from '../../../src/store/results.js';
+} from '../../../src/store/model/results.js';
 import type { WatchMessage } from '../../../src/store/transport.js';
 
 /** What etcd3 parsed (64-bit numbers as decimal text, bytes as Buffers) as results of the store. */

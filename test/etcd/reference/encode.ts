@@ -19,7 +19,7 @@ import type {
   SortOrder,
   SortTarget,
   TxnOp,
-} from '../../../src/store/operations.js';
+} from '../../../src/store/model/operations.js';
 import type { WatchCommand } from '../../../src/store/transport.js';
 
 /** Operations as the objects that etcd3's definitions of protobuf expect: what the codec is compared with. */

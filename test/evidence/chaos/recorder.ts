@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { systemRuntime } from '../../../src/base/runtime.js';
 import { EtcdTransport } from '../../../src/etcd/transport.js';
 import { Conclave, CompactedError, prefix } from '../../../src/index.js';
-import type { StoreEvent } from '../../../src/store/results.js';
+import type { StoreEvent } from '../../../src/store/model/results.js';
 import { type Change, changeOf } from '../history/record.js';
 import { monotonicMs } from './client/paper.js';
 

@@ -1,5 +1,5 @@
 import { toText } from '../../../src/base/bytes.js';
-import type { StoreEvent } from '../../../src/store/results.js';
+import type { StoreEvent } from '../../../src/store/model/results.js';
 
 /**
  * What a run leaves: what its clients called and were told (`Entry`), and everything that the store went through

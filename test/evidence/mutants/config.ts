@@ -3,7 +3,7 @@ import type { Mutant } from './mutant.js';
 export const configMutants: readonly Mutant[] = [
   {
     name: 'config: the latest is left out',
-    file: 'src/store/pipe.ts',
+    file: 'src/base/pipe.ts',
     find: 'if (this.#items.length > this.#limit) this.#items.shift();',
     replace: 'if (this.#items.length > this.#limit) this.#items.pop();',
     test: 'config-8',

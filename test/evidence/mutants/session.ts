@@ -250,7 +250,7 @@ export const sessionMutants: readonly Mutant[] = [
     find: 'this.#kept.stop();\n    this.#monitor.stop();\n    this.#deadlineTimer?.cancel();',
     replace: 'this.#monitor.stop();\n    this.#deadlineTimer?.cancel();',
     also: {
-      file: 'src/store/keep-alive.ts',
+      file: 'src/store/lease/keep-alive.ts',
       find: 'if (!lease.listener.mayRenew())',
       replace: 'if (lease.ttlMs < 0)',
     },
@@ -279,7 +279,7 @@ export const sessionMutants: readonly Mutant[] = [
   },
   {
     name: 'permits pass the quota of the store',
-    file: 'src/store/group-commit.ts',
+    file: 'src/store/request/group-commit.ts',
     find: 'const hidden = hiddenPut(op);',
     replace: 'const hidden = undefined;',
     test: 'lock-123',

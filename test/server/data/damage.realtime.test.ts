@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { ConflictError } from '../../../src/base/errors.js';
 import { Engine } from '../../../src/memory/engine.js';
 import { readData } from '../../../src/server/data/read-data.js';
-import { put, remove } from '../../../src/store/operations.js';
+import { put, remove } from '../../../src/store/model/operations.js';
 import { ManualRuntime } from '../../support/fixtures/manual-runtime.js';
 import { errorMatching } from '../../support/error-matching.js';
 import { Files, stateOf } from './files.js';

@@ -2,7 +2,7 @@ import * as fs from 'node:fs';
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { UnavailableError } from '../../../src/base/errors.js';
-import { put, remove } from '../../../src/store/operations.js';
+import { put, remove } from '../../../src/store/model/operations.js';
 import { refusalOf } from '../../memory/support.js';
 import { errorMatching } from '../../support/error-matching.js';
 import { Files, stateOf } from './files.js';

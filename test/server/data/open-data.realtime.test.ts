@@ -5,7 +5,7 @@ import { ConflictError, UnavailableError } from '../../../src/base/errors.js';
 import { systemRuntime } from '../../../src/base/runtime.js';
 import { openData } from '../../../src/server/data/open-data.js';
 import { toText } from '../../../src/base/bytes.js';
-import { get, prefix, put } from '../../../src/store/operations.js';
+import { get, prefix, put } from '../../../src/store/model/operations.js';
 import { errorMatching } from '../../support/error-matching.js';
 import { Files } from './files.js';
 

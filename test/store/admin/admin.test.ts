@@ -5,7 +5,7 @@ import { whenAborted } from '../../../src/base/when-aborted.js';
 import { Engine } from '../../../src/memory/engine.js';
 import { MemoryTransport } from '../../../src/memory/transport.js';
 import type { Access, AdminMethod, ClusterMember } from '../../../src/store/admin/admin-calls.js';
-import { prefix } from '../../../src/store/operations.js';
+import { prefix } from '../../../src/store/model/operations.js';
 import { Store } from '../../../src/store/store.js';
 import { type AdminTransport, TransportError } from '../../../src/store/transport.js';
 import { ManualRuntime, settled } from '../manual-runtime.js';

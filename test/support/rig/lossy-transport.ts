@@ -1,4 +1,4 @@
-import type { TxnOp } from '../../../src/store/operations.js';
+import type { TxnOp } from '../../../src/store/model/operations.js';
 import type { Random } from '../../../src/testing/random.js';
 import {
   type Calls,

@@ -2,7 +2,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { Cancellation } from '../../../base/cancellation.js';
 import { HoldLostError } from '../../../base/errors.js';
 import { systemRuntime } from '../../../base/runtime.js';
-import type { Compare } from '../../../store/operations.js';
+import type { Compare } from '../../../store/model/operations.js';
 import type { Channel } from '../channel.js';
 import { packError } from '../packed-error.js';
 import { type PackedJson, packJson } from '../packed-json.js';

@@ -2,7 +2,7 @@ import { toText } from '../../../../src/base/bytes.js';
 import { systemRuntime } from '../../../../src/base/runtime.js';
 import { EtcdTransport } from '../../../../src/etcd/transport.js';
 import { Conclave, type Delivery } from '../../../../src/index.js';
-import type { Op, TxnOp } from '../../../../src/store/operations.js';
+import type { Op, TxnOp } from '../../../../src/store/model/operations.js';
 import { Random } from '../../../../src/testing/random.js';
 import { livesOf, livesRightBelow } from '../../history/lives.js';
 import { LossyTransport } from '../../../support/rig/lossy-transport.js';

@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { Pipe } from '../../src/store/pipe.js';
+import { Pipe } from '../../src/base/pipe.js';
 
 interface Item {
   readonly n: number;

@@ -1,6 +1,6 @@
-import type { ConclaveError } from '../base/errors.js';
-import type { StoreEvent } from './results.js';
-import type { WatchRequest } from './transport.js';
+import type { ConclaveError } from '../../base/errors.js';
+import type { StoreEvent } from '../model/results.js';
+import type { WatchRequest } from '../transport.js';
 
 /** What to watch. */
 export type WatchSpec = Omit<WatchRequest, 'kind' | 'watchId'>;

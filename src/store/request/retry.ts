@@ -1,6 +1,6 @@
 import pRetry from 'p-retry';
-import type { Signal } from '../base/cancellation.js';
-import { type Runtime, sleep } from '../base/runtime.js';
+import type { Signal } from '../../base/cancellation.js';
+import { type Runtime, sleep } from '../../base/runtime.js';
 
 export interface RetryOptions {
   /** Whether to try again after this error; it may throw a better one. Not asked about `tryAgain`. @default never */

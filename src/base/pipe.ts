@@ -1,4 +1,4 @@
-import { whenAborted } from '../base/when-aborted.js';
+import { whenAborted } from './when-aborted.js';
 
 /**
  * From callbacks to an async iterable, for one reader. Ends by throwing what `fail` was given, after everything pushed

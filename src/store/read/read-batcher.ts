@@ -1,9 +1,9 @@
-import { isConclaveError } from '../base/errors.js';
-import type { Runtime } from '../base/runtime.js';
-import type { GetOp } from './operations.js';
+import { isConclaveError } from '../../base/errors.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { GetOp } from '../model/operations.js';
 import { readTogether } from './read-together.js';
-import type { GetResult } from './results.js';
-import type { Store } from './store.js';
+import type { GetResult } from '../model/results.js';
+import type { Store } from '../store.js';
 
 /** The server takes 128 operations in a transaction. */
 const maxReads = 120;

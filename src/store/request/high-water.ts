@@ -1,6 +1,6 @@
-import { report } from '../base/diagnostics.js';
+import { report } from '../../base/diagnostics.js';
 import type { Proof } from './proof.js';
-import type { Header } from './results.js';
+import type { Header } from '../model/results.js';
 
 /** How far a store had come when it answered. */
 export type Mark = Pick<Header, 'revision' | 'raftTerm'>;

@@ -10,8 +10,8 @@ import {
   ResourceExhaustedError,
   UnavailableError,
   UnsupportedError,
-} from '../base/errors.js';
-import type { TransportError, TransportStatus } from './transport.js';
+} from '../../base/errors.js';
+import type { TransportError, TransportStatus } from '../transport.js';
 
 /**
  * What a failure means for the request.

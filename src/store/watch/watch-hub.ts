@@ -1,14 +1,14 @@
-import { toText } from '../base/bytes.js';
-import { report } from '../base/diagnostics.js';
-import { AuthError, ClosedError, CompactedError, type ConclaveError } from '../base/errors.js';
-import type { Runtime, Timer } from '../base/runtime.js';
-import type { StoreContext } from './context.js';
-import type { Endpoints } from './endpoints.js';
-import { outcomeOf, toConclaveError } from './outcome.js';
-import { backOffMs } from './retry.js';
+import { toText } from '../../base/bytes.js';
+import { report } from '../../base/diagnostics.js';
+import { AuthError, ClosedError, CompactedError, type ConclaveError } from '../../base/errors.js';
+import type { Runtime, Timer } from '../../base/runtime.js';
+import type { StoreContext } from '../request/context.js';
+import type { Endpoints } from '../request/endpoints.js';
+import { outcomeOf, toConclaveError } from '../request/outcome.js';
+import { backOffMs } from '../request/retry.js';
 import { WatchLink } from './watch-link.js';
 import { Watch, type WatchListener, type WatchSpec } from './watch.js';
-import { type Transport, TransportError, type WatchMessage, type WatchRequest } from './transport.js';
+import { type Transport, TransportError, type WatchMessage, type WatchRequest } from '../transport.js';
 
 /** In a message about no watch, or about one that was never created. */
 const noWatchId = -1n;

@@ -1,7 +1,7 @@
-import type { CallOptions } from './caller.js';
-import type { GetOp } from './operations.js';
-import type { GetResult } from './results.js';
-import type { Store } from './store.js';
+import type { CallOptions } from '../request/caller.js';
+import type { GetOp } from '../model/operations.js';
+import type { GetResult } from '../model/results.js';
+import type { Store } from '../store.js';
 
 /** Reads, all at one revision: one linearizable transaction. */
 export async function readTogether<const Ops extends readonly GetOp[]>(

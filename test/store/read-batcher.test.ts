@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { get, type TxnOp } from '../../src/store/operations.js';
-import { ReadsOfATurn } from '../../src/store/reads-of-a-turn.js';
+import { get, type TxnOp } from '../../src/store/model/operations.js';
+import { ReadsOfATurn } from '../../src/store/read/read-batcher.js';
 import { Store } from '../../src/store/store.js';
 import { ManualRuntime, settled } from './manual-runtime.js';
 import { ScriptedTransport } from './scripted-transport.js';

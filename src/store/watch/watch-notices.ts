@@ -1,8 +1,8 @@
-import { checkOptions } from '../base/wait.js';
-import type { RangeLike } from './operations.js';
-import { revisionOption, toRange } from './operations.js';
-import { Pipe } from './pipe.js';
-import type { StoreEvent } from './results.js';
+import { checkOptions } from '../../base/wait.js';
+import type { RangeLike } from '../model/operations.js';
+import { revisionOption, toRange } from '../model/operations.js';
+import { Pipe } from '../../base/pipe.js';
+import type { StoreEvent } from '../model/results.js';
 import type { Watch } from './watch.js';
 import type { WatchHub } from './watch-hub.js';
 

@@ -1,11 +1,11 @@
-import { isConclaveError } from '../base/errors.js';
-import { sleep } from '../base/runtime.js';
-import { whenAborted } from '../base/when-aborted.js';
-import { type KeyText, keyText } from './key-text.js';
-import type { RangeLike } from './operations.js';
-import type { KeyValue, StoreEvent } from './results.js';
-import { retry } from './retry.js';
-import type { Store } from './store.js';
+import { isConclaveError } from '../../base/errors.js';
+import { sleep } from '../../base/runtime.js';
+import { whenAborted } from '../../base/when-aborted.js';
+import { type KeyText, keyText } from '../model/key-text.js';
+import type { RangeLike } from '../model/operations.js';
+import type { KeyValue, StoreEvent } from '../model/results.js';
+import { retry } from '../request/retry.js';
+import type { Store } from '../store.js';
 
 /** How often a range is read beside its watch: some versions of etcd lose events (3.4.23 at compactions). */
 const readEveryMs = 15_000;

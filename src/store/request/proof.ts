@@ -1,5 +1,5 @@
-import { type GetOp, type Op, txn, type TxnOp } from './operations.js';
-import type { Calls, Method } from './transport.js';
+import { type GetOp, type Op, txn, type TxnOp } from '../model/operations.js';
+import type { Calls, Method } from '../transport.js';
 
 /**
  * What an answer proves about the store.

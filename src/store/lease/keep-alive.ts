@@ -1,18 +1,18 @@
-import { AlreadyExistsError, ClosedError, type ConclaveError } from '../base/errors.js';
-import { report } from '../base/diagnostics.js';
-import type { Runtime, Timer, TimerOptions } from '../base/runtime.js';
-import type { StoreContext } from './context.js';
-import type { Endpoints } from './endpoints.js';
-import type { HighWater } from './high-water.js';
-import { toConclaveError } from './outcome.js';
-import { backOffMs } from './retry.js';
+import { AlreadyExistsError, ClosedError, type ConclaveError } from '../../base/errors.js';
+import { report } from '../../base/diagnostics.js';
+import type { Runtime, Timer, TimerOptions } from '../../base/runtime.js';
+import type { StoreContext } from '../request/context.js';
+import type { Endpoints } from '../request/endpoints.js';
+import type { HighWater } from '../request/high-water.js';
+import { toConclaveError } from '../request/outcome.js';
+import { backOffMs } from '../request/retry.js';
 import {
   type KeepAliveCommand,
   type KeepAliveMessage,
   type Stream,
   type Transport,
   TransportError,
-} from './transport.js';
+} from '../transport.js';
 
 /** An answered renewal. What it proves counts from when it was SENT: the store's clock for the lease started no earlier. */
 export interface Renewal {

@@ -1,5 +1,5 @@
-import { type Bytes, toBytes } from '../base/bytes.js';
-import { checkInt64, checkWholeNumber } from '../base/numbers.js';
+import { type Bytes, toBytes } from '../../base/bytes.js';
+import { checkInt64, checkWholeNumber } from '../../base/numbers.js';
 
 /**
  * The operations of the store as values: build them, keep them, send them with `store.do` or inside `store.txn`.

@@ -1,4 +1,4 @@
-import type { Runtime } from '../base/runtime.js';
+import type { Runtime } from '../../base/runtime.js';
 import { backOffMs } from './retry.js';
 
 /** How long an endpoint is avoided after its first failure; doubles with each further one in a row. */

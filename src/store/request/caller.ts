@@ -1,21 +1,21 @@
-import { toText } from '../base/bytes.js';
-import { Cancellation } from '../base/cancellation.js';
-import { report } from '../base/diagnostics.js';
-import { ClosedError, UnavailableError } from '../base/errors.js';
-import { LinkedList } from '../base/linked-list.js';
-import type { Runtime, Timer } from '../base/runtime.js';
-import { checkTimeout } from '../base/wait.js';
-import { whenAborted } from '../base/when-aborted.js';
+import { toText } from '../../base/bytes.js';
+import { Cancellation } from '../../base/cancellation.js';
+import { report } from '../../base/diagnostics.js';
+import { ClosedError, UnavailableError } from '../../base/errors.js';
+import { LinkedList } from '../../base/linked-list.js';
+import type { Runtime, Timer } from '../../base/runtime.js';
+import { checkTimeout } from '../../base/wait.js';
+import { whenAborted } from '../../base/when-aborted.js';
 import type { StoreContext } from './context.js';
 import type { Endpoints } from './endpoints.js';
 import type { HighWater } from './high-water.js';
 import { blamesEndpoint, isSpaceExceeded, outcomeOf, toConclaveError } from './outcome.js';
-import type { TxnOp } from './operations.js';
+import type { TxnOp } from '../model/operations.js';
 import { type Proof, proofOf, throughTheLog } from './proof.js';
-import type { Header } from './results.js';
+import type { Header } from '../model/results.js';
 import { retry, type RetryOptions } from './retry.js';
 import { timerWithoutStalls } from './stall-timer.js';
-import { type Calls, type Method, type Transport, TransportError, type UnaryOptions } from './transport.js';
+import { type Calls, type Method, type Transport, TransportError, type UnaryOptions } from '../transport.js';
 
 export interface CallOptions {
   /** Rejects the call with the signal's reason; a mutation under way may still be applied. */

@@ -1,8 +1,8 @@
-import type { Runtime, Timer } from '../base/runtime.js';
-import type { StoreContext } from './context.js';
-import { hasMend } from './etcd-version.js';
-import type { Header } from './results.js';
-import type { Stream, WatchCommand, WatchMessage, WatchRequest } from './transport.js';
+import type { Runtime, Timer } from '../../base/runtime.js';
+import type { StoreContext } from '../request/context.js';
+import { hasMend } from '../request/etcd-version.js';
+import type { Header } from '../model/results.js';
+import type { Stream, WatchCommand, WatchMessage, WatchRequest } from '../transport.js';
 import type { Watch } from './watch.js';
 
 /** In the refusal of a creation. */

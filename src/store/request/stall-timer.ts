@@ -1,4 +1,4 @@
-import type { Clock, Runtime, Timer } from '../base/runtime.js';
+import type { Clock, Runtime, Timer } from '../../base/runtime.js';
 
 /** So much of each stall counts, at the most: time runs out also in a process that does nothing but compute. */
 const stepMs = 100;

@@ -4,14 +4,14 @@ import {
   NotFoundError,
   UnavailableError,
   WaitTimeoutError,
-} from '../base/errors.js';
-import { checkInt64, checkNumber, checkWholeNumber } from '../base/numbers.js';
-import type { Runtime } from '../base/runtime.js';
-import { checkOptions, Wait } from '../base/wait.js';
-import type { Caller, CallOptions } from './caller.js';
+} from '../../base/errors.js';
+import { checkInt64, checkNumber, checkWholeNumber } from '../../base/numbers.js';
+import type { Runtime } from '../../base/runtime.js';
+import { checkOptions, Wait } from '../../base/wait.js';
+import type { Caller, CallOptions } from '../request/caller.js';
 import type { GrantedLease, KeepAlive, KeepAliveListener, KeptLease, Renewal } from './keep-alive.js';
-import { Pipe } from './pipe.js';
-import type { Header } from './results.js';
+import { Pipe } from '../../base/pipe.js';
+import type { Header } from '../model/results.js';
 
 export interface GrantOptions {
   /** Whole seconds; the server raises it to its minimum (2 by default) and says so in the answer. */

@@ -1,5 +1,5 @@
-import { type KeyText, type Span, spanOf } from './key-text.js';
-import type { KeyRange, Op, TxnOp } from './operations.js';
+import { type KeyText, type Span, spanOf } from '../model/key-text.js';
+import type { KeyRange, Op, TxnOp } from '../model/operations.js';
 
 /** Keys and ranges of keys: in order, and none of them overlaps another. A commit of many is compared with each that may join it. */
 class KeySet {

@@ -1,13 +1,13 @@
-import { Cancellation } from '../base/cancellation.js';
-import { type Link, LinkedList } from '../base/linked-list.js';
-import type { Runtime, Timer } from '../base/runtime.js';
-import { whenAborted } from '../base/when-aborted.js';
+import { Cancellation } from '../../base/cancellation.js';
+import { type Link, LinkedList } from '../../base/linked-list.js';
+import type { Runtime, Timer } from '../../base/runtime.js';
+import { whenAborted } from '../../base/when-aborted.js';
 import { hasMend } from './etcd-version.js';
 import { Footprint } from './footprint.js';
-import { type KeyRange, type Op, put, type PutOp, txn, type TxnOp } from './operations.js';
+import { type KeyRange, type Op, put, type PutOp, txn, type TxnOp } from '../model/operations.js';
 import { isSpaceExceeded, outcomeOf } from './outcome.js';
-import type { Answer, TxnResult } from './results.js';
-import { type Transport, TransportError, type UnaryOptions } from './transport.js';
+import type { Answer, TxnResult } from '../model/results.js';
+import { type Transport, TransportError, type UnaryOptions } from '../transport.js';
 
 /** What no other transaction of the same commit may read or write: lines, for example. */
 export type Apart = readonly { readonly range: KeyRange }[];
