@@ -1,12 +1,12 @@
 import type { Conclave } from '../index.js';
-import { type Arguments, parseArguments, type Syntax } from './arguments.js';
-import { withConclave, withEnvironment } from './connection.js';
+import { type Arguments, parseArguments, type Syntax } from './args/arguments.js';
+import { withConclave, withEnvironment } from './args/connection.js';
 import { exitStatus, type StatusByCode } from './failure.js';
-import type { Description } from './help.js';
-import type { Options } from './option.js';
-import { printJson, printLine, warn } from './printing.js';
+import type { Description } from './args/help.js';
+import type { Options } from './args/option.js';
+import { printJson, printLine, warn } from './io/printing.js';
 import type { Signals } from './signals.js';
-import { whereabouts } from './whereabouts.js';
+import { whereabouts } from './hints/other-namespaces.js';
 
 /** How a command speaks with its caller. */
 export interface Context {

@@ -1,36 +1,42 @@
 import { parseArgs } from 'node:util';
-import { typesOf } from './arguments.js';
-import { barrierCommands } from './barrier.js';
+import { typesOf } from './args/arguments.js';
+import { barrierCommands } from './commands/barrier.js';
 import type { Command } from './command.js';
-import { configCommands } from './config.js';
-import { commonOptions } from './connection.js';
-import { dev } from './dev.js';
-import { doctor } from './doctor/doctor.js';
-import { elect } from './elect.js';
-import { inspect } from './inspect.js';
-import { kvDel } from './kv/del.js';
-import { kvGet } from './kv/get.js';
-import { kvPut } from './kv/put.js';
-import { kvTxn } from './kv/txn.js';
-import { kvWatch } from './kv/watch.js';
-import { lock } from './lock.js';
-import { ls } from './ls.js';
-import { members } from './members.js';
-import type { Options } from './option.js';
-import { queueCancel } from './queue/cancel.js';
-import { queueDead, queueRetry } from './queue/dead.js';
-import { queueJobs, queueShow } from './queue/jobs.js';
-import { queueList } from './queue/list.js';
-import { queuePush } from './queue/push.js';
-import { queueStat } from './queue/stat.js';
-import { queueDrain, queuePause, queueResume, queueSchedules, queueUnschedule } from './queue/steer.js';
-import { queueWork } from './queue/work.js';
-import { release } from './release.js';
-import { rwlock } from './rwlock.js';
-import { semaphore } from './semaphore.js';
-import { snapshotSave } from './snapshot.js';
-import { status } from './status/status.js';
-import { ui } from './ui.js';
+import { configCommands } from './commands/config.js';
+import { commonOptions } from './args/connection.js';
+import { dev } from './commands/dev.js';
+import { doctor } from './commands/doctor/doctor.js';
+import { elect } from './commands/elect.js';
+import { inspect } from './commands/inspect.js';
+import { kvDel } from './commands/kv/del.js';
+import { kvGet } from './commands/kv/get.js';
+import { kvPut } from './commands/kv/put.js';
+import { kvTxn } from './commands/kv/txn.js';
+import { kvWatch } from './commands/kv/watch.js';
+import { lock } from './commands/lock.js';
+import { ls } from './commands/ls.js';
+import { members } from './commands/members.js';
+import type { Options } from './args/option.js';
+import { queueCancel } from './commands/queue/cancel.js';
+import { queueDead, queueRetry } from './commands/queue/dead.js';
+import { queueJobs, queueShow } from './commands/queue/jobs.js';
+import { queueList } from './commands/queue/list.js';
+import { queuePush } from './commands/queue/push.js';
+import { queueStat } from './commands/queue/stat.js';
+import {
+  queueDrain,
+  queuePause,
+  queueResume,
+  queueSchedules,
+  queueUnschedule,
+} from './commands/queue/steer.js';
+import { queueWork } from './commands/queue/work.js';
+import { release } from './commands/release.js';
+import { rwlock } from './commands/rwlock.js';
+import { semaphore } from './commands/semaphore.js';
+import { snapshotSave } from './commands/snapshot.js';
+import { status } from './commands/status/status.js';
+import { ui } from './commands/ui.js';
 
 /** All commands, in the order of the overview. */
 export const commands: readonly Command[] = [

@@ -1,10 +1,10 @@
 #!/usr/bin/env node
 import { readFileSync } from 'node:fs';
 import { commands, findCommand } from './commands.js';
-import { didYouMean } from './did-you-mean.js';
+import { didYouMean } from './hints/did-you-mean.js';
 import { exitStatus, failureOf, usageError } from './failure.js';
-import { helpOf, overviewOf } from './help.js';
-import { warn } from './printing.js';
+import { helpOf, overviewOf } from './args/help.js';
+import { warn } from './io/printing.js';
 import { Interrupted } from './signals.js';
 
 async function main(args: readonly string[]): Promise<number> {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type Command, command } from '../../src/cli/command.js';
-import { parseCount } from '../../src/cli/option-values.js';
+import { parseCount } from '../../src/cli/args/option-values.js';
 import { mentioning } from '../support/mentioning.js';
 import { refusalOf } from './refusal.js';
 

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { Context } from '../../src/cli/command.js';
 import { failureOf } from '../../src/cli/failure.js';
-import { runHolding } from '../../src/cli/hold.js';
+import { runHolding } from '../../src/cli/exec/hold.js';
 import { World } from '../../src/testing/index.js';
 
 const ttlMs = 5_000;

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { parseArguments } from '../../src/cli/arguments.js';
-import { type CommonValues, endpointsOf, variables, withEnvironment } from '../../src/cli/connection.js';
-import { helpOf } from '../../src/cli/help.js';
-import { ls } from '../../src/cli/ls.js';
+import { parseArguments } from '../../src/cli/args/arguments.js';
+import { type CommonValues, endpointsOf, variables, withEnvironment } from '../../src/cli/args/connection.js';
+import { helpOf } from '../../src/cli/args/help.js';
+import { ls } from '../../src/cli/commands/ls.js';
 import { manual } from '../project/documents.js';
 import { mentioning } from '../support/mentioning.js';
 

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { checkHistory, checkPermissions } from '../../src/cli/doctor/store.js';
+import { checkHistory, checkPermissions } from '../../src/cli/commands/doctor/store.js';
 import { CompactedError, type Conclave, type WatchOptions } from '../../src/index.js';
 
 afterEach(() => vi.restoreAllMocks());

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 
-import { judgeEndpoints, judgeMembers, judgeSpace } from '../../src/cli/doctor/cluster.js';
-import type { Finding, Answered } from '../../src/cli/doctor/finding.js';
-import { judgeDelays, judgeHistory, judgeTtl } from '../../src/cli/doctor/store.js';
-import { judgeVersion, judgeVersions } from '../../src/cli/doctor/versions.js';
+import { judgeEndpoints, judgeMembers, judgeSpace } from '../../src/cli/commands/doctor/cluster.js';
+import type { Finding, Answered } from '../../src/cli/commands/doctor/finding.js';
+import { judgeDelays, judgeHistory, judgeTtl } from '../../src/cli/commands/doctor/store.js';
+import { judgeVersion, judgeVersions } from '../../src/cli/commands/doctor/versions.js';
 import type { ClusterMember, MemberStatus } from '../../src/index.js';
 import { mentioning } from '../support/mentioning.js';
 

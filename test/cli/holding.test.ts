@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { elect } from '../../src/cli/elect.js';
-import { kindOption } from '../../src/cli/kinds.js';
-import { lock } from '../../src/cli/lock.js';
-import { members } from '../../src/cli/members.js';
-import { release } from '../../src/cli/release.js';
-import { rwlock } from '../../src/cli/rwlock.js';
-import { semaphore } from '../../src/cli/semaphore.js';
+import { elect } from '../../src/cli/commands/elect.js';
+import { kindOption } from '../../src/cli/commands/kinds.js';
+import { lock } from '../../src/cli/commands/lock.js';
+import { members } from '../../src/cli/commands/members.js';
+import { release } from '../../src/cli/commands/release.js';
+import { rwlock } from '../../src/cli/commands/rwlock.js';
+import { semaphore } from '../../src/cli/commands/semaphore.js';
 import { mentioning } from '../support/mentioning.js';
 import { refusalOf, usageMessageOf } from './refusal.js';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { compactJson, parseJson } from '../../src/cli/json.js';
+import { compactJson, parseJson } from '../../src/cli/io/json.js';
 import { mentioning } from '../support/mentioning.js';
 import { usageMessageOf } from './refusal.js';
 

@@ -1,8 +1,8 @@
 import { describe, expect, it, vi } from 'vitest';
-import { kvGet } from '../../src/cli/kv/get.js';
-import { parseTxn } from '../../src/cli/kv/parse-txn.js';
-import { bytesAsJson, printCells } from '../../src/cli/kv/printing.js';
-import { kvPut } from '../../src/cli/kv/put.js';
+import { kvGet } from '../../src/cli/commands/kv/get.js';
+import { parseTxn } from '../../src/cli/commands/kv/parse-txn.js';
+import { bytesAsJson, printCells } from '../../src/cli/commands/kv/printing.js';
+import { kvPut } from '../../src/cli/commands/kv/put.js';
 import { compare, fromKey, get, prefix, put, range, remove } from '../../src/index.js';
 import { mentioning } from '../support/mentioning.js';
 import { refusalOf, usageMessageOf } from './refusal.js';

@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { changes, looks } from '../../src/cli/ls-watch.js';
-import { Screen } from '../../src/cli/screen.js';
+import { changes, looks } from '../../src/cli/commands/ls-watch.js';
+import { Screen } from '../../src/cli/io/screen.js';
 import { type Conclave, type ListEntry, UnavailableError } from '../../src/index.js';
 
 const pauses = vi.hoisted((): number[] => []);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parseDuration, parseTimeout } from '../../src/cli/option-values.js';
+import { parseDuration, parseTimeout } from '../../src/cli/args/option-values.js';
 import { mentioning } from '../support/mentioning.js';
 
 it.each([

@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream';
 import { expect, it } from 'vitest';
-import { readHidden, type Terminal } from '../../src/cli/password.js';
+import { readHidden, type Terminal } from '../../src/cli/io/password.js';
 
 class FakeTerminal extends PassThrough implements Terminal {
   readonly modes: boolean[] = [];

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { ageOf, describeHolder, escapeControls, printTable } from '../../src/cli/printing.js';
+import { ageOf, describeHolder, escapeControls, printTable } from '../../src/cli/io/printing.js';
 
 afterEach(() => {
   vi.restoreAllMocks();

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
-import { queuePush } from '../../src/cli/queue/push.js';
-import { queueWork } from '../../src/cli/queue/work.js';
-import { progressBar, StatusLine, type Terminal } from '../../src/cli/status-line.js';
+import { queuePush } from '../../src/cli/commands/queue/push.js';
+import { queueWork } from '../../src/cli/commands/queue/work.js';
+import { progressBar, StatusLine, type Terminal } from '../../src/cli/io/status-line.js';
 import { mentioning } from '../support/mentioning.js';
 import { refusalOf } from './refusal.js';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { reportOf, type Room } from '../../src/cli/status/report.js';
+import { reportOf, type Room } from '../../src/cli/commands/status/report.js';
 import { sceneForEach, times } from '../overview/scene.js';
 import { mentioning } from '../support/mentioning.js';
 

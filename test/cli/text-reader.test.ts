@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { readText, TextReader } from '../../src/cli/text-reader.js';
+import { readText, TextReader } from '../../src/cli/io/text-reader.js';
 import { mentioning } from '../support/mentioning.js';
 
 const text = 'Zoë\r\n€ 😀\n';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 
 import { releases } from '../../scripts/etcd-versions.js';
-import { judgeVersion } from '../../src/cli/doctor/versions.js';
+import { judgeVersion } from '../../src/cli/commands/doctor/versions.js';
 import { root } from '../project/program.js';
 
 const folder = join(root, 'deploy');

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { releases } from '../../../scripts/etcd-versions.js';
-import { judgeVersion } from '../../../src/cli/doctor/versions.js';
+import { judgeVersion } from '../../../src/cli/commands/doctor/versions.js';
 import { root } from '../program.js';
 import { idOf } from '../tables.js';
 import { documentedTable } from './document.js';

@@ -1,0 +1,154 @@
+import { parseArgs } from 'node:util';
+import { didYouMean } from '../hints/did-you-mean.js';
+import type { Place } from '../../index.js';
+import { commonOptions, type CommonValues } from './connection.js';
+import { oneLine, usageError } from '../failure.js';
+import type { Option, Options, OptionValues } from './option.js';
+
+/** How a command is called. */
+export interface Syntax<
+  Operands extends readonly string[] = readonly string[],
+  Own extends Options = Options,
+> {
+  /** As it is typed: `lock`, `kv get`. */
+  readonly name: string;
+  /**
+   * `NAME`; `[VALUE]` may be left out; of `NAME...` there may be several. If there is an option `path`, it may stand in the
+   * place of the first.
+   */
+  readonly operands: Operands;
+  readonly options: Own;
+  /** Whether a command to run stands behind `--`. @default it runs none */
+  readonly child?: 'required' | 'optional';
+}
+
+/** What a command is called with. */
+export interface Arguments<Operands extends readonly string[], Own extends Options> {
+  readonly operands: {
+    readonly [I in keyof Operands]: Operand<
+      Operands[I],
+      I extends '0' ? ('path' extends keyof Own ? Place : string) : string
+    >;
+  };
+  readonly options: OptionValues<Own>;
+  /** The command to run, and its arguments; empty if there is none. */
+  readonly child: readonly string[];
+}
+
+type Operand<Label extends string, T> = Label extends `[${string}`
+  ? T | undefined
+  : Label extends `${string}...`
+    ? readonly [T, ...T[]]
+    : T;
+
+export interface Parsed<Operands extends readonly string[], Own extends Options> {
+  readonly common: CommonValues;
+  readonly own: Arguments<Operands, Own>;
+}
+
+type Given = Readonly<Record<string, string | boolean | undefined>>;
+
+/** @throws Failure that says how the command is called */
+export function parseArguments<const Operands extends readonly string[], const Own extends Options>(
+  syntax: Syntax<Operands, Own>,
+  args: readonly string[],
+): Parsed<Operands, Own> {
+  const { options, child } = syntax;
+  const end = child ? args.indexOf('--') : -1;
+  const [before, command] = end < 0 ? [args, []] : [args.slice(0, end), args.slice(end + 1)];
+  const known: Options = { ...commonOptions, ...options };
+  const { values, positionals } = scan(syntax, known, before);
+  for (const [name, { excludes = [] }] of Object.entries(known)) {
+    const other = excludes.find((each) => values[each] !== undefined);
+    if (values[name] !== undefined && other !== undefined)
+      throw usageError(`--${name} and --${other} cannot be used together`);
+  }
+  const isEmpty = command.length === 0 || command[0] === '';
+  if (isEmpty && (end >= 0 || child === 'required'))
+    throw usageError(`the command to run is missing. ${usageOf(syntax)}`);
+  return {
+    common: readOptions(syntax, commonOptions, values),
+    own: {
+      operands: readOperands(syntax, positionals, values['path']) as Arguments<Operands, Own>['operands'],
+      options: readOptions(syntax, options, values),
+      child: command,
+    },
+  };
+}
+
+function scan(
+  syntax: Syntax,
+  known: Options,
+  args: readonly string[],
+): { readonly values: Given; readonly positionals: readonly string[] } {
+  if (args.some((arg) => /^--password(=|$)/.test(arg))) {
+    throw usageError(
+      'everybody on this machine can read a password on the command line: use CONCLAVE_PASSWORD or --password-file',
+    );
+  }
+  try {
+    const { values, positionals } = parseArgs({
+      args: [...args],
+      options: typesOf(known),
+      allowPositionals: true,
+    });
+    return { values: values, positionals };
+  } catch (error) {
+    // The rest of Node's message is advice for another situation.
+    const what = oneLine(error).replace(/(\. To specify .*|\.)$/, '');
+    const [, unknown = ''] = /^Unknown option '(--[^']+)'/.exec(what) ?? [];
+    const names = Object.keys(known).map((name) => `--${name}`);
+    const advice = `See conclave ${syntax.name} --help${didYouMean(unknown, names)}`;
+    throw usageError(`${what}. ${advice}`, { cause: error });
+  }
+}
+
+/** For `parseArgs`. */
+export function typesOf(options: Options): Record<string, { type: 'string' | 'boolean' }> {
+  const typeOf = ({ value }: Option): 'string' | 'boolean' => (value === undefined ? 'boolean' : 'string');
+  return Object.fromEntries(
+    Object.entries(options).map(([name, option]) => [name, { type: typeOf(option) }]),
+  );
+}
+
+function readOptions<Own extends Options>(syntax: Syntax, options: Own, given: Given): OptionValues<Own> {
+  const values = Object.entries(options).map(([name, option]) => {
+    const text = given[name] ?? option.default;
+    if (option.value === undefined) return [name, text === true];
+    if (text === undefined && option.isRequired)
+      throw usageError(`--${name} is missing: ${option.description}. ${usageOf(syntax)}`);
+    return [name, typeof text === 'string' && option.parse ? option.parse(text.trim(), `--${name}`) : text];
+  });
+  return Object.fromEntries(values) as OptionValues<Own>;
+}
+
+function readOperands(
+  syntax: Syntax,
+  given: readonly string[],
+  path: string | boolean | undefined,
+): readonly unknown[] {
+  const { operands } = syntax;
+  const expected = path === undefined ? operands : operands.slice(1);
+  const isRepeated = operands.at(-1)?.endsWith('...') ?? false;
+  const missing = expected.find((label, i) => given[i] === undefined && !label.startsWith('['));
+  if (missing !== undefined) throw usageError(`${missing.replace('...', '')} is missing. ${usageOf(syntax)}`);
+  const isTooMany = given.length > expected.length;
+  if (isTooMany && path !== undefined)
+    throw usageError(`--path stands in the place of NAME: leave out ${JSON.stringify(given[0])}`);
+  if (isTooMany && !isRepeated) {
+    const what = expected.length === 1 ? `one ${expected[0]}` : expected.join(' ') || 'no arguments';
+    const got = given.map((each) => JSON.stringify(each)).join(', ');
+    throw usageError(`expected ${what}, got ${given.length}: ${got}. ${usageOf(syntax)}`);
+  }
+  const all = path === undefined ? given : [{ path }, ...given];
+  return isRepeated ? [all] : all;
+}
+
+/** `Usage: conclave kv get KEY [OPTIONS]` */
+export function usageOf({ name, operands, options, child }: Syntax): string {
+  const required = Object.entries(options).flatMap(([option, { isRequired, value = '' }]) =>
+    isRequired ? [`--${option} ${value}`] : [],
+  );
+  const command = { required: ['-- CMD'], optional: ['[-- CMD]'], none: [] }[child ?? 'none'];
+  return ['Usage: conclave', name, ...operands, ...required, '[OPTIONS]', ...command].join(' ');
+}

@@ -1,0 +1,140 @@
+import { readFileSync } from 'node:fs';
+import { type Conclave, connect, type ConnectOptions } from '../../index.js';
+import { Failure, failureOf, oneLine, type StatusByCode, usageError, withAdvice } from '../failure.js';
+import { defined, type OptionValues } from './option.js';
+import { askPassword } from '../io/password.js';
+import { Signals } from '../signals.js';
+import { readText } from '../io/text-reader.js';
+
+/** Of every command. */
+export const commonOptions = {
+  endpoints: { value: 'URL,...', description: 'addresses of etcd (default http://127.0.0.1:2379)' },
+  namespace: { value: 'NAME', description: 'first part of every key (default conclave)' },
+  username: {
+    value: 'NAME',
+    description: 'user of etcd; the password is in CONCLAVE_PASSWORD or --password-file, or is asked for',
+  },
+  'password-file': { value: 'FILE', description: 'its first line is the password' },
+  ca: { value: 'FILE', description: "certificate, PEM, of the authority that signed the servers' ones" },
+  cert: { value: 'FILE', description: 'certificate, PEM, of this client' },
+  key: { value: 'FILE', description: 'key, PEM, of that certificate' },
+  holder: { value: 'NAME', description: 'what others see of you where you hold or wait (default HOST:PID)' },
+  json: { description: 'print JSON, an object per line; large numbers are strings' },
+  help: { description: 'print this' },
+} as const;
+
+export type CommonValues = OptionValues<typeof commonOptions>;
+
+/**
+ * Environment variables, each read where its option is not given. Those of files end in FILE: CONCLAVE_KEY is the key of the lock
+ * under which a command runs.
+ */
+export const variables = {
+  endpoints: 'CONCLAVE_ENDPOINTS',
+  namespace: 'CONCLAVE_NAMESPACE',
+  username: 'CONCLAVE_USERNAME',
+  'password-file': 'CONCLAVE_PASSWORD_FILE',
+  ca: 'CONCLAVE_CA_FILE',
+  cert: 'CONCLAVE_CERT_FILE',
+  key: 'CONCLAVE_KEY_FILE',
+  holder: 'CONCLAVE_HOLDER',
+} as const;
+
+type Setting = keyof typeof variables;
+
+/** With what the environment says where an option is not given. An empty variable says nothing. */
+export function withEnvironment(given: CommonValues): CommonValues {
+  const named = Object.entries(variables).map(([name, variable]) => {
+    const text = process.env[variable];
+    return [name, given[name as Setting] ?? (text === '' ? undefined : text)];
+  });
+  return { ...given, ...(Object.fromEntries(named) as Pick<CommonValues, Setting>) };
+}
+
+export interface ConnectionSettings extends Pick<ConnectOptions, 'sessionTtlMs'> {
+  /** Exit statuses that differ from the usual ones. */
+  readonly failures?: StatusByCode | undefined;
+}
+
+/**
+ * Connects for as long as `use` takes, and gives back whatever is held then.
+ *
+ * @throws Failure with the exit status of what went wrong
+ */
+export async function withConclave<T>(
+  given: CommonValues,
+  { failures, ...options }: ConnectionSettings,
+  use: (conclave: Conclave, signals: Signals) => Promise<T>,
+): Promise<T> {
+  const signals = new Signals();
+  let conclave: Conclave | undefined;
+  try {
+    conclave = await open(given, options);
+    return await use(conclave, signals);
+  } catch (error) {
+    throw failureOf(error, failures);
+  } finally {
+    signals.exitAtOnce();
+    await conclave?.close();
+  }
+}
+
+async function open(given: CommonValues, options: ConnectOptions): Promise<Conclave> {
+  const values = withEnvironment(given);
+  const login = await loginOf(values, (name) => (given[name] === undefined ? variables[name] : `--${name}`));
+  const { namespace, holder } = values;
+  try {
+    const endpoints = endpointsOf(values);
+    return await connect({ ...options, ...login, ...defined({ namespace, holder }), endpoints });
+  } catch (error) {
+    const { status, message } = failureOf(error);
+    const settings = Object.keys(variables) as Setting[];
+    const read = settings.filter((name) => given[name] === undefined && values[name] !== undefined);
+    const unnamed = read.map((name) => variables[name]).filter((variable) => !message.includes(variable));
+    if (unnamed.length === 0) throw error;
+    const advice = `Read from the environment: ${unnamed.join(', ')}`;
+    throw new Failure(status, withAdvice(message, advice), { cause: error });
+  }
+}
+
+/** @param sourceOf for messages: the option or the variable that has named something */
+async function loginOf(
+  values: CommonValues,
+  sourceOf: (name: Setting) => string,
+): Promise<Pick<ConnectOptions, 'username' | 'password' | 'tls'>> {
+  const { username, 'password-file': passwordFile } = values;
+  if (passwordFile !== undefined && username === undefined)
+    throw usageError(`${sourceOf('password-file')} needs --username`);
+  const contentOf = (name: 'ca' | 'cert' | 'key' | 'password-file'): string | undefined => {
+    const file = values[name];
+    return file === undefined ? undefined : readOptionFile(file, sourceOf(name));
+  };
+  const tls = defined({ ca: contentOf('ca'), cert: contentOf('cert'), key: contentOf('key') });
+  const password =
+    username === undefined ? undefined : await passwordOf(username, contentOf('password-file'));
+  return { ...defined({ username, password }), ...(Object.keys(tls).length > 0 && { tls }) };
+}
+
+/** As `connect` reads them. */
+export function endpointsOf({ endpoints = '' }: CommonValues): string {
+  if (/^[\s"']*memory:/i.test(endpoints))
+    throw usageError('memory: lives within one process: a command needs an etcd to meet others');
+  return endpoints === '' ? '127.0.0.1:2379' : endpoints;
+}
+
+/** @param file what a file says; its first line is the password */
+async function passwordOf(username: string, file: string | undefined): Promise<string> {
+  if (file !== undefined) return file.split(/\r?\n/, 1)[0] ?? '';
+  return process.env['CONCLAVE_PASSWORD'] ?? (await askPassword(`Password of etcd user ${username}: `));
+}
+
+/** @param source for messages: the option or the variable that names it @throws Failure */
+export function readOptionFile(path: string, source: string): string {
+  let bytes: Buffer;
+  try {
+    bytes = readFileSync(path);
+  } catch (error) {
+    throw usageError(`${source}: cannot read the file (${oneLine(error)})`, { cause: error });
+  }
+  return readText(bytes, `${source} ${path}`);
+}

@@ -1,0 +1,77 @@
+import { type Failure, usageError } from '../failure.js';
+
+const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const unit = /ms|s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?/;
+const part = new RegExp(String.raw`(\d+(?:\.\d+)?)\s*(${unit.source})\s*`, 'gi');
+const duration = new RegExp(`^(?:${part.source})+$`, 'i');
+
+/** What a Node timer can wait. */
+const longestMs = 2 ** 31 - 1;
+
+/**
+ * `500ms`, `15s`, `1m30s`, `1.5 min`, `2h`, `1d`, or `0`. A number without a unit is refused: the library counts
+ * milliseconds, most programs seconds, and a lock is a bad place to find out which.
+ *
+ * @returns milliseconds
+ */
+export function parseDuration(text: string, option: string): number {
+  if (text === '0') return 0;
+  if (/^\d+(\.\d+)?$/.test(text))
+    throw usageError(`${option}: ${text} has no unit: write ${text}s or ${text}ms`);
+  if (!duration.test(text)) throw unexpected(option, 'a duration such as 500ms, 15s or 1m30s', text);
+  const sum = [...text.matchAll(part)].reduce((ms, [, digits, name = '']) => {
+    const unitName = name.toLowerCase() === 'ms' ? 'ms' : name.charAt(0).toLowerCase();
+    return ms + Number(digits) * (unitMs[unitName] ?? NaN);
+  }, 0);
+  const ms = Number(sum.toFixed(3)); // 0.07 * 1000 is a little more than 70
+  if (Number.isSafeInteger(ms)) return ms;
+  throw unexpected(option, 'whole milliseconds', text);
+}
+
+/** How long to wait for something. */
+export function parseTimeout(text: string, option: string): number {
+  const ms = parseDuration(text, option);
+  if (ms <= longestMs) return ms;
+  throw unexpected(option, '24 days at most', text);
+}
+
+/** @returns whole seconds, as leases are counted */
+export function parseSeconds(text: string, option: string): number {
+  const seconds = parseDuration(text, option) / 1_000;
+  if (Number.isInteger(seconds) && seconds > 0) return seconds;
+  throw unexpected(option, 'whole seconds, 1s or more', text);
+}
+
+/** A whole number, 1 or more. */
+export function parseCount(text: string, option: string): number {
+  const count = /^\d+$/.test(text) ? Number(text) : NaN;
+  if (Number.isSafeInteger(count) && count > 0) return count;
+  throw unexpected(option, 'a whole number, 1 or more', text);
+}
+
+/** A revision or a lease. With `0x` before it hexadecimal, as etcdctl shows leases. */
+export function parseInt64(text: string, option: string): bigint {
+  if (/^(\d+|0x[0-9a-f]+)$/i.test(text)) return BigInt(text);
+  throw unexpected(option, 'a whole number, 0 or more', text);
+}
+
+const choice = new Intl.ListFormat('en', { type: 'disjunction' });
+
+/** @returns what reads one of these words, in upper or lower case */
+export function oneOf<Word extends string>(words: readonly Word[]): (text: string, option: string) => Word {
+  return (text, option) => {
+    const word = words.find((each) => each.toLowerCase() === text.toLowerCase());
+    if (word !== undefined) return word;
+    throw unexpected(option, choice.format(words).toLowerCase(), text);
+  };
+}
+
+export function unexpected(option: string, expected: string, text: string): Failure {
+  return usageError(`${option}: expected ${expected}, got ${JSON.stringify(text)}`);
+}
+
+export function parsePort(text: string, option: string): number {
+  const port = /^\d{1,5}$/.test(text) ? Number(text) : NaN;
+  if (port <= 65_535) return port;
+  throw unexpected(option, 'a port, 0 to 65535', text);
+}

@@ -1,0 +1,116 @@
+import { type Conclave, isConclaveError, UnavailableError } from '../../../index.js';
+import { type Command, command } from '../../command.js';
+import { exitStatus, oneLine, withAdvice } from '../../failure.js';
+import { parseDuration } from '../../args/option-values.js';
+import { checkMembers, type EndpointAnswer, judgeEndpoints, judgeSpace } from './cluster.js';
+import { type CheckContext, type Finding, note, problem, type Verdict } from './finding.js';
+import { aboutClocks, checkDelays, checkHistory, checkPermissions, checkTtl } from './store.js';
+import { checkNames } from './names.js';
+import { judgeVersions } from './versions.js';
+
+/** The only member of `conclave dev` has this name. */
+const devMember = 'conclave-dev';
+
+/** How long a member has to say how it is. */
+const statusMs = 3_000;
+
+type Check = (context: CheckContext) => readonly Finding[] | Promise<readonly Finding[]>;
+
+const checks: Readonly<Record<string, Check>> = {
+  versions: ({ answered, hasLogin }) => judgeVersions(answered, hasLogin),
+  members: checkMembers,
+  space: ({ answered }) => judgeSpace(answered),
+  permissions: checkPermissions,
+  delays: checkDelays,
+  ttl: checkTtl,
+  history: checkHistory,
+  names: checkNames,
+  clocks: () => [aboutClocks()],
+};
+
+/** What matters of an etcd that is to last. */
+const checksOfEtcd: readonly string[] = ['versions', 'members', 'space', 'history'];
+
+export const doctor: Command = command({
+  name: 'doctor',
+  description: `Check whether an etcd is fit for this library.
+
+Prints a line for each check: ok, note, warning or problem, what it means, and what to do. It looks at the versions,
+the members, the space, the permissions of this user, the delays from here, the TTL, the history and the names of
+locks. For that it writes a key NAMESPACE/doctor/probe-PID, and removes it.`,
+  examples: ['conclave doctor --ttl 10s'],
+  operands: [],
+  options: {
+    ttl: {
+      value: 'DURATION',
+      description: 'TTL of the sessions of your programs, sessionTtlMs',
+      parse: parseDuration,
+      default: '15s',
+    },
+  },
+  statuses: { 1: 'it has found a problem; warnings and notes leave it at 0' },
+  async run(conclave, { options: { ttl: sessionTtlMs } }, { print, username }) {
+    const verdicts = new Set<Verdict>();
+    const report = (findings: readonly Finding[]): void => {
+      for (const finding of findings) {
+        verdicts.add(finding.verdict);
+        print(finding, lineOf(finding));
+      }
+    };
+    const answers = await Promise.all(conclave.store.endpoints.map((endpoint) => ask(conclave, endpoint)));
+    const answered = answers.flatMap((each) => ('status' in each ? [each] : []));
+    if (answered.length === 0) throw reasonOf(answers);
+    const isDev = await isDevServer(conclave);
+    report(isDev ? [aboutDevServer()] : judgeEndpoints(answers));
+    const context = { conclave, answered, hasLogin: username !== undefined, sessionTtlMs };
+    for (const [name, check] of Object.entries(checks))
+      if (!isDev || !checksOfEtcd.includes(name)) report(await examine(name, check, context));
+    return verdicts.has('problem') ? exitStatus.problemFound : exitStatus.ok;
+  },
+});
+
+async function ask({ store }: Conclave, endpoint: string): Promise<EndpointAnswer> {
+  try {
+    return { endpoint, status: await store.maintenance.status({ endpoint, timeoutMs: statusMs }) };
+  } catch (error) {
+    return { endpoint, error };
+  }
+}
+
+async function isDevServer({ store }: Conclave): Promise<boolean> {
+  try {
+    const { members } = await store.cluster.list({ timeoutMs: statusMs });
+    return members.some(({ name }) => name === devMember);
+  } catch (error) {
+    if (isConclaveError(error)) return false; // another check will say what is wrong
+    throw error;
+  }
+}
+
+function aboutDevServer(): Finding {
+  return {
+    ...note('server', 'this is `conclave dev`, for development and tests: one process, no replication'),
+    advice: 'use an etcd of 3 or 5 members in production, and ask again there',
+  };
+}
+
+/** Nobody has answered: the first reason will do. */
+function reasonOf(answers: readonly EndpointAnswer[]): unknown {
+  const [first] = answers;
+  return first && 'error' in first ? first.error : new UnavailableError('no endpoint was named');
+}
+
+/** One check that cannot be carried out does not keep the others from it. */
+async function examine(name: string, check: Check, context: CheckContext): Promise<readonly Finding[]> {
+  try {
+    return await check(context);
+  } catch (error) {
+    if (isConclaveError(error, 'AUTH')) return [note(name, `not looked at: ${oneLine(error)}`)];
+    if (!isConclaveError(error)) throw error;
+    return [problem(name, `could not be looked at: ${oneLine(error)}`, 'see the other findings')];
+  }
+}
+
+function lineOf({ verdict, check, text, advice }: Finding): string {
+  return `${verdict.padEnd(9)}${check.padEnd(13)}${withAdvice(text, advice)}`;
+}

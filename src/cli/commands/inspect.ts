@@ -1,0 +1,64 @@
+import type { Candidate, TicketInfo } from '../../index.js';
+import { type Command, command } from '../command.js';
+import { inspectKind, isInUse, type KindInUse, kindOption, kindsInUse, wordFor } from './kinds.js';
+import { lookAlikesOf } from '../hints/similar-names.js';
+import { pathOfLine } from '../args/option.js';
+import {
+  ageCells,
+  ageColumns,
+  nameOf,
+  optionalColumns,
+  printJson,
+  printLine,
+  printTable,
+  ticketCells,
+  warn,
+} from '../io/printing.js';
+
+export const inspect: Command = command({
+  name: 'inspect',
+  description: `Show who holds NAME, and who waits for it.
+
+Those who wait are listed in the order in which they will get it. SINCE says when somebody has joined the line: who holds may
+have waited first. On a terminal HELD FOR says how long it is held.`,
+  examples: ['conclave inspect orders/42', 'conclave inspect downloads --kind semaphore'],
+  operands: ['NAME'],
+  options: { kind: kindOption('every kind that is in use, with --path a mutex'), path: pathOfLine },
+  async run(conclave, { operands: [place], options: { kind } }, { isJson, tellWhere }) {
+    // A path does not tell what it is used as: the tickets of most kinds stand at the same place below it.
+    const only = kind ?? (typeof place === 'string' ? undefined : 'mutex');
+    const shown = only ? [await inspectKind(conclave, only, place)] : await kindsInUse(conclave, place);
+    if (isJson) {
+      const named = typeof place === 'string' ? { name: place } : place;
+      for (const { kind: each, ...state } of shown) printJson({ kind: wordFor(each), ...named, ...state });
+      if (shown.length === 0) printJson({ ...named, holders: [], waiters: [] });
+    } else {
+      for (const each of shown) printKind(each, nameOf(place));
+      if (shown.length === 0) printLine('free');
+    }
+    if (typeof place !== 'string') return;
+    (await lookAlikesOf(conclave, place)).forEach(warn);
+    if (!shown.some(isInUse)) await tellWhere(`nobody holds ${JSON.stringify(place)}, or waits for it,`);
+  },
+});
+
+function printKind(state: KindInUse, name: string): void {
+  printLine(`${wordFor(state.kind)} ${name}${describePermits(state)}`);
+  if (!isInUse(state)) return printLine('free');
+  const rowOf = (place: string, ticket: TicketInfo | Candidate): readonly string[] => {
+    return [place, ...ticketCells(ticket), ticket.key, ...ageCells(ticket)];
+  };
+  const rows = [
+    ...state.holders.map((ticket) => rowOf('holds', ticket)),
+    ...state.waiters.map((ticket, i) => rowOf(String(i + 1), ticket)),
+  ];
+  const header = ['PLACE', 'WHO', 'SINCE', 'TOKEN', ...optionalColumns, 'KEY', ...ageColumns];
+  printTable(header, rows, [...optionalColumns, ...ageColumns]);
+}
+
+function describePermits({ limit, used, isOverLimit }: KindInUse): string {
+  if (limit === undefined) return '';
+  if (limit === null) return ': no limit yet';
+  const taken = used === Infinity ? 'all' : used;
+  return `: ${taken} of ${limit} permits taken${isOverLimit ? ', over limit' : ''}`;
+}

@@ -1,0 +1,26 @@
+import { type Command, command } from '../../command.js';
+import { printJson, printLine } from '../../io/printing.js';
+import { pairAsJson, printCells } from './printing.js';
+import { keyHelp, rangeOf, rangeOptions } from './range.js';
+
+export const kvDel: Command = command({
+  name: 'kv del',
+  description: `Delete a key, or many.
+
+${keyHelp} conclave prints how many were deleted. None is no failure.`,
+  examples: ['conclave kv del app/color', 'conclave kv del app/ --prefix --prev-kv'],
+  operands: ['KEY'],
+  options: { ...rangeOptions, 'prev-kv': { description: 'print what was deleted' } },
+  prepare: ({ operands: [key], options }) => ({ target: rangeOf(key, options), prevKv: options['prev-kv'] }),
+  async run({ store }, { target, prevKv }, { isJson, signals }) {
+    const signal = signals.interruption();
+    const { deleted, prevKvs, header } = await store.remove(target, { prevKv, signal });
+    if (isJson) {
+      const previous = prevKv ? { prevKvs: prevKvs.map((kv) => pairAsJson(kv)) } : {};
+      printJson({ deleted, revision: header.revision, ...previous });
+      return;
+    }
+    printLine(String(deleted));
+    for (const { key, value } of prevKvs) printCells(key, value);
+  },
+});

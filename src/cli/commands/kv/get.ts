@@ -1,0 +1,69 @@
+import { toText } from '../../../index.js';
+import { type Command, command } from '../../command.js';
+import { exitStatus, Failure } from '../../failure.js';
+import { defined } from '../../args/option.js';
+import { oneOf, parseCount, parseInt64 } from '../../args/option-values.js';
+import { printJson, printLine } from '../../io/printing.js';
+import { pairAsJson, printCells } from './printing.js';
+import { keyHelp, rangeOf, rangeOptions } from './range.js';
+
+const sortTargets = ['key', 'version', 'create', 'mod', 'value'] as const;
+
+export const kvGet: Command = command({
+  name: 'kv get',
+  description: `Print a key of etcd, or many.
+
+${keyHelp}
+
+The value of one key is printed as it is. Of many keys there is a line each: the key, a tab and the value, with
+control characters escaped. If there are none, nothing is printed and the status is 0. With --json, a value that is
+not text is in valueBase64.`,
+  examples: ['conclave kv get app/color', 'conclave kv get app/ --prefix --limit 10 --sort=-mod'],
+  operands: ['KEY'],
+  options: {
+    ...rangeOptions,
+    rev: { value: 'N', description: 'as it was at this revision', parse: parseInt64 },
+    limit: { value: 'N', description: 'this many at most', parse: parseCount },
+    sort: {
+      value: 'BY',
+      description: `${sortTargets.join(', ')}; in descending order with a - before it: --sort=-mod (default key)`,
+      parse: parseSort,
+    },
+    'keys-only': { description: 'without the values' },
+    'count-only': { description: 'only how many there are' },
+  },
+  statuses: { 66: 'there is no such key, or the revision is compacted away or not reached yet' },
+  prepare: ({ operands: [key], options }) => ({ key, target: rangeOf(key, options), options }),
+  async run({ store }, { key, target, options }, { isJson, print, signals }) {
+    const { rev: revision, limit, sort, 'keys-only': keysOnly, 'count-only': countOnly } = options;
+    const { count, kvs, header } = await store.get(target, {
+      ...defined({ revision, limit, sort }),
+      keysOnly,
+      countOnly,
+      signal: signals.interruption(),
+    });
+    if (countOnly) {
+      print({ count, revision: header.revision }, String(count));
+      return;
+    }
+    const isOne = target === key;
+    if (isOne && kvs.length === 0) {
+      const text = `there is no key ${JSON.stringify(key)} (revision ${header.revision})`;
+      throw new Failure(exitStatus.missing, text);
+    }
+    for (const kv of kvs) {
+      if (isJson) printJson(pairAsJson(kv, !keysOnly));
+      else if (keysOnly) printCells(kv.key);
+      else if (!isOne) printCells(kv.key, kv.value);
+      else if (process.stdout.isTTY) printLine(toText(kv.value));
+      else process.stdout.write(Buffer.concat([kv.value, Buffer.from('\n')]));
+    }
+  },
+});
+
+function parseSort(
+  text: string,
+  option: string,
+): readonly [(typeof sortTargets)[number], 'ascend' | 'descend'] {
+  return [oneOf(sortTargets)(text.replace(/^-/, ''), option), text.startsWith('-') ? 'descend' : 'ascend'];
+}

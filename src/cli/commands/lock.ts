@@ -1,0 +1,54 @@
+import { type Command, command } from '../command.js';
+import { usageError } from '../failure.js';
+import { childHelp, holding, holdOptions, runHolding, tokenHelp } from '../exec/hold.js';
+import { pathOfLine } from '../args/option.js';
+import { nameOf } from '../io/printing.js';
+
+export const lock: Command = command({
+  name: 'lock',
+  description: `Run a command while holding a lock.
+
+The lock is free again as soon as CMD has ended.
+
+Several names are several locks, of which it holds all or none. Programs may name them in any order: they never block
+each other for ever. CONCLAVE_KEY is then the key of one of them.
+
+${childHelp}
+
+${tokenHelp}`,
+  examples: [
+    'conclave lock backup --timeout 1m -- ./backup.sh',
+    'conclave lock orders/42 stock/7 -- ./move.sh',
+  ],
+  operands: ['NAME...'],
+  ...holding,
+  options: { ...holdOptions, path: pathOfLine },
+  prepare(args) {
+    const [places] = args.operands;
+    // `conclave lock a make`, short of a "--", would hold two locks and never make anything.
+    if (places.length > 1 && args.child.length === 0) {
+      const [name, ...command] = places.map(nameOf);
+      throw usageError(`"--" is missing before the command: conclave lock ${name} -- ${command.join(' ')}`);
+    }
+    return args;
+  },
+  run(conclave, args, context) {
+    const [places] = args.operands;
+    const [place, ...others] = places;
+    const wanted = others.length > 0 ? conclave.multiLock(places) : conclave.mutex(place);
+    return runHolding(
+      {
+        name: places.map(nameOf).join(', '),
+        noun: 'lock',
+        acquire: (wait) => wanted.acquire(wait),
+        // A multi-lock stands in the lines of mutexes.
+        holders: async () => {
+          const states = await Promise.all(places.map((each) => conclave.mutex(each).inspect()));
+          return states.flatMap(({ holder }) => holder ?? []);
+        },
+      },
+      args,
+      context,
+    );
+  },
+});

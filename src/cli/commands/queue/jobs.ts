@@ -1,0 +1,116 @@
+import type { JobInfo, JobState } from '../../../index.js';
+import { type Command, command } from '../../command.js';
+import { oneLine } from '../../failure.js';
+import { defined } from '../../args/option.js';
+import { oneOf, parseCount } from '../../args/option-values.js';
+import { describeHolder, printJson, printLine, printTable, warn } from '../../io/printing.js';
+import { missing } from '../../hints/other-namespaces.js';
+import { remaining } from './observe-state.js';
+import { summary } from './stat.js';
+
+const parseState = oneOf<JobState>(['ready', 'grouped', 'delayed', 'held', 'running']);
+
+export const queueJobs: Command = command({
+  name: 'queue jobs',
+  description: `List the jobs that wait or run.
+
+They stand in the order in which they come up. Those that failed for good: conclave queue dead.`,
+  examples: ['conclave queue jobs mails', 'conclave queue jobs mails --state delayed --limit 100 --json'],
+  operands: ['NAME'],
+  options: {
+    state: {
+      value: 'STATE',
+      description: 'ready (the default), grouped, delayed, held (waits for others) or running',
+      parse: parseState,
+    },
+    group: { value: 'GROUP', description: 'only jobs of this group' },
+    limit: { value: 'N', description: 'how many at most; 20 by default', parse: parseCount },
+  },
+  async run(conclave, { operands: [name], options: { state, group, limit = 20 } }, { isJson, tellWhere }) {
+    const queue = conclave.queue(name);
+    const found: JobInfo[] = [];
+    let after: string | undefined;
+    do {
+      const page = await queue.jobs({ ...defined({ state, group }), after, limit: Math.min(100, limit) });
+      found.push(...page.jobs);
+      after = page.next;
+    } while (after !== undefined && found.length < limit);
+    const jobs = found.slice(0, limit);
+    if (jobs.length === 0) {
+      const nothing = `no job${group === undefined ? '' : ` of the group ${JSON.stringify(group)}`} is ${state ?? 'ready'}`;
+      const all = await queue.inspect();
+      const options = group === undefined ? '--state' : '--state and --group';
+      if (remaining(all) > 0) warn(`${nothing}; ${summary(name, all)}: choose by ${options}`);
+      else await tellWhere(`${nothing} at the queue ${JSON.stringify(name)}`);
+    }
+    if (isJson) {
+      for (const job of jobs) printJson(job);
+      return;
+    }
+    printTable(['ID', 'GROUP', 'FAILED', 'SINCE', 'RUNS AT', 'AFTER', 'WORKER', 'VALUE'], jobs.map(cellsOf), [
+      'GROUP',
+      'RUNS AT',
+      'AFTER',
+      'WORKER',
+    ]);
+  },
+});
+
+export const queueShow: Command = command({
+  name: 'queue show',
+  description: `Show what is known of a job.
+
+Where it waits, who has it, or how it has ended, as long as that is remembered; and what its attempts failed with.`,
+  examples: ['conclave queue show mails welcome-ada'],
+  operands: ['NAME', 'ID'],
+  options: {},
+  statuses: { 66: 'there is no such job, or nothing is remembered of it' },
+  async run(conclave, { operands: [name, id] }, { isJson }) {
+    const job = await conclave.queue(name).get(id);
+    if (!job)
+      throw await missing(conclave, `there is no job ${JSON.stringify(id)}, or nothing is remembered of it,`);
+    if (isJson) {
+      printJson({ id, ...job });
+      return;
+    }
+    const { errors = [], ...facts } = { errors: undefined, ...job };
+    for (const [fact, value] of Object.entries(facts))
+      if (value !== undefined) printLine(`${fact}: ${textOf(value)}`);
+    for (const { attempt, failedAt, error = 'no reason given' } of errors)
+      printLine(`attempt ${attempt} failed at ${failedAt.toISOString()}: ${oneLine(error)}`);
+  },
+});
+
+function cellsOf({
+  id,
+  group = '',
+  failures,
+  enqueuedAt,
+  runAt,
+  after = [],
+  running,
+  value,
+}: JobInfo): readonly string[] {
+  const who = running ? describeHolder(running.holder) : '';
+  const text = oneLine(textOf(value));
+  return [
+    id,
+    group,
+    String(failures),
+    enqueuedAt.toISOString(),
+    runAt?.toISOString() ?? '',
+    shortened(after.join(', ')),
+    who,
+    shortened(text),
+  ];
+}
+
+function shortened(text: string): string {
+  return text.length > 60 ? `${text.slice(0, 59)}…` : text;
+}
+
+function textOf(value: unknown): string {
+  if (value instanceof Date) return value.toISOString();
+  if (value === undefined) return '';
+  return typeof value === 'string' ? value : JSON.stringify(value);
+}

@@ -1,0 +1,25 @@
+import { type Command, command } from '../../command.js';
+import { printJson, printTable } from '../../io/printing.js';
+
+export const queueList: Command = command({
+  name: 'queue list',
+  description: `List all queues.
+
+A line has how many jobs wait, run and have failed for good, and how many workers wait.`,
+  examples: ['conclave queue list'],
+  operands: [],
+  options: {},
+  async run(conclave, _, { isJson, tellWhere }) {
+    const rows: (readonly string[])[] = [];
+    for await (const name of conclave.queues()) {
+      const state = await conclave.queue(name).inspect();
+      if (isJson) printJson({ name, ...state });
+      const { ready, delayed, grouped, held, running, dead, workers, isPaused } = state;
+      const counts = [ready, delayed, grouped, held, running.length, dead, workers];
+      rows.push([name, ...counts.map(String), isPaused ? 'yes' : '']);
+    }
+    const header = ['NAME', 'READY', 'DELAYED', 'GROUPED', 'HELD', 'RUNNING', 'DEAD', 'WORKERS', 'PAUSED'];
+    if (!isJson) printTable(header, rows, ['PAUSED']);
+    if (rows.length === 0) await tellWhere('there is no queue');
+  },
+});

@@ -1,0 +1,75 @@
+import type { Queue, QueueState, RunningJob } from '../../../index.js';
+import { type Command, command, type Context } from '../../command.js';
+import { describeHolder, printTable } from '../../io/printing.js';
+import { progressBar, StatusLine } from '../../io/status-line.js';
+import { observeQueue, type QueueView, remaining } from './observe-state.js';
+
+export const queueStat: Command = command({
+  name: 'queue stat',
+  description: `Show how many jobs wait, and who works on what.
+
+It also says how many have failed for good, how far each running job is, and since when.`,
+  examples: ['conclave queue stat mails --watch'],
+  operands: ['NAME'],
+  options: {
+    watch: {
+      description: 'until SIGINT or SIGTERM, print a line for each change; on a terminal with a progress bar',
+    },
+  },
+  async run(conclave, { operands: [name], options }, context) {
+    const queue = conclave.queue(name);
+    if (options.watch) return watch(name, queue, context);
+    const state = await queue.inspect();
+    context.print({ name, ...state }, summary(name, state));
+    if (remaining(state) + state.dead + state.workers === 0)
+      await context.tellWhere(`no job or worker is at the queue ${JSON.stringify(name)}`);
+    if (context.isJson || state.running.length === 0) return;
+    const columns = ['JOB', 'ATTEMPT', 'WORKER', 'SINCE', 'PROGRESS'];
+    printTable(columns, state.running.map(cellsOf), ['PROGRESS']);
+  },
+});
+
+async function watch(name: string, queue: Queue, { isJson, print, signals }: Context): Promise<void> {
+  using status = new StatusLine();
+  await signals.untilStopped(async (signal) => {
+    let last = '';
+    for await (const view of observeQueue(queue, signal)) {
+      const text = summary(name, view.state);
+      // Other programs' writes are no change.
+      const seen = isJson ? JSON.stringify({ ...view.state, revision: 0 }) : text;
+      if (seen !== last) {
+        status.clear();
+        print({ name, ...view.state }, text);
+      }
+      last = seen;
+      status.show(barOf(view));
+    }
+  });
+}
+
+/** Done of all that were there since somebody began to look. */
+export function barOf({ state, ended }: QueueView): string {
+  const bar = progressBar(ended, ended + remaining(state), 'jobs');
+  return `${bar}, ${state.running.length} running${state.dead > 0 ? `, ${state.dead} dead` : ''}`;
+}
+
+/** In one line. */
+export function summary(name: string, state: QueueState): string {
+  const { ready, delayed, grouped, held, running, dead, workers, isPaused } = state;
+  const counts = [
+    `${ready} ready`,
+    ...(delayed > 0 ? [`${delayed} delayed`] : []),
+    ...(grouped > 0 ? [`${grouped} waiting for their group`] : []),
+    ...(held > 0 ? [`${held} waiting for other jobs`] : []),
+    `${running.length} running`,
+    `${dead} dead`,
+  ];
+  const idle = workers > 0 ? `; ${workers} ${workers === 1 ? 'worker waits' : 'workers wait'}` : '';
+  return `queue ${name}${isPaused ? ', paused' : ''}: ${counts.join(', ')}${idle}`;
+}
+
+function cellsOf({ id, attempt, holder, since = '', progress, isOrphan }: RunningJob): readonly string[] {
+  const who = describeHolder(holder);
+  const told = typeof progress === 'string' || progress === undefined ? progress : JSON.stringify(progress);
+  return [id, String(attempt), isOrphan ? `${who}, lost` : who, since, told ?? ''];
+}

@@ -1,0 +1,187 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { type Delivery, isConclaveError, type Queue } from '../../../index.js';
+import { runChild } from '../../exec/child.js';
+import { type Command, command } from '../../command.js';
+import { exitStatus, Failure, oneLine } from '../../failure.js';
+import { holdOptions } from '../../exec/hold.js';
+import { parseCount } from '../../args/option-values.js';
+import { warn } from '../../io/printing.js';
+import { Interrupted, type Signals, statusOfSignal } from '../../signals.js';
+import { StatusLine } from '../../io/status-line.js';
+import { observeQueue, remaining } from './observe-state.js';
+import { barOf } from './stat.js';
+
+export const queueWork: Command = command({
+  name: 'queue work',
+  description: `Run a command for each job.
+
+CMD reads the value from stdin: a text as it stands, anything else as JSON. It finds the id of the job in
+CONCLAVE_JOB_ID, and in CONCLAVE_JOB_ATTEMPT which attempt it is, beginning with 1. Its exit status says what becomes
+of the job:
+
+  0              it is done
+  65             it has failed for good: see conclave queue dead
+  anything else  it has failed, and is tried again later, as often as it may
+
+A job may be worked on twice, because a worker that is lost may have done it already. CONCLAVE_FENCING_TOKEN grows
+with each delivery of a job: let the place that CMD writes to keep the highest it has seen, and refuse smaller ones.
+
+If somebody cancels the job, CMD gets SIGTERM and may take its time. If the job is lost, CMD gets SIGTERM, and SIGKILL
+as soon as somebody else may have the job.
+
+After the first SIGINT, SIGTERM or SIGHUP no more jobs are taken, and those that run are waited for. (Ctrl-C reaches
+CMD, too.) The second sends SIGTERM to CMD; if it fails then, the job is given back, and the attempt does not count.
+The third ends conclave at once.`,
+  examples: [
+    'conclave queue work mails --concurrency 4 -- ./send.sh',
+    'conclave queue work mails --until-empty -- ./send.sh',
+  ],
+  operands: ['NAME'],
+  child: 'required',
+  options: {
+    concurrency: {
+      value: 'N',
+      description: 'how many commands run at a time',
+      parse: parseCount,
+      default: '1',
+    },
+    ttl: holdOptions.ttl,
+    'until-empty': {
+      description: 'end as soon as no job waits or runs, anywhere; jobs that wait for another attempt count',
+    },
+  },
+  statuses: {
+    0: 'after the first signal; with --until-empty also when the queue is empty',
+    126: 'CMD cannot be executed; the job is given back',
+    127: 'CMD is not found; the job is given back',
+    '128 + N': 'with --until-empty, signal N came before the queue was empty',
+  },
+  sessionTtlMs: ({ options }) => options.ttl,
+  run: (conclave, { operands: [name], options, child }, { signals }) =>
+    new Work(conclave.queue(name), {
+      command: child,
+      concurrency: options.concurrency,
+      ttlMs: options.ttl,
+      isUntilEmpty: options['until-empty'],
+    }).run(signals),
+});
+
+interface WorkOptions {
+  /** A program and its arguments. */
+  readonly command: readonly string[];
+  readonly concurrency: number;
+  readonly ttlMs: number;
+  readonly isUntilEmpty: boolean;
+}
+
+/** One run of the command `work`. */
+class Work {
+  readonly #queue: Queue;
+  readonly #options: WorkOptions;
+  /** Aborts when no more jobs are to be taken. */
+  readonly #enough = new AbortController();
+  /** Aborts when the commands are to stop. */
+  readonly #stop = new AbortController();
+  /** Told first. */
+  #signal: NodeJS.Signals | undefined;
+  #failure: Failure | undefined;
+
+  constructor(queue: Queue, options: WorkOptions) {
+    this.#queue = queue;
+    this.#options = options;
+  }
+
+  async run(signals: Signals): Promise<void> {
+    signals.handTo((name) => this.#onSignal(name));
+    const workers = Array.from({ length: this.#options.concurrency }, () => this.#workInTurn());
+    // One that fails ends the others, but they are waited for.
+    for (const worker of workers) worker.catch(() => this.#enough.abort());
+    if (this.#options.isUntilEmpty) await this.#untilEmpty();
+    const ends = await Promise.allSettled(workers);
+    for (const end of ends) if (end.status === 'rejected') throw end.reason;
+    if (this.#failure) throw this.#failure;
+    if (this.#signal && this.#options.isUntilEmpty) throw new Interrupted(this.#signal);
+  }
+
+  #onSignal(name: NodeJS.Signals): void {
+    if (this.#stop.signal.aborted) process.exit(statusOfSignal(name));
+    if (this.#enough.signal.aborted) return this.#stop.abort();
+    this.#signal = name;
+    this.#enough.abort();
+  }
+
+  async #untilEmpty(): Promise<void> {
+    using status = new StatusLine();
+    try {
+      for await (const view of observeQueue(this.#queue, this.#enough.signal)) {
+        status.show(barOf(view));
+        if (remaining(view.state) === 0) return;
+      }
+    } finally {
+      this.#enough.abort();
+    }
+  }
+
+  async #workInTurn(): Promise<void> {
+    const { signal } = this.#enough;
+    const isOver = (): boolean => signal.aborted;
+    let failures = 0;
+    while (!isOver()) {
+      try {
+        const delivery = await this.#queue.receive({ signal });
+        failures = 0;
+        await this.#workOn(delivery);
+      } catch (error) {
+        if (isOver()) return;
+        if (!isConclaveError(error, 'RESOURCE_EXHAUSTED') && !isConclaveError(error, 'UNAVAILABLE'))
+          throw error;
+        warn(error);
+        await delay(Math.min(30_000, 500 * 2 ** failures++), undefined, { signal }).catch(() => {});
+      }
+    }
+  }
+
+  /** Never rejects: what becomes of one job is no reason to stop. */
+  async #workOn(delivery: Delivery): Promise<void> {
+    try {
+      await this.#settle(delivery, await this.#runFor(delivery));
+    } catch (error) {
+      // What cannot be run for this job only, its id cannot stand in a variable for example, has failed.
+      if (!isConclaveError(error) && !(error instanceof Failure))
+        await delivery.retry({ error }).catch(() => {});
+      await delivery[Symbol.asyncDispose](); // unless it is settled already
+      if (error instanceof Failure) {
+        this.#failure = error;
+        this.#enough.abort();
+      } else warn(`job ${JSON.stringify(delivery.id)}: ${oneLine(error)}`);
+    }
+  }
+
+  /** @returns the status of the command @throws Failure if there is no such command; HoldLostError */
+  #runFor(delivery: Delivery): Promise<number> {
+    const { command, ttlMs } = this.#options;
+    const { id, value, attempt } = delivery;
+    return runChild(delivery, {
+      command,
+      noun: `job ${JSON.stringify(id)}`,
+      ttlMs,
+      input: typeof value === 'string' ? value : JSON.stringify(value),
+      env: { CONCLAVE_JOB_ID: id, CONCLAVE_JOB_ATTEMPT: String(attempt) },
+      stop: this.#stop.signal,
+    });
+  }
+
+  async #settle(delivery: Delivery, status: number): Promise<void> {
+    const isLate = this.#enough.signal.aborted && !delivery.isCancelled;
+    if (status === exitStatus.ok) await delivery.ack();
+    else if (status === exitStatus.badData) await delivery.fail(describe(status));
+    else if (isLate) await delivery.release();
+    else await delivery.retry({ error: describe(status) });
+  }
+}
+
+function describe(status: number): string {
+  return status > exitStatus.signalled
+    ? `the command was ended by signal ${status - exitStatus.signalled}`
+    : `the command ended with ${status}`;
+}

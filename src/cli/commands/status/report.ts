@@ -1,0 +1,115 @@
+import type { Problem, Summary, View } from '../../../overview/views.js';
+import { ageOf, escapeControls, tableOf } from '../../io/printing.js';
+import { numberText, type Table, tablesOf } from './tables.js';
+
+export type Home = Extract<View, { readonly view: 'home' }>;
+
+/** In characters and lines; Infinity where there is no screen. */
+export interface Room {
+  readonly width: number;
+  readonly height: number;
+}
+
+/** Cells are not cut shorter: `23 h 59 m` fits. */
+const narrowestCell = 10;
+
+/**
+ * The lines of `conclave status`, free of control characters. What there is no room for is counted.
+ *
+ * @param now wall clock. While etcd is away ages stand still: nobody knows whether a lock is still held
+ */
+export function reportOf(home: Home, now: number, { width, height }: Room): readonly string[] {
+  const { summary } = home;
+  const tables = tablesOf(home, summary.store.isAnswering ? now : Date.parse(summary.store.asOf));
+  const longest = Math.max(0, ...tables.map(({ rows }) => rows.length));
+  let lines: readonly string[] = [];
+  for (const extent of shrinking(summary.problems.length, longest)) {
+    const { rows } = extent;
+    lines = [
+      ...wrap(headline(summary, now), width),
+      ...problemLines(summary, extent, width),
+      ...(rows > 0 ? tables.flatMap((table) => tableLines(table, rows, width)) : totals(home, tables, width)),
+    ];
+    if (lines.length <= height) break;
+  }
+  return lines;
+}
+
+/** How many problems are shown, how many of them with their advice, and how many rows of each table. */
+type Extent = Readonly<Record<'problems' | 'advised' | 'rows', number>>;
+
+/** From all to the least. Rows give way first, then advice, then the tables, then the least urgent problems. */
+function* shrinking(problems: number, longest: number): Generator<Extent, void, undefined> {
+  for (let rows = longest; rows > 1; rows--) yield { problems, advised: problems, rows };
+  for (const rows of [Math.min(1, longest), 0])
+    for (let advised = Math.max(1, problems); advised > 0; advised--) yield { problems, advised, rows };
+  for (let fewer = problems - 1; fewer > 0; fewer--) yield { problems: fewer, advised: 1, rows: 0 };
+}
+
+function headline({ store, namespaces }: Summary, now: number): string {
+  const etcd = `etcd at ${store.endpoints.join(', ')}`;
+  if (!store.isAnswering && namespaces.length === 0) return `${etcd} is away`;
+  if (!store.isAnswering) return `${etcd} is away; this is how it was ${ageOf(store.asOf, now)} ago`;
+  const names = namespaces.map(({ name }) => name);
+  if (names.length === 0 || names.length > 3) return `${etcd} answers; ${names.length} namespaces`;
+  return `${etcd} answers; ${names.length === 1 ? 'namespace' : 'namespaces'} ${names.join(', ')}`;
+}
+
+function problemLines(
+  { problems, problemCount, namespaces }: Summary,
+  { problems: most, advised }: Extent,
+  width: number,
+): string[] {
+  if (problemCount === 0) return ['Nothing unusual.'];
+  const linesOf = ({ severity, about, text, advice }: Problem, place: number): string[] => {
+    const label = (severity === 'critical' ? 'CRITICAL' : 'warning').padEnd(10);
+    const where = about && namespaces.length > 1 ? `[${about.namespace}] ` : '';
+    return [where + text, ...(place < advised ? [advice] : [])]
+      .flatMap((sentence) => wrap(sentence, width - label.length))
+      .map((line, i) => (i === 0 ? label : ' '.repeat(label.length)) + line);
+  };
+  return ['', ...problems.slice(0, most).flatMap(linesOf), ...more(problemCount - most)];
+}
+
+/** The longest cells are cut until it fits. */
+function tableLines({ header, rows, count }: Table, most: number, width: number): readonly string[] {
+  const shown = rows.slice(0, most).map((row) => row.map(escapeControls));
+  const cutTo = (cell: number): readonly string[] =>
+    tableOf(
+      header,
+      shown.map((row) => row.map((text) => cut(text, cell))),
+      header,
+    );
+  let cell = Math.min(width, Math.max(...shown.flat().map(({ length }) => length)));
+  while (cell > narrowestCell && cutTo(cell).some(({ length }) => length > width)) cell--;
+  return ['', ...cutTo(cell).map((line) => cut(line, width)), ...more(count - shown.length)];
+}
+
+/** In place of the tables. */
+function totals({ summary }: Home, tables: readonly Table[], width: number): readonly string[] {
+  if (tables.length === 0)
+    return summary.problemCount > 0 ? [] : ['No lock, queue, election, group or gate is in use.'];
+  const all = tables.map(({ noun, count }) => `${numberText(count)} ${noun}${count === 1 ? '' : 's'}`);
+  return ['', ...wrap(`No room for ${all.join(', ')}: conclave status | less`, width)];
+}
+
+function more(count: number): readonly string[] {
+  return count > 0 ? [`... and ${numberText(count)} more`] : [];
+}
+
+/** In the middle: names often differ only in their ends. */
+function cut(text: string, width: number): string {
+  if (text.length <= width) return text;
+  const end = Math.floor((width - 1) / 2);
+  return `${text.slice(0, width - 1 - end)}…${text.slice(text.length - end)}`.toWellFormed();
+}
+
+function wrap(text: string, width: number): readonly string[] {
+  const lines: string[] = [];
+  for (const word of escapeControls(text).split(' ')) {
+    const last = lines.at(-1);
+    if (last !== undefined && last.length + word.length < width) lines[lines.length - 1] = `${last} ${word}`;
+    else lines.push(cut(word, Math.max(narrowestCell, width)));
+  }
+  return lines;
+}

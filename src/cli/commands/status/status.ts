@@ -1,0 +1,69 @@
+import type { Overview } from '../../../overview/overview.js';
+import type { View } from '../../../overview/views.js';
+import { type Command, command, type Context } from '../../command.js';
+import { exitStatus } from '../../failure.js';
+import { onlyNamespaces } from '../../args/option.js';
+import { Screen } from '../../io/screen.js';
+import { type Home, reportOf, type Room } from './report.js';
+
+export const status: Command = command({
+  name: 'status',
+  description: `Show what is stuck, and who holds what.
+
+First what is unusual, and what to do about it. Then the busiest locks, queues, elections and groups, and the closed gates, of all
+namespaces. A user who may not read all of etcd sees the namespace of --namespace. On a terminal it fits one screen.`,
+  examples: ['conclave status', 'conclave status --watch', 'conclave status --only billing,shop --json'],
+  operands: [],
+  options: {
+    only: onlyNamespaces,
+    watch: { description: 'go on until SIGINT or SIGTERM, also while etcd is away' },
+  },
+  statuses: { 1: 'something is critical: work stands still; warnings leave it at 0' },
+  async run(conclave, { options }, context) {
+    const { openOverview } = await import('../../../overview/open-overview.js');
+    const namespaces = options.only;
+    await using overview = openOverview(conclave, namespaces && { namespaces });
+    return await (options.watch ? watch(overview, context) : printOnce(overview, context));
+  },
+});
+
+async function printOnce(overview: Overview, { print }: Context): Promise<number> {
+  const home = homeIn(await overview.read({ view: 'home' }));
+  print(home, ...reportOf(home, Date.now(), room()));
+  const { store, problems } = home.summary;
+  if (!store.isAnswering) return exitStatus.unavailable;
+  return problems.some(({ severity }) => severity === 'critical') ? exitStatus.problemFound : exitStatus.ok;
+}
+
+/** On a terminal one report, drawn again and again; elsewhere another one for each change. */
+async function watch(overview: Overview, { isJson, print, signals }: Context): Promise<number> {
+  const screen = process.stdout.isTTY && !isJson ? new Screen(process.stdout) : undefined;
+  let home: Home | undefined;
+  const draw = (): void => home && screen?.show(reportOf(home, Date.now(), room()));
+  // Ages go on between changes. And while etcd is away nothing else keeps the process alive.
+  const ticker = setInterval(draw, 1_000);
+  try {
+    await signals.untilStopped(async (signal) => {
+      for await (const view of overview.watch({ view: 'home' }, signal)) {
+        home = homeIn(view);
+        if (screen) draw();
+        else print(home, ...reportOf(home, Date.now(), room()), '');
+      }
+    });
+  } finally {
+    clearInterval(ticker);
+  }
+  return exitStatus.ok;
+}
+
+function homeIn(view: View): Home {
+  if (view.view !== 'home') throw new Error(`asked for the view home, got ${view.view}`);
+  return view;
+}
+
+/** As much as a `Screen` shows. Some terminals do not know their size, and say 0. */
+function room(): Room {
+  const { isTTY, columns, rows } = process.stdout;
+  if (!isTTY) return { width: Infinity, height: Infinity };
+  return { width: (columns > 0 ? columns : 80) - 1, height: (rows > 0 ? rows : 24) - 2 };
+}

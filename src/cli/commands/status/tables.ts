@@ -1,0 +1,85 @@
+import type { FirstOfAll, LineView, Page, Summary, Thing } from '../../../overview/views.js';
+import { wordFor } from '../kinds.js';
+import { ageOf } from '../../io/printing.js';
+
+/** The first rows of a list. A column whose cells are all empty is not worth showing. */
+export interface Table {
+  /** What a row is. */
+  readonly noun: string;
+  readonly header: readonly string[];
+  readonly rows: readonly (readonly string[])[];
+  /** Of the whole list. */
+  readonly count: number;
+}
+
+/** By their titles. */
+type Columns<Row> = Readonly<Record<string, (row: Row) => string>>;
+
+/** One for each list that has something. @param now wall clock, from which ages are reckoned */
+export function tablesOf(
+  { summary, first }: { readonly summary: Summary; readonly first: FirstOfAll },
+  now: number,
+): readonly Table[] {
+  const table = <Row extends Thing>(noun: string, { rows, count }: Page<Row>, own: Columns<Row>): Table => {
+    const columns: Columns<Row> = {
+      [noun.toUpperCase()]: ({ name }) => name,
+      NAMESPACE: ({ namespace }) => (summary.namespaces.length > 1 ? namespace : ''),
+      ...own,
+    };
+    const cellsOf = (row: Row): string[] => Object.values(columns).map((cell) => cell(row));
+    return { noun, count, header: Object.keys(columns), rows: rows.map(cellsOf) };
+  };
+  return [
+    table('lock', first.locks, {
+      KIND: ({ kind }) => (kind === 'mutex' ? '' : wordFor(kind)),
+      HOLDER: holdersOf,
+      'HELD FOR': (line) => heldFor(line, now),
+      WAITERS: ({ waiterCount, waiters }) =>
+        [unlessZero(waiterCount), ageOf(waiters[0]?.since, now)].filter(Boolean).join(', for '),
+    }),
+    table('queue', first.queues, {
+      READY: ({ jobs }) => numberText(jobs.ready),
+      OLDEST: ({ oldestSince }) => ageOf(oldestSince, now),
+      RUNNING: ({ jobs }) => numberText(jobs.running),
+      LATER: ({ jobs }) => unlessZero(jobs.grouped + jobs.delayed + jobs.held),
+      DEAD: ({ jobs }) => unlessZero(jobs.dead),
+      WORKERS: ({ isPaused, workers }) => (isPaused ? 'paused' : `${numberText(workers)} idle`),
+      'IN/OUT A MIN': ({ perMinute }) => (perMinute ? `${perMinute.enqueued}/${perMinute.ended}` : ''),
+    }),
+    table('election', first.elections, {
+      LEADER: holdersOf,
+      VALUE: ({ holders }) => holders[0]?.value ?? '',
+      FOR: (line) => heldFor(line, now),
+      'STANDING BY': ({ waiterCount }) => numberText(waiterCount),
+    }),
+    table('group', first.groups, {
+      MEMBERS: ({ memberCount }) => numberText(memberCount),
+      SHARDS: ({ shardCount = 0 }) => unlessZero(shardCount),
+      'WITHOUT OWNER': ({ orphanShards = [] }) => unlessZero(orphanShards.length),
+    }),
+    table('gate', first.gates, {
+      'CLOSED BY': ({ closedBy }) => closedBy?.name ?? 'another program',
+      FOR: ({ since }) => ageOf(since, now),
+    }),
+  ].filter(({ count }) => count > 0);
+}
+
+export function numberText(number: number): string {
+  return number.toLocaleString('en');
+}
+
+function unlessZero(number: number): string {
+  return number === 0 ? '' : numberText(number);
+}
+
+function holdersOf({ holders: [first], holderCount }: LineView): string {
+  if (!first) return 'nobody';
+  const name = first.holder?.name ?? 'another program';
+  return holderCount > 1 ? `${name} +${numberText(holderCount - 1)}` : name;
+}
+
+/** A ticket says only after some seconds since when it is held. Until then its time in the line is the most that can be. */
+function heldFor({ holders: [first] }: LineView, now: number): string {
+  if (first?.heldSince !== undefined) return ageOf(first.heldSince, now);
+  return first?.since === undefined ? '' : `≤ ${ageOf(first.since, now)}`;
+}

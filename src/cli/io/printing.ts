@@ -1,0 +1,112 @@
+import type { Candidate, Holder, Place, TicketInfo } from '../../index.js';
+import { oneLine } from '../failure.js';
+
+/** One line. */
+export function printJson(value: unknown): void {
+  process.stdout.write(`${jsonOf(value)}\n`);
+}
+
+/** JSON has no exact place for large whole numbers: they are strings. */
+export function jsonOf(value: unknown): string {
+  return JSON.stringify(value, (_key, part: unknown) => (typeof part === 'bigint' ? String(part) : part));
+}
+
+export function printLine(text: string): void {
+  process.stdout.write(`${escapeControls(text)}\n`);
+}
+
+/** On stderr, for people. */
+export function warn(message: unknown): void {
+  process.stderr.write(`conclave: ${escapeControls(oneLine(message))}\n`);
+}
+
+export function printTable(...table: Parameters<typeof tableOf>): void {
+  for (const line of tableOf(...table)) process.stdout.write(`${line}\n`);
+}
+
+/** Columns as wide as what stands in them. The `optional` ones are left out if nobody has anything for them. */
+export function tableOf(
+  header: readonly string[],
+  rows: readonly (readonly string[])[],
+  optional: readonly string[] = [],
+): readonly string[] {
+  const lines = [header, ...rows.map((row) => row.map(escapeControls))];
+  const columns = header.flatMap((title, column) => {
+    const isShown = !optional.includes(title) || rows.some((row) => row[column] !== '');
+    const width = lines.reduce((most, line) => Math.max(most, line[column]?.length ?? 0), 0);
+    return isShown ? [{ column, width }] : [];
+  });
+  return lines.map((line) => {
+    const cells = columns.map(({ column, width }) => (line[column] ?? '').padEnd(width));
+    return cells.join('  ').trimEnd();
+  });
+}
+
+/** What tickets of some kinds have. */
+export const optionalColumns: readonly string[] = ['MODE', 'PERMITS', 'VALUE', 'PRIORITY'];
+
+/** Of a ticket: who, SINCE, TOKEN, and the optional columns. */
+export function ticketCells(ticket: TicketInfo | Candidate): readonly string[] {
+  const { holder, since = '', fencingToken, mode = '', permits = '' } = ticket;
+  const { value = '', priority = '' } = 'value' in ticket ? ticket : {};
+  return [
+    describeHolder(holder),
+    since,
+    String(fencingToken),
+    mode,
+    String(permits),
+    value,
+    String(priority),
+  ];
+}
+
+/** Days, hours, minutes, seconds. */
+const units = [
+  ['d', 86_400],
+  ['h', 3_600],
+  ['m', 60],
+  ['s', 1],
+] as const;
+
+/** How long ago that was, by two of the units: `3 m 12 s`. Clocks of other machines may be ahead of ours. */
+export function ageOf(since: string | undefined, now: number = Date.now()): string {
+  if (since === undefined) return '';
+  const seconds = Math.max(0, Math.floor((now - Date.parse(since)) / 1_000));
+  const first = units.findIndex(([, size]) => seconds >= size);
+  if (first < 0) return '0 s';
+  let rest = seconds;
+  const parts = units.slice(first, first + 2).map(([unit, size]) => {
+    const count = Math.floor(rest / size);
+    rest %= size;
+    return `${count} ${unit}`;
+  });
+  return parts.join(' ');
+}
+
+/** For people only: scripts go by the columns that there are without them. */
+export const ageColumns: readonly string[] = ['HELD FOR', 'IN LINE FOR'];
+
+/** How long a ticket is held, or if it does not say that, for how long it stands in line. */
+export function ageCells({ since, heldSince }: TicketInfo): readonly string[] {
+  if (!process.stdout.isTTY) return ['', ''];
+  return heldSince === undefined ? ['', ageOf(since)] : [ageOf(heldSince), ''];
+}
+
+export function describeHolder(holder: Holder | undefined): string {
+  if (!holder) return 'another program';
+  const process = `${holder.host}:${holder.pid}`;
+  return holder.name === process ? process : `${holder.name} (${process})`;
+}
+
+/** As the user has named it. */
+export function nameOf(place: Place): string {
+  return typeof place === 'string' ? place : place.path;
+}
+
+/** Names come from others. Control characters in them would speak to the terminal. */
+export function escapeControls(text: string): string {
+  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) => {
+    const code = character.codePointAt(0) ?? 0;
+    return `\\u{${code.toString(16)}}`;
+  });
+}

@@ -1,0 +1,64 @@
+import { isUtf8 } from 'node:buffer';
+import { TextDecoder } from 'node:util';
+import { exitStatus, Failure } from '../failure.js';
+
+/** Reads text as people save it, piece by piece: UTF-8 with or without a byte order mark, and UTF-16 with one. */
+export class TextReader {
+  readonly #source: string;
+  /** Two bytes show which encoding it is. */
+  #begin: Uint8Array = new Uint8Array();
+  #decoder: TextDecoder | undefined;
+  #line = 1;
+
+  /** @param source for messages: where the text comes from */
+  constructor(source: string) {
+    this.#source = source;
+  }
+
+  /** @throws Failure for another encoding: its characters would be stored as others */
+  read(bytes: Uint8Array): string {
+    if (this.#decoder) return this.#decode(this.#decoder, bytes, { stream: true });
+    this.#begin = Buffer.concat([this.#begin, bytes]);
+    return this.#begin.length < 2 ? '' : this.#decode(this.#start(), this.#begin, { stream: true });
+  }
+
+  /** What is left when nothing more comes. @throws as `read` */
+  end(): string {
+    return this.#decoder
+      ? this.#decode(this.#decoder, new Uint8Array())
+      : this.#decode(this.#start(), this.#begin);
+  }
+
+  #start(): TextDecoder {
+    const [first, second] = this.#begin;
+    if (first === 0 || second === 0)
+      throw refusal(`${this.#source} seems to be UTF-16 without a byte order mark`, 'utf-16le');
+    const isUtf16 = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
+    const encoding = isUtf16 ? (first === 0xff ? 'utf-16le' : 'utf-16be') : 'utf-8';
+    return (this.#decoder = new TextDecoder(encoding, { fatal: true }));
+  }
+
+  #decode(decoder: TextDecoder, bytes: Uint8Array, options?: { readonly stream: boolean }): string {
+    try {
+      const text = decoder.decode(bytes, options);
+      this.#line += text.split('\n').length - 1;
+      return text;
+    } catch (cause) {
+      const lines = Buffer.from(bytes).toString('latin1').split('\n');
+      const wrong = lines.findIndex((line) => !isUtf8(Buffer.from(line, 'latin1')));
+      const where = `line ${this.#line + Math.max(0, wrong)} of ${this.#source}`;
+      throw refusal(`${where} is not ${decoder.encoding.toUpperCase()}`, 'windows-1252', cause);
+    }
+  }
+}
+
+/** All of a text. @throws Failure for another encoding */
+export function readText(bytes: Uint8Array, source: string): string {
+  const reader = new TextReader(source);
+  return reader.read(bytes) + reader.end();
+}
+
+function refusal(what: string, encoding: string, cause?: unknown): Failure {
+  const advice = `Convert it first, for example with iconv -f ${encoding} -t utf-8`;
+  return new Failure(exitStatus.badData, `${what}. ${advice}`, { cause });
+}

@@ -1,0 +1,63 @@
+import { expect, it, vi } from 'vitest';
+import { whereabouts } from '../../src/cli/hints/other-namespaces.js';
+import { AuthError, type Conclave, connect, put } from '../../src/index.js';
+import { useVirtualClock } from '../support/virtual-clock.js';
+import { mentioning } from '../support/mentioning.js';
+
+useVirtualClock();
+
+let stores = 0;
+
+/** Looks from the namespace `conclave`. */
+async function looking(): Promise<Conclave> {
+  return connect(`memory:whereabouts-${stores++}`);
+}
+
+async function fill({ store }: Conclave, keys: readonly string[]): Promise<void> {
+  for (let from = 0; from < keys.length; from += 100)
+    await store.txn({ then: keys.slice(from, from + 100).map((key) => put(key, 'a value')) });
+}
+
+function times(count: number, key: (i: string) => string): string[] {
+  return Array.from({ length: count }, (_, i) => key(String(i).padStart(6, '0')));
+}
+
+it('names the namespaces that have something, and what', async () => {
+  await using conclave = await looking();
+  const { store } = conclave;
+  const here = await whereabouts(conclave);
+  expect(here).toMatch(mentioning('conclave', ...store.endpoints));
+  expect(here).not.toContain('--namespace');
+  await fill(conclave, [
+    ...['conclave/lock/a/1-1', 'foreign', '/registry/lock/a/b', 'team/b/session/0001', 'team/a/gate/x'],
+    ...times(12, (i) => `shop/lock/orders%2F${i}/7d3a-1`),
+    ...['shop/lock/orders%2F000000/7d3b-1', 'shop/queue/mails/job/1', 'shop/queue/mails/ready/5/1-1/1'],
+  ]);
+  expect(await whereabouts(conclave)).toMatch(
+    mentioning(here, 'shop (12 locks, 1 queue), team/a, team/b', '--namespace'),
+  );
+});
+
+it('reads few keys, and no values, however full the store is', async () => {
+  await using conclave = await looking();
+  await fill(conclave, [
+    ...times(1_000, (i) => `/registry/pods/${i}`),
+    ...times(1_000, (i) => `conclave/config/${i}`),
+    ...times(1_000, (i) => `a/lock/${i}/7d3a-1`),
+    ...times(1_000, (i) => `a/queue/mails/job/${i}`),
+    ...times(1_000, (i) => `b/session/${i}`),
+    ...times(1_000, (i) => `without-any-slash-${i}`),
+  ]);
+  const get = vi.spyOn(conclave.store, 'get');
+  expect(await whereabouts(conclave)).toMatch(/\ba \(200\D+ locks, 1\D+ queues\), b\b/);
+  expect(get.mock.calls.length).toBeLessThanOrEqual(16);
+  for (const [, options] of get.mock.calls) expect(options).toMatchObject({ keysOnly: true, limit: 200 });
+});
+
+it('says no more than where it has looked to who may not look elsewhere', async () => {
+  await using conclave = await looking();
+  const here = await whereabouts(conclave);
+  await fill(conclave, ['shop/gate/g']);
+  vi.spyOn(conclave.store, 'get').mockRejectedValue(new AuthError('permission denied'));
+  expect(await whereabouts(conclave)).toBe(here);
+});
