@@ -3,7 +3,7 @@ import { checkNamespace, type Place } from './base/keys.js';
 import { keepProcessAlive, type Runtime } from './base/runtime.js';
 import { checkNumber } from './base/numbers.js';
 import { checkOptions, checkTimeout } from './base/wait.js';
-import { type CloseOptions, Connection } from './hold/connection.js';
+import { type CloseOptions, Connection } from './hold/client-context.js';
 import {
   forceRelease,
   type ForceReleaseOptions,

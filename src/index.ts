@@ -20,7 +20,7 @@ export type { KeepAliveOptions } from './session/keep-alive-options.js';
 export type { FirstAnswerOptions } from './first-answer.js';
 export { Conclave, type ConclaveOptions, type FoundationOptions, type SessionConclave } from './conclave.js';
 export type { JobHappening, Pass, QueueHappening, Roll, Trip } from './deprecated.js';
-export type { CloseOptions } from './hold/connection.js';
+export type { CloseOptions } from './hold/client-context.js';
 export type { ForceReleaseOptions, RequestReleaseOptions } from './hold/request-release.js';
 export type { Health, HealthOptions } from './hold/health.js';
 export type { Hold } from './hold/hold.js';

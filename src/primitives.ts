@@ -29,7 +29,7 @@ import { RecipeQueue } from './queue/go/recipe-queue.js';
 import type { InferInput, InferOutput, StandardSchema } from './base/schema.js';
 import type { AtomicOptions } from './store/atomically/atomically.js';
 import type { Transaction } from './store/atomically/staged.js';
-import type { Connection } from './hold/connection.js';
+import type { Connection } from './hold/client-context.js';
 
 /** A method for each primitive. They only make objects: I/O is done by the objects' methods. */
 export abstract class Primitives {

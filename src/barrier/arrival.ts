@@ -1,7 +1,7 @@
 import { BrokenBarrierError, ConflictError } from '../base/errors.js';
 import type { Place } from '../base/keys.js';
 import { raceSignal, type Wait, type WaitOptions, withGrace } from '../base/wait.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { observe, type ObserveOptions } from '../hold/observe.js';
 import { sessionForWait } from '../hold/session-for-wait.js';
 import { withWait } from '../hold/with-wait.js';

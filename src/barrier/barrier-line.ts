@@ -1,5 +1,5 @@
 import type { Wait } from '../base/wait.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { Line } from '../line/line.js';
 import { noOlderTicket } from '../line/rules.js';
 import type { Ticket, TicketRequest } from '../line/ticket.js';

@@ -1,6 +1,6 @@
 import { isConclaveError, type OutcomeUnknownError } from '../base/errors.js';
 import type { Wait } from '../base/wait.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import type { Compare, Op } from '../store/model/operations.js';
 import { retry } from '../store/request/retry.js';
 

@@ -1,6 +1,6 @@
 import type { WaitOptions } from '../base/wait.js';
 import type { Place } from '../base/keys.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { type BarrierProgress, Arrival } from './arrival.js';
 import { type BarrierOptions, checkParties } from './options.js';
 import { BarrierEntry } from './barrier-entry.js';

@@ -4,7 +4,7 @@ import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
 import { untilLine } from '../hold/observe.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { Line } from '../line/line.js';
 import {
   commitExactlyOnce,

@@ -4,7 +4,7 @@ import { checkWholeNumber } from '../base/numbers.js';
 import { encodeName, linePrefix, type Place, placeText } from '../base/keys.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { Line, type LineState } from '../line/line.js';
 import { observe, untilLine } from '../hold/observe.js';
 import { withWait } from '../hold/with-wait.js';

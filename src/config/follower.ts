@@ -5,7 +5,7 @@ import { ClosedError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
 import { raceSignal, type WaitOptions } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { withWait } from '../hold/with-wait.js';
 import { type KeyText, keyText } from '../store/model/key-text.js';
 import { follow, type RangeChange } from '../store/read/mirror.js';

@@ -3,7 +3,7 @@ import { type InvalidValueError, NotFoundError } from '../base/errors.js';
 import { configKey, type Place, placeText } from '../base/keys.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
 import type { WaitOptions } from '../base/wait.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import type { RangeChange } from '../store/read/mirror.js';
 import type { KeyValue } from '../store/model/results.js';
 import { Broadcast } from './broadcast.js';

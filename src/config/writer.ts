@@ -2,7 +2,7 @@ import { ConflictError } from '../base/errors.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { compare, type Compare, get, type Op, put, remove } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';

@@ -1,7 +1,7 @@
 import { ConflictError } from '../base/errors.js';
 import { counterKey } from '../base/keys.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { observe } from '../hold/observe.js';
 import { checkInteger, isInRange, readNumber } from './number-value.js';
 import { StoredNumber } from './stored-number.js';

@@ -3,7 +3,7 @@ import { idsKey } from '../base/keys.js';
 import { checkWholeNumber } from '../base/numbers.js';
 import { checkOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { largest } from './number-value.js';
 import { StoredNumber } from './stored-number.js';
 

@@ -1,4 +1,4 @@
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { compare, get, put } from '../store/model/operations.js';
 import { kvsOf } from '../store/model/results.js';

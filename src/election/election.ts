@@ -5,7 +5,7 @@ import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { get, prefix } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { Acquirer } from '../hold/acquirer.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
 import { observe } from '../hold/observe.js';
 import type { Line } from '../line/line.js';

@@ -1,5 +1,5 @@
 import { checkOptions } from '../base/wait.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../hold/whenever-held.js';
 import type { Leadership } from './leadership.js';
 

@@ -2,7 +2,7 @@ import { Activity, type LockFacts } from '../base/activity.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../base/errors.js';
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
 import { prefix } from '../store/model/operations.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 import type { TicketSpec } from '../line/ticket-spec.js';
 import { untilAdmitted } from '../line/admission.js';
 import { leaveLine, removeTicket, requeueTicket } from '../line/remove-ticket.js';

@@ -1,7 +1,7 @@
 import { type AtomicOptions, runAtomically } from '../store/atomically/atomically.js';
 import { changedKeys, conflictReads, unchangedCompares } from '../store/atomically/change-set.js';
 import type { Transaction } from '../store/atomically/staged.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 import { commitExactlyOnceAcrossSessions } from './exactly-once.js';
 
 /** `atomically` with a receipt beside its writes: if the answer is lost, the receipt tells whether they were done. */

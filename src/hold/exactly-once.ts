@@ -13,9 +13,9 @@ import {
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { type KeyValue, kvsOf, type OpResult } from '../store/model/results.js';
 import { retry } from '../store/request/retry.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 import { commitAndSettle } from '../session/commit-and-settle.js';
-import { readAsItEnded } from '../session/read-as-it-ended.js';
+import { readAsItEnded } from '../session/read-final-value.js';
 import type { Receipt } from '../session/receipts.js';
 import type { Session } from '../session/session.js';
 

@@ -1,5 +1,5 @@
 import { isConclaveError } from '../base/errors.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 
 /**
  * Wraps a call that runs until it is stopped, such as `work` or `lead`. Services often start one without awaiting it, and an

@@ -1,7 +1,7 @@
 import { sessionKey } from '../base/keys.js';
 import type { Runtime, Timer } from '../base/runtime.js';
 import { checkOptions, checkTimeout } from '../base/wait.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 
 export interface HealthOptions {
   /** How long the store may take to answer, milliseconds. @default `dialTimeoutMs` */

@@ -1,5 +1,5 @@
 import { type ErrorCode, isConclaveError } from '../base/errors.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 
 /**
  * Whether another attempt may succeed: the session was lost, and the connection can open another one; or the store has no

@@ -4,7 +4,7 @@ import type { Line, LineState } from '../line/line.js';
 import { mirror, type RangeState } from '../store/read/mirror.js';
 import type { RangeLike } from '../store/model/operations.js';
 import { retry } from '../store/request/retry.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 
 export interface ObserveOptions {
   /** Ends it with the signal's own reason. */

@@ -6,7 +6,7 @@ import { checkOptions, checkTimeout, type Wait } from '../base/wait.js';
 import { compare, type Op, prefix, put, remove } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { withStoreTimeout } from './with-store-timeout.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 import type { Line, LineState } from '../line/line.js';
 import { checkKind, type LineKind, lineKinds, lineOf } from '../line/line-kinds.js';
 import { commitExactlyOnce } from './exactly-once.js';

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../base/errors.js';
 import type { Wait } from '../base/wait.js';
 import { retry } from '../store/request/retry.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 import type { Session } from '../session/session.js';
 
 /** The session to stand in line with, whose end ends `wait`. While the store is away, waits for it as long as `wait` lasts. */

@@ -15,7 +15,7 @@ import { ticketSpec } from '../line/ticket-spec.js';
 import type { Session } from '../session/session.js';
 import { put, txn } from '../store/model/operations.js';
 import { backOffMs, retry } from '../store/request/retry.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 import { isTransient } from './is-transient.js';
 
 /** At most `max` in any span of `perMs` milliseconds, wherever it begins. */

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
 import { checkTimeout, raceSignal, settledWithin, Wait } from '../base/wait.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 import type { Hold } from './hold.js';
 import { isTransient } from './is-transient.js';
 import { backOffMs } from '../store/request/retry.js';

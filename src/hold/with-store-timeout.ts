@@ -1,6 +1,6 @@
 import { UnavailableError } from '../base/errors.js';
 import { Wait } from '../base/wait.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 
 /**
  * A call that waits for nobody: with all its requests, and the opening of a session, it takes no longer than the store's

@@ -1,5 +1,5 @@
 import { Wait, type WaitOptions } from '../base/wait.js';
-import type { Connection } from './connection.js';
+import type { Connection } from './client-context.js';
 
 /**
  * Runs a call that may wait, with one clock for all its steps. It ends with the caller's signal, its time, or the Conclave.

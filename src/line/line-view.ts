@@ -17,7 +17,7 @@ import type { KeyValue, StoreEvent } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { Watch } from '../store/watch/watch.js';
 import type { Line, LineState } from './line.js';
-import { type Look, SlowLook, type SlowLookOptions, type Watcher } from './slow-look.js';
+import { type Look, SlowLook, type SlowLookOptions, type Watcher } from './resync.js';
 
 interface Waiter {
   readonly look: (state: LineState) => boolean;

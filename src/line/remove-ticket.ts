@@ -2,7 +2,7 @@ import { isConclaveError } from '../base/errors.js';
 import { compare, put, remove, txn, type TxnOp } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { retry } from '../store/request/retry.js';
-import { sightOf } from './sight.js';
+import { sightOf } from './take-reads.js';
 import { namesOf, type Ticket } from './ticket.js';
 
 /** How a ticket was given up. */

@@ -7,7 +7,7 @@ import { isSpaceExceeded } from '../store/request/outcome.js';
 import { isAdmittedAtOnce } from './admission.js';
 import { leaveLine } from './remove-ticket.js';
 import { commitAndSettle } from '../session/commit-and-settle.js';
-import { sightOf } from './sight.js';
+import { sightOf } from './take-reads.js';
 import { namesOf, type TicketRequest, statesOf, Ticket } from './ticket.js';
 
 export interface TakeOptions {

@@ -4,7 +4,7 @@ import { raceSignal } from '../base/wait.js';
 import { get, type GetOp } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { retry } from '../store/request/retry.js';
-import { Follower, type SeenTicket } from './follower.js';
+import { Follower, type SeenTicket } from './predecessor-watch.js';
 import type { OnBlocked, Spot, Ticket } from './ticket.js';
 
 /**

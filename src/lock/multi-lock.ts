@@ -1,7 +1,7 @@
 import { type Place, placeName } from '../base/keys.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { Grant } from '../hold/grant.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { Hold } from '../hold/hold.js';
 import { Lock } from './lock.js';
 import { exclusive } from '../line/ticket-spec.js';

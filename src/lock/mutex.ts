@@ -1,6 +1,6 @@
 import { delayKey, type Place, placeName } from '../base/keys.js';
 import { Acquirer } from '../hold/acquirer.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import type { Grant } from '../hold/grant.js';
 import { exclusive } from '../line/ticket-spec.js';
 import { Hold } from '../hold/hold.js';

@@ -4,7 +4,7 @@ import { checkOptions, raceSignal } from '../base/wait.js';
 import { compare, type Compare, remove } from '../store/model/operations.js';
 import type { Grant } from '../hold/grant.js';
 import { Acquirer } from '../hold/acquirer.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { type TicketSpec, ticketSpec } from '../line/ticket-spec.js';
 import { Hold } from '../hold/hold.js';
 import { lineOf } from '../line/line-kinds.js';

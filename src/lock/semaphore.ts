@@ -5,7 +5,7 @@ import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { compare, type Op, prefix, put, type PutOp, txn } from '../store/model/operations.js';
 import { Acquirer, type TryOptions } from '../hold/acquirer.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { type TicketSpec, ticketSpec } from '../line/ticket-spec.js';
 import { Hold } from '../hold/hold.js';
 import type { Line, LineState } from '../line/line.js';

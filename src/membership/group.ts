@@ -2,7 +2,7 @@ import { checkWholeNumber } from '../base/numbers.js';
 import { checkSchema, type InputOf, type OutputOf, type StandardSchema } from '../base/schema.js';
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
 import { Acquirer } from '../hold/acquirer.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { mirror } from '../store/read/mirror.js';
 import { MemberTicketValue } from './member-ticket-value.js';
 import { GroupLayout } from './group-layout.js';

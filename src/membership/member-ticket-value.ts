@@ -1,4 +1,4 @@
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import type { TicketSpec } from '../line/ticket-spec.js';
 import { noOlderTicket } from '../line/rules.js';
 import { encodeTicket } from '../line/ticket-value.js';

@@ -4,7 +4,7 @@ import { PublicAbortController } from '../base/outside-callbacks.js';
 import type { InputOf, StandardSchema } from '../base/schema.js';
 import { Wait, type WaitOptions } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { wheneverHeld } from '../hold/whenever-held.js';
 import type { MemberTicketValue, ValueChange } from './member-ticket-value.js';
 import type { Registration } from './registration.js';

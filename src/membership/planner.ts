@@ -1,6 +1,6 @@
 import { ConflictError, isConclaveError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { type TicketSpec, ticketSpec } from '../line/ticket-spec.js';
 import type { Hold } from '../hold/hold.js';
 import type { LineState } from '../line/line.js';

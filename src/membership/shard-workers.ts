@@ -1,7 +1,7 @@
 import { Semaphore } from 'async-mutex';
 import { settledWithin } from '../base/wait.js';
 import { Acquirer } from '../hold/acquirer.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { exclusive } from '../line/ticket-spec.js';
 import { Hold } from '../hold/hold.js';
 import { wheneverHeld, type WheneverHeldOptions } from '../hold/whenever-held.js';

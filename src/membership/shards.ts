@@ -3,7 +3,7 @@ import { ClosedError } from '../base/errors.js';
 import { checkOptions, raceSignal, settledWithin } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { Acquirer } from '../hold/acquirer.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
 import { Hold } from '../hold/hold.js';
 import { mirror } from '../store/read/mirror.js';

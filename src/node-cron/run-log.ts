@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { ConflictError } from '../base/errors.js';
 import { cronPrefix } from '../base/keys.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { encodeTicket, readTicket } from '../line/ticket-value.js';

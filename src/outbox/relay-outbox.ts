@@ -1,6 +1,6 @@
 import { ConflictError, isConclaveError } from '../base/errors.js';
 import { Election } from '../election/election.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
 import type { Hold } from '../hold/hold.js';
 import { isTransient } from '../hold/is-transient.js';

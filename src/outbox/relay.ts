@@ -1,7 +1,7 @@
 import { ConflictError } from '../base/errors.js';
 import { outboxKey } from '../base/keys.js';
 import { sleep } from '../base/runtime.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import type { Hold } from '../hold/hold.js';
 import { beginSending } from '../queue/activities.js';
 import type { Move } from '../queue/moves.js';

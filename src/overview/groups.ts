@@ -5,7 +5,7 @@ import { contentOf } from '../line/ticket-value.js';
 import type { KeyValue } from '../store/model/results.js';
 import { holderOf, sinceOf } from './lines.js';
 import { isoTime } from '../base/runtime.js';
-import type { Entry, NamespaceCopy } from './namespace-copy.js';
+import type { Entry, NamespaceCopy } from './namespace-cache.js';
 import type { GateView, GroupView } from './views.js';
 
 const longestValue = 200;

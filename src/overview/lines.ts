@@ -5,7 +5,7 @@ import { limitIn } from '../line/rules.js';
 import { contentOf, readTicket } from '../line/ticket-value.js';
 import type { Holder } from '../session/holder.js';
 import type { KeyValue } from '../store/model/results.js';
-import type { Entry, NamespaceCopy } from './namespace-copy.js';
+import type { Entry, NamespaceCopy } from './namespace-cache.js';
 import type { LineView, TicketView } from './views.js';
 
 /** A lock or an election as it stands: all its tickets, not yet made into text. */

@@ -1,6 +1,6 @@
 import { holderOf, type Standing, viewOf } from './lines.js';
-import type { Picture } from './picture.js';
-import { compareIds, idOf, isSame } from './things.js';
+import type { Picture } from './snapshot.js';
+import { compareIds, idOf, isSame } from './resource-id.js';
 import type {
   Circle,
   FirstOfAll,

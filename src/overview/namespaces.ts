@@ -2,10 +2,10 @@ import type { Bytes } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
 import { whenAborted } from '../base/when-aborted.js';
 import type { Store } from '../store/store.js';
-import { lookAround } from './look-around.js';
-import { folders, type Following, NamespaceCopy } from './namespace-copy.js';
+import { lookAround } from './discover.js';
+import { folders, type Following, NamespaceCopy } from './namespace-cache.js';
 import { NamespaceQueues } from './namespace-queues.js';
-import type { Known } from './picture.js';
+import type { Known } from './snapshot.js';
 import type { Unread } from './problems.js';
 
 /** In a store with more than so many looks can find, the search goes on the next time. */

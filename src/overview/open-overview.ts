@@ -5,12 +5,12 @@ import { checkOptions, raceSignal } from '../base/wait.js';
 import type { Conclave } from '../conclave.js';
 import type { LineKind } from '../line/line-kinds.js';
 import { checkRequest } from './check-request.js';
-import { Copy } from './copy.js';
+import { Copy } from './cache.js';
 import { homeView, lineDetails, listView, mostTickets } from './lists.js';
 import type { OpenOverview, Overview, OverviewOptions } from './overview.js';
-import type { Picture } from './picture.js';
+import type { Picture } from './snapshot.js';
 import { emptyPage, QueuePages, type QueueRequest } from './queue-pages.js';
-import { isSame } from './things.js';
+import { isSame } from './resource-id.js';
 import type { Thing, View, ViewRequest } from './views.js';
 
 /** So long after the last look the copy is kept: whoever collects metrics comes once a minute. */

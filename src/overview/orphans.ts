@@ -1,4 +1,4 @@
-import { idOf } from './things.js';
+import { idOf } from './resource-id.js';
 import type { GroupView } from './views.js';
 
 /** Of a group that has shards without an owner. */

@@ -2,7 +2,7 @@ import { isConclaveError } from '../base/errors.js';
 import { fromIsoTime } from '../base/runtime.js';
 import { contentOf } from '../line/ticket-value.js';
 import type { KeyValue } from '../store/model/results.js';
-import type { StandingCircle } from './circles.js';
+import type { StandingCircle } from './wait-cycles.js';
 import { holderOf, sinceOf, type Standing } from './lines.js';
 import type { Orphaned } from './orphans.js';
 import type { QueueCounts } from './queue-counts.js';

@@ -1,6 +1,6 @@
 import { toBytes, toText } from '../base/bytes.js';
 import { retry } from '../store/request/retry.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { ticketSpec } from '../line/ticket-spec.js';
 import { Line } from '../line/line.js';
 import { noOlderTicket } from '../line/rules.js';

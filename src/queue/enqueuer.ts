@@ -1,7 +1,7 @@
 import { isConclaveError, OutcomeUnknownError, ResourceExhaustedError } from '../base/errors.js';
 import { type Runtime, sleep } from '../base/runtime.js';
 import type { Wait } from '../base/wait.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import {
   commitExactlyOnceAcrossSessions,
   type ExactlyOnceParts,

@@ -1,6 +1,6 @@
 import { toBytes, toText } from '../base/bytes.js';
 import { decodeName, folderPrefix } from '../base/keys.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { prefix, prefixEnd } from '../store/model/operations.js';
 
 /** See `Conclave.queues`. One short read for each queue, however many jobs it has. */

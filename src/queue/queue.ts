@@ -2,7 +2,7 @@ import { keepProcessAlive, type Timer } from '../base/runtime.js';
 import type { Json, NotJson } from '../base/json.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../hold/exactly-once.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
 import type { Hold } from '../hold/hold.js';

@@ -1,4 +1,4 @@
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import type { QueueLayout } from './layout.js';
 import { type EndRecord, type KnownJob, type Move, toEnd, toResult } from './moves.js';
 

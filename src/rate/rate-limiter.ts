@@ -1,7 +1,7 @@
 import { linePrefix } from '../base/keys.js';
 import { checkWholeNumber } from '../base/numbers.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
-import type { Connection } from '../hold/connection.js';
+import type { Connection } from '../hold/client-context.js';
 import { checkRate, type Rate, TokenSupply } from '../hold/token-supply.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';

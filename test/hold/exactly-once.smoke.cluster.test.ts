@@ -2,7 +2,7 @@ import { once as event } from 'node:events';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { put } from '../../src/index.js';
-import { Connection } from '../../src/hold/connection.js';
+import { Connection } from '../../src/hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../../src/hold/exactly-once.js';
 import type { Session } from '../../src/session/session.js';
 import { Store } from '../../src/store/store.js';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { compare, get, put } from '../../src/index.js';
-import { Connection } from '../../src/hold/connection.js';
+import { Connection } from '../../src/hold/client-context.js';
 import { commitExactlyOnceAcrossSessions, type ExactlyOnceParts } from '../../src/hold/exactly-once.js';
 import type { Session } from '../../src/session/session.js';
 import { Store } from '../../src/store/store.js';

@@ -2,7 +2,7 @@ import type { RunCoordinator } from 'node-cron';
 import { expect, it } from 'vitest';
 import { prefix, toText } from '../../src/index.js';
 import { runCoordinator } from '../../src/node-cron/index.js';
-import { lookAround } from '../../src/overview/look-around.js';
+import { lookAround } from '../../src/overview/discover.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Connection } from '../../src/hold/connection.js';
+import { Connection } from '../../src/hold/client-context.js';
 import { Retention } from '../../src/queue/retention.js';
 import { Store } from '../../src/store/store.js';
 import { World } from '../../src/testing/index.js';

@@ -1,5 +1,5 @@
 import type { Conclave } from '../../index.js';
-import type { Things } from '../../overview/look-around.js';
+import type { Things } from '../../overview/discover.js';
 import { exitStatus, Failure } from '../failure.js';
 
 /** More namespaces are counted, not named. */
@@ -23,7 +23,7 @@ const nouns: Readonly<Record<string, readonly [string, string]>> = {
  */
 export async function whereabouts({ namespace, store }: Conclave): Promise<string> {
   const here = `in the namespace ${namespace} on ${store.endpoints.join(', ')}`;
-  const { lookAround } = await import('../../overview/look-around.js');
+  const { lookAround } = await import('../../overview/discover.js');
   const around = await lookAround(store, { own: namespace }).catch(() => undefined);
   const others = around?.found;
   if (!others || others.size === 0) return here;

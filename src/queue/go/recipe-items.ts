@@ -6,7 +6,7 @@ import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { retry } from '../../store/request/retry.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
-import type { Connection } from '../../hold/connection.js';
+import type { Connection } from '../../hold/client-context.js';
 import { type ExactlyOnceParts, commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
 import { Arrivals } from './recipe-arrivals.js';
 import { NextItemFinder } from './recipe-next-item.js';

@@ -2,7 +2,7 @@ import { type Bytes, toBytes, toText } from '../../base/bytes.js';
 import { ConflictError } from '../../base/errors.js';
 import { checkWholeNumber } from '../../base/numbers.js';
 import type { WaitOptions } from '../../base/wait.js';
-import type { Connection } from '../../hold/connection.js';
+import type { Connection } from '../../hold/client-context.js';
 import { compare, put } from '../../store/model/operations.js';
 import { RecipeItems } from './recipe-items.js';
 import { itemPrefix, nextItemName, priorityKeys, type PriorityKeys } from './recipe-keys.js';

@@ -1,6 +1,6 @@
 import { type Bytes, toBytes } from '../../base/bytes.js';
 import type { WaitOptions } from '../../base/wait.js';
-import type { Connection } from '../../hold/connection.js';
+import type { Connection } from '../../hold/client-context.js';
 import { compare, put } from '../../store/model/operations.js';
 import { RecipeItems } from './recipe-items.js';
 import { itemName, itemPrefix } from './recipe-keys.js';

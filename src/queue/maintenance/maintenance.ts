@@ -1,7 +1,7 @@
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { Acquirer } from '../../hold/acquirer.js';
-import type { Connection } from '../../hold/connection.js';
+import type { Connection } from '../../hold/client-context.js';
 import { ticketSpec } from '../../line/ticket-spec.js';
 import { Hold } from '../../hold/hold.js';
 import { Line } from '../../line/line.js';

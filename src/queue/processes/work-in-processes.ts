@@ -1,6 +1,6 @@
 import { checkOptions, settledWithin } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
-import type { Connection } from '../../hold/connection.js';
+import type { Connection } from '../../hold/client-context.js';
 import type { Delivery } from '../delivery.js';
 import { defaultDrainTimeoutMs, knownOptions, type Receive, work } from '../work.js';
 import { type HandlerProcess, handlerVariable } from './handler-process.js';

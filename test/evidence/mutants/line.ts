@@ -91,7 +91,7 @@ export const lineMutants: readonly Mutant[] = [
   },
   {
     name: 'a predecessor that went before it was watched is waited for',
-    file: 'src/line/follower.ts',
+    file: 'src/line/predecessor-watch.ts',
     find: "if (revision > this.#seenAt) runtime.probe('line.filled');\n    this.events(revision);",
     replace: '',
     test: 'lock-78',
@@ -99,7 +99,7 @@ export const lineMutants: readonly Mutant[] = [
   },
   {
     name: 'a predecessor whose watch was compacted away is waited for',
-    file: 'src/line/follower.ts',
+    file: 'src/line/predecessor-watch.ts',
     find: "this.#follower.ticket.session.options.runtime.probe('line.compacted');\n    this.#watch = this.#open();",
     replace: '',
     test: 'lock-27',
@@ -433,7 +433,7 @@ export const lineMutants: readonly Mutant[] = [
   },
   {
     name: 'a take of many is found by its first ticket alone',
-    file: 'src/line/sight.ts',
+    file: 'src/line/take-reads.ts',
     find: 'find(({ key }) => keys.includes(toText(key)))',
     replace: 'find(({ key }) => keys[0] === toText(key))',
     test: 'lock-69',

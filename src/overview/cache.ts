@@ -6,7 +6,7 @@ import type { Store } from '../store/store.js';
 import { askMembers, unknownEtcd } from './etcd-members.js';
 import { Namespaces, type Scope } from './namespaces.js';
 import { Orphans } from './orphans.js';
-import { type Picture, pictureOf } from './picture.js';
+import { type Picture, pictureOf } from './snapshot.js';
 
 /** How often the store is asked for what no watch tells. */
 const countEveryMs = 1_000;

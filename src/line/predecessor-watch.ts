@@ -6,7 +6,7 @@ import { whenAborted } from '../base/when-aborted.js';
 import { get } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { Watch, WatchListener } from '../store/watch/watch.js';
-import type { Look, SlowLook, Watcher } from './slow-look.js';
+import type { Look, SlowLook, Watcher } from './resync.js';
 import type { Ticket } from './ticket.js';
 
 /** A ticket as it was seen. Its key may be used again, by another one. */

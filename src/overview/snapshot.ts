@@ -1,10 +1,10 @@
 import { fromIsoTime, isoTime } from '../base/runtime.js';
 import type { LineKind } from '../line/line-kinds.js';
-import { findCircles } from './circles.js';
+import { findCircles } from './wait-cycles.js';
 import type { EtcdState } from './etcd-members.js';
 import { gatesIn, groupsIn } from './groups.js';
 import { holderOf, linesIn, sinceOf, type Standing } from './lines.js';
-import type { NamespaceCopy } from './namespace-copy.js';
+import type { NamespaceCopy } from './namespace-cache.js';
 import type { Orphans } from './orphans.js';
 import {
   inOrderOfUrgency,
@@ -19,7 +19,7 @@ import {
   type Unread,
 } from './problems.js';
 import type { QueueCounts } from './queue-counts.js';
-import { compareIds, isSame } from './things.js';
+import { compareIds, isSame } from './resource-id.js';
 import type {
   Circle,
   GateView,
