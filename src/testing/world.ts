@@ -241,7 +241,7 @@ export class World extends Faults implements AsyncDisposable {
   }
 
   /**
-   * Calls `callback` whenever code under test passes a probe point of this name: the place to aim a fault. docs/reference/testing.md
+   * Calls `callback` whenever code under test passes a probe point of this name: the place to aim a fault. docs/guide/testing.md
    * lists them.
    *
    * @param options `client`: only there

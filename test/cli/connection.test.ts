@@ -39,7 +39,7 @@ describe.each(Object.entries(variables))('--%s', (option, variable) => {
         .split(/\n(?= {2}--)/)
         .find((entry) => entry.startsWith(`  --${option} `)),
     ).toMatch(mentioning(`--${option}`, variable));
-    const page = manual().find(({ file }) => file === 'docs/guide/command-line.md');
+    const page = manual().find(({ file }) => file === 'docs/reference/command-line.md');
     expect(page?.text).toContain(`| \`${variable}\` | \`--${option}\` |`);
   });
 });

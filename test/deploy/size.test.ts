@@ -16,7 +16,7 @@ const never = (): Promise<void> => new Promise(() => {});
 /** Who wants the same lock, works on the same queue, or is in the same group. */
 const processesOfService = 50;
 
-/** What a client does all the time, by the id of its row in docs/reference/size.md. */
+/** What a client does all the time, by the id of its row in docs/operations/capacity.md. */
 const occupations: Readonly<Record<string, (client: Conclave, service: number, index: number) => unknown>> = {
   holder: (client, _, index) => client.mutex(`own ${index}`).acquire(),
   waiter: (client, service) => client.mutex(`wanted ${service}`).run(never),
@@ -61,10 +61,10 @@ async function costOf(names: readonly string[], count: number): Promise<Cost> {
   };
 }
 
-/** The table of docs/reference/size.md, by the ids of its rows. */
+/** The table of docs/operations/capacity.md, by the ids of its rows. */
 function documentedCosts(): ReadonlyMap<string, Cost> {
   return new Map(
-    tableIn('docs/reference/size.md', 'idle-cost-table').map((row) => {
+    tableIn('docs/operations/capacity.md', 'idle-cost-table').map((row) => {
       const [requests = 0, renewals = 0, watches = 0, keys = 0, bytes = 0] = row.slice(1).map(Number);
       return [idOf(row), { requests, renewals, watches, keys, bytes }];
     }),
@@ -79,14 +79,14 @@ function expectAbout(cost: Cost, expected: Cost): void {
   }
 }
 
-// size.md: idle-cost
-it('a process that waits costs what docs/reference/size.md says', { timeout: 60_000 }, async () => {
+// capacity.md: idle-cost
+it('a process that waits costs what docs/operations/capacity.md says', { timeout: 60_000 }, async () => {
   const documented = documentedCosts();
   expect([...documented.keys()]).toEqual(Object.keys(occupations));
   for (const [name, expected] of documented) expectAbout(await costOf([name], 16), expected);
 });
 
-// size.md: idle-cost
+// capacity.md: idle-cost
 it(`each of ${clients} processes costs as much as each of a few`, { timeout: 3_600_000 }, async () => {
   const documented = [...documentedCosts().values()];
   const mean = (what: keyof Cost): number =>

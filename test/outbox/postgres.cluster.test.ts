@@ -24,7 +24,7 @@ it('each row of PostgreSQL becomes one job: with a late commit, a leader killed 
     await client.connect();
     onTestFinished(() => client.end());
   }
-  await using program = new PackedProgram('docs/guide/outbox.md', cluster.endpoints[0]!);
+  await using program = new PackedProgram('docs/guide/queues/outbox.md', cluster.endpoints[0]!);
   await program.install(pg);
 
   const replicas: ConclaveProgram[] = [];

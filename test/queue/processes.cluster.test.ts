@@ -90,7 +90,7 @@ function start({
 }
 
 it('the program of the manual prints what it says', async () => {
-  const page = 'docs/guide/worker-processes.md';
+  const page = 'docs/guide/queues/worker-processes.md';
   const [module, main] = snippetsOf(page, readFileSync(join(root, page), 'utf8'));
   consumer.write('count-primes.mjs', module!.code);
   consumer.write('main.mjs', main!.code.replace('http://127.0.0.1:2379', cluster.endpoints[0]!));

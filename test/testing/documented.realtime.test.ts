@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { documentedSnippets, runSnippet } from '../project/snippet-runner.js';
 
-const testing = 'docs/reference/testing.md';
+const testing = 'docs/guide/testing.md';
 
 // A test that is copied from there must find what it is for, and notice that nothing was tested.
 it.each([

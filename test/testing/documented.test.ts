@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { probes } from '../../src/base/probes.js';
 
 it('the documented points are those that there are', () => {
-  const text = readFileSync(new URL('../../docs/reference/testing.md', import.meta.url), 'utf8');
+  const text = readFileSync(new URL('../../docs/guide/testing.md', import.meta.url), 'utf8');
   const [, table = ''] = /<!-- id: probes -->\s+\|.*\n\|.*\n((?:\|.*\n)+)/m.exec(text) ?? [];
   const points = table.split('\n').map((row) => row.split('|')[1] ?? '');
   const names = points.flatMap((cell) => [...cell.matchAll(/`([^`]+)`/g)].map(([, name]) => name));

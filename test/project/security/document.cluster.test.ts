@@ -21,7 +21,7 @@ let folder: string;
 let login: Readonly<Record<string, string>> = {};
 const clients: Conclave[] = [];
 
-/** Runs a block of docs/reference/security.md as it stands there. */
+/** Runs a block of docs/operations/security.md as it stands there. */
 async function follow(name: string): Promise<void> {
   const { code } = documentedCommands(name);
   const { authority, client } = certificates;
@@ -69,7 +69,7 @@ afterAll(async () => {
   await certificates[Symbol.asyncDispose]();
 });
 
-describe('whoever follows docs/reference/security.md', () => {
+describe('whoever follows docs/operations/security.md', () => {
   it('has a user for a namespace who can use everything there', async () => {
     const billing = await as('billing');
     for (const use of Object.values(uses)) await use(billing);

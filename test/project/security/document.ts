@@ -5,10 +5,10 @@ import { root } from '../program.js';
 import { type Snippet, snippetsOf } from '../snippets.js';
 import { tableIn } from '../tables.js';
 
-const file = 'docs/reference/security.md';
+const file = 'docs/operations/security.md';
 const text = readFileSync(join(root, file), 'utf8');
 
-/** The commands that docs/reference/security.md marks with `<!-- commands: NAME -->`. */
+/** The commands that docs/operations/security.md marks with `<!-- commands: NAME -->`. */
 export function documentedCommands(name: string): Snippet {
   const [found, ...others] = snippetsOf(file, text).filter(({ comments }) =>
     comments.includes(`commands: ${name}`),

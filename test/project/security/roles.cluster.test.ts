@@ -64,13 +64,13 @@ describe('with a role for the prefix of its namespace alone', () => {
     await using conclave = await etcd.as('tenant');
     const key = 'elsewhere/forged';
     const nested = conclave.store.txn({ then: [txn({ then: [put(key, 'by the tenant')] })] });
-    // Whoever runs this on a version that is mended sees it fail, and docs/reference/security.md wants a look.
+    // Whoever runs this on a version that is mended sees it fail, and docs/operations/security.md wants a look.
     await expect(nested).resolves.toMatchObject({ succeeded: true });
     expect(await etcd.cluster.etcdctl('get', '--print-value-only', key)).toBe('by the tenant\n');
   });
 });
 
-describe('docs/reference/security.md', () => {
+describe('docs/operations/security.md', () => {
   const needs = documentedNeeds('permission-table');
 
   it('says of each use what it needs, except of those that need all', () => {
