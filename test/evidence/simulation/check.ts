@@ -26,14 +26,19 @@ export function tell(check: Check): Check {
   return check;
 }
 
-/** The one line that sums up a part of the run. */
-export function summaryOf(name: string, checks: readonly Check[], seconds: number): string {
+/** Returns, for example, "12 passed, 1 failed". */
+export function countsOf(checks: readonly Check[]): string {
   const counts = (['passed', 'failed', 'skipped'] as const).flatMap((state) => {
     const { length } = checks.filter((each) => each.state === state);
     return length > 0 ? [`${length} ${state}`] : [];
   });
+  return counts.join(', ') || 'no checks';
+}
+
+/** The one line that sums up a part of the run. */
+export function summaryOf(name: string, checks: readonly Check[], seconds: number): string {
   const mark = checks.some(({ state }) => state === 'failed') ? marks.failed : marks.passed;
-  return `${mark} ${name}: ${counts.join(', ') || 'no checks'} (${Math.round(seconds)} s)`;
+  return `${mark} ${name}: ${countsOf(checks)} (${Math.round(seconds)} s)`;
 }
 
 /** @param isSo what is demanded */

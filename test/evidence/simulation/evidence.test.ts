@@ -1,35 +1,34 @@
+import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { pageWith, type Part } from './evidence.js';
+import { type Run, withRun } from './evidence.js';
+import { partsOf, type PartsOptions } from './parts.js';
 
-const titles = ['First', 'Second', 'Third'];
-const part = (title: string, states: readonly ('passed' | 'failed')[]): Part => ({
-  title,
-  text: `What ${title} means.`,
-  checks: states.map((state, i) => ({ name: `check ${i}`, state, figures: 'a | b' })),
-  seconds: 61.4,
+const page = [
+  '| First <!-- id: first --> | 1 passed | aaa | `one` |',
+  '| Second <!-- id: second --> | 2 passed | aaa | `two` |',
+].join('\n');
+const run: Run = {
+  part: 'second',
+  checks: [
+    { name: 'a', state: 'passed' },
+    { name: 'b', state: 'failed' },
+  ],
+  commit: 'bbb',
+  command: 'again',
+};
+
+it('a run replaces the result, commit and command of its own row only', () => {
+  expect(withRun(page, run).split('\n')).toEqual([
+    '| First <!-- id: first --> | 1 passed | aaa | `one` |',
+    '| Second <!-- id: second --> | 1 passed, 1 failed | bbb | `again` |',
+  ]);
 });
 
-it('a part of a long run replaces what the page says of it, and nothing else', () => {
-  const first = pageWith('', part('Third', ['passed', 'failed']), { titles, facts: 'Commit a' });
-  const second = pageWith(first, part('First', ['passed']), { titles, facts: 'Commit b' });
-  expect(second).toContain('**2 checks passed, 1 failed, 0 skipped.**');
-  expect(second.match(/^## .*/gm)).toEqual(['## First', '## Third', '## Rules']);
-  expect(second).toContain('Commit b; 61 s.\n\n## Third');
-
-  const third = pageWith(second, part('Third', ['passed', 'passed']), { titles, facts: 'Commit c' });
-  expect(third).toContain('**3 checks passed, 0 failed, 0 skipped.**');
-  expect(third).not.toContain('Commit a');
-  expect(third).toContain('| check 0 | passed | a \\| b |');
-  expect(pageWith(third, part('Third', ['passed', 'passed']), { titles, facts: 'Commit c' })).toBe(third);
+it('a run of a part without a row is an error', () => {
+  expect(() => withRun(page, { ...run, part: 'third' })).toThrow('third');
 });
 
-it('some checks of a part that were repeated replace those of the same name, and say at which commit', () => {
-  const whole = pageWith('', part('First', ['failed', 'passed']), { titles, facts: 'Commit a, today' });
-  const facts = 'Commit b, today';
-  const repeated = pageWith(whole, part('First', ['passed']), { titles, facts, isAddition: true });
-  expect(repeated).toContain('**2 checks passed, 0 failed, 0 skipped.**');
-  expect(repeated).toContain(
-    '| check 0 | passed | a \\| b; repeated: Commit b |\n| check 1 | passed | a \\| b |',
-  );
-  expect(repeated).toContain('Commit a, today; 61 s.');
+it('evidence.md has a row for every part', () => {
+  const ids = readFileSync('docs/internals/evidence.md', 'utf8').match(/(?<=<!-- id: )\S+/g);
+  expect(ids?.sort()).toEqual(Object.keys(partsOf({ workloads: [] } as unknown as PartsOptions)).sort());
 });

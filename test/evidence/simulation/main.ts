@@ -1,13 +1,12 @@
 /**
- * `npm run simulate`: what CI asks of the simulation and of real clusters.
- * `npm run chaos:long` (`--long`): the same in full numbers, in some two hours on a machine of its own, and writes
- * docs/internals/evidence.md; with `--only` what that says of these parts, and with `--scenario 18` or `--connection 'idle'` of what has
- * this number, or this in its title.
+ * `npm run simulate` runs the simulation and the scenarios on real clusters, as CI does. `npm run chaos:long` (`--long`) runs
+ * them at full length, in about two hours.
  *
- * With `--workload`, `--size` and `--seed` it plays one seed and says what happened. `--workload`, `--seconds` and
- * `--first-seed` alone look for more than CI does in seeds; `--only` runs some parts.
- * `--hunt` looks for the first seed, up to `--last-seed`, that shows each mutant with this in its name; with `--write` it is
- * written beside it. To be done anew (`--hunt '' --write`) when the faults or the workloads have changed.
+ * - `--only PART` runs some parts; `--scenario 18` and `--connection idle` select within a part.
+ * - `--write`, which `--long` implies, records each part that ran in full in docs/internals/evidence.md.
+ * - `--workload`, `--size` and `--seed` replay one seed. `--workload`, `--seconds` and `--first-seed` explore more seeds.
+ * - `--hunt TEXT` searches up to `--last-seed` for the first seed that kills each mutant with TEXT in its name, and `--write`
+ *   stores it. Run `--hunt '' --write` after changing faults or workloads.
  *
  * Prints one line per part, and failures in full. `--verbose` and `--long` print every check.
  */
@@ -18,9 +17,9 @@ import { argumentsOf, numberOf, oneOf, orUsage } from '../../project/arguments.j
 import { simulatedMutants } from '../mutants/mutants.js';
 import { Batch } from './batch.js';
 import { type Check, check, output, summaryOf, writeReport } from './check.js';
-import { factsOf, type Part, writeEvidence } from './evidence.js';
+import { cleanCommit, recordRun } from './evidence.js';
 import { hunt } from './hunt.js';
-import { partsOf, type Program } from './parts.js';
+import { partsOf, type Part } from './parts.js';
 import { workloadNamed, workloads } from './workloads.js';
 
 const { values } = argumentsOf({
@@ -103,6 +102,8 @@ async function huntFor(part: string): Promise<void> {
 
 async function playAll(only: readonly string[] | undefined): Promise<void> {
   const { long } = values;
+  // Each long run explores new seeds.
+  const seedsFrom = firstSeed ?? (long ? Math.floor(Date.now() / 1_000) : 1);
   const all = partsOf({
     root,
     workloads: chosen,
@@ -110,27 +111,27 @@ async function playAll(only: readonly string[] | undefined): Promise<void> {
     seconds: seconds ?? (long ? 1_500 : 100),
     atLeast: seconds === undefined ? 1_000 : 1,
     maxSeconds: seconds === undefined ? (long ? 2_000 : 1_200) : 3 * seconds + 10,
-    // A long run looks where nobody has looked yet.
     scenarios,
     connection: values.connection,
-    firstSeed: firstSeed ?? (long ? Math.floor(Date.now() / 1_000) : 1),
+    firstSeed: seedsFrom,
   });
   for (const name of only ?? []) orUsage(() => oneOf('only', name, Object.keys(all)));
   const chosenParts = Object.entries(all).filter(([name]) => only?.includes(name) ?? true);
-  // Some of the workloads, or a shorter time, would pass for all of it.
-  const isEvidence = long && values.workload === undefined && seconds === undefined;
-  const page = {
-    titles: Object.values(all).map(({ title }) => title),
-    facts: isEvidence ? factsOf(root) : '',
-    isAddition: scenarios !== undefined || values.connection !== undefined,
-  };
+  // A partial run must not be recorded as a complete one.
+  const isComplete = [values.workload, seconds, scenarios, values.connection].every(
+    (each) => each === undefined,
+  );
+  const commit = isComplete && (long || values.write) ? orUsage(() => cleanCommit(root)) : undefined;
   const checks: Check[] = [];
-  const playPart = async (program: readonly [string, Program]): Promise<void> => {
-    const part = await play(program);
-    checks.push(...part.checks);
-    if (isEvidence) writeEvidence(root, part, page); // at once: what takes hours may be cut short
+  const playPart = async ([part, run]: readonly [string, Part]): Promise<void> => {
+    const results = await play(part, run);
+    checks.push(...results);
+    const script = long ? 'chaos:long' : 'simulate';
+    const command = `npm run ${script} -- --only ${part}${part === 'seeds' ? ` --first-seed ${seedsFrom}` : ''}`;
+    // Recorded per part, because a run that takes hours may be interrupted.
+    if (commit !== undefined) recordRun(root, { part, checks: results, commit, command });
   };
-  // What real clusters go through is mostly waiting: all else is done meanwhile, with what they leave of the processors.
+  // The parts on real clusters mostly wait, so the others run beside them at low priority.
   const [aside, inTurn] = divide(chosenParts, ([name]) => ['scenarios', 'connections'].includes(name));
   const playing = Promise.all(aside.map(playPart));
   if (aside.length > 0) setPriority(constants.priority.PRIORITY_LOW);
@@ -139,16 +140,14 @@ async function playAll(only: readonly string[] | undefined): Promise<void> {
   report(checks);
 }
 
-async function play([name, { title, text, run }]: readonly [string, Program]): Promise<Part> {
-  if (output.isVerbose) console.log(`\n-- ${name}: ${title}`);
+async function play(name: string, run: Part): Promise<readonly Check[]> {
+  if (output.isVerbose) console.log(`\n-- ${name}`);
   const began = performance.now();
-  // Of what did not come to an end the last line says so, and the other parts go on.
-  const checks = await run().catch((error: unknown) => [
-    check(`${name} comes to an end`, false, inspect(error)),
-  ]);
+  // A part that throws counts as a failed check, and the other parts continue.
+  const checks = await run().catch((error: unknown) => [check(`${name} finishes`, false, inspect(error))]);
   const seconds = (performance.now() - began) / 1_000;
   console.log(summaryOf(name, checks, seconds));
-  return { title, text, checks, seconds };
+  return checks;
 }
 
 function divide<T>(all: readonly T[], isFirst: (each: T) => boolean): [T[], T[]] {

@@ -14,12 +14,7 @@ import { playMonth } from './month.js';
 import { playPlacements } from './placements.js';
 import { playSeeds } from './seeds.js';
 
-/** Something that is run under a heading. */
-export interface Program {
-  readonly title: string;
-  readonly text: string;
-  readonly run: () => Promise<readonly Check[]>;
-}
+export type Part = () => Promise<readonly Check[]>;
 
 export interface PartsOptions {
   /** Of the checkout, with its final "/". */
@@ -51,7 +46,7 @@ const places: readonly Probe[] = [
   'keep-alive.send',
 ];
 
-/** All parts of a run, in their order. */
+/** All parts of a run, in order. docs/internals/evidence.md describes each. */
 export function partsOf({
   root,
   workloads,
@@ -62,7 +57,7 @@ export function partsOf({
   firstSeed,
   scenarios,
   connection,
-}: PartsOptions): Record<string, Program> {
+}: PartsOptions): Record<string, Part> {
   const each = async (
     some: readonly Workload[],
     play: (workload: Workload) => Promise<Check>,
@@ -73,64 +68,24 @@ export function partsOf({
   };
   const withTwoClients = workloads.filter(({ name }) => ['mutex', 'election'].includes(name));
   return {
-    corpus: {
-      title: 'What once failed',
-      text: 'Plans of faults that have shown a bug of the library, or made a checker complain of what was right: none does again.',
-      run: () => playCorpus(`${root}test/evidence/simulation/corpus.json`),
-    },
-    determinism: {
-      title: 'Determinism',
-      text: 'The same seed goes the same way: equal hashes over everything that was sent and delivered.',
-      run: async () => [await playTwice(workloads, isLong ? 1_000 : 100)],
-    },
-    placements: {
-      title: 'Two faults at every pair of places',
-      text: `A crash, a pause longer than the TTL, a partition, or the end of the lease, at each of ${places.length} points that a client always passes (${places.join(', ')}), of each of two clients; and once more.`,
-      run: () => each(withTwoClients, (workload) => playPlacements(workload, places, isLong ? 1 : 9)),
-    },
-    lasting: {
-      title: 'What is never mended',
-      text: 'One way between one client and one member is cut for ever.',
-      run: () => each(workloads, (workload) => playLasting(workload, isLong ? 1 : 5)),
-    },
-    month: {
-      title: 'A queue that is used for a month',
-      text: 'One process, replaced by another each day, with clocks up to six minutes apart; the history compacted every five minutes, and etcd away for an hour, twice.',
-      run: () => playMonth(isLong ? 30 : 5),
-    },
-    leaks: {
-      title: 'Memory leaks',
-      text: 'Each workload without faults: the number of live functions in the heap does not grow with the number of rounds.',
-      run: () => checkLeaks(workloads),
-    },
-    mutants: {
-      title: 'Planted bugs',
-      text: 'The library with one guard broken (or two that hide each other), the seed that showed it first, and the rule that it broke: it breaks it again.',
-      run: () => killMutants(simulatedMutants),
-    },
-    scenarios: {
-      title: 'Real clusters',
-      text: 'Three members of etcd, clients in processes of their own, and what is done to them. Times are figures, not bounds.',
-      run: () => playScenarios(isLong, scenarios),
-    },
-    connections: {
-      title: 'Connections that last',
-      text: 'One client, a real etcd, and what a connection goes through in months: judged by what was counted.',
-      run: () => playEndurances(isLong, connection),
-    },
-    seeds: {
-      title: 'Seeds',
-      text: `Random clients, faults and clocks in virtual time, from seed ${firstSeed} on.`,
-      run: () =>
-        playSeeds({
-          workloads,
-          processes: Math.min(2, availableParallelism()),
-          firstSeed,
-          seconds,
-          atLeast,
-          timesReached: isLong ? 100 : 1,
-          maxSeconds,
-        }),
-    },
+    corpus: () => playCorpus(`${root}test/evidence/simulation/corpus.json`),
+    determinism: async () => [await playTwice(workloads, isLong ? 1_000 : 100)],
+    placements: () => each(withTwoClients, (workload) => playPlacements(workload, places, isLong ? 1 : 9)),
+    lasting: () => each(workloads, (workload) => playLasting(workload, isLong ? 1 : 5)),
+    month: () => playMonth(isLong ? 30 : 5),
+    leaks: () => checkLeaks(workloads),
+    mutants: () => killMutants(simulatedMutants),
+    scenarios: () => playScenarios(isLong, scenarios),
+    connections: () => playEndurances(isLong, connection),
+    seeds: () =>
+      playSeeds({
+        workloads,
+        processes: Math.min(2, availableParallelism()),
+        firstSeed,
+        seconds,
+        atLeast,
+        timesReached: isLong ? 100 : 1,
+        maxSeconds,
+      }),
   };
 }
