@@ -3,22 +3,24 @@ import { toDate } from '../base/runtime.js';
 import { checkOptions } from '../base/wait.js';
 import { TimeZone } from './time-zone.js';
 
-/** When a schedule fires. */
+/** Specifies when a schedule fires: by a cron expression or at a fixed interval. */
 export type Timing = CronTiming | IntervalTiming;
 
 export interface CronTiming {
   /**
-   * Minute, hour, day of the month, month, day of the week; with six fields, the first one is the second. Also `@daily` and
-   * the like. If both the day of the month and the day of the week are given, it fires on days that match either of them.
+   * A cron expression with five fields: minute, hour, day of the month, month, and day of the week. With six
+   * fields, the first is the second. Aliases such as `@daily` also work. If both the day of the month and the
+   * day of the week are set, the schedule fires on days that match either field.
    */
   readonly cron: string;
   /**
    * The time zone of the cron expression, for example `Europe/Berlin`.
    *
-   * If the expression names hours, each of its times fires once a day, also when the clocks are changed: one that is left out
-   * fires right after the change, one that comes twice fires the first time. So with steps, such as every second hour, there
-   * may be an hour more or less between two of them. If the hour is a `*`, it fires whenever the clocks show a time that
-   * matches: every hour, or every ten minutes.
+   * If the expression specifies hours, each matching time fires once per day, even across a daylight saving
+   * change. A skipped time fires right after the change, and a repeated time fires only the first time. With
+   * a step, such as every second hour, the gap between two occurrences can therefore be an hour longer or
+   * shorter. If the hour field is `*`, the schedule fires whenever the local time matches, for example every
+   * hour or every ten minutes.
    *
    * @default 'UTC'
    */
@@ -27,7 +29,10 @@ export interface CronTiming {
 }
 
 export interface IntervalTiming {
-  /** The interval, milliseconds; 1000 or more. The first instant is one interval after the schedule was put. */
+  /**
+   * The interval in milliseconds, at least 1000. The first occurrence is one interval after the schedule is
+   * created.
+   */
   readonly everyMs: number;
   readonly cron?: never;
   readonly timeZone?: never;

@@ -12,7 +12,7 @@ import { maxValueBytes, snapshotValue } from './prepare-job.js';
 import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from './queue-options.js';
 import type { QueueParts } from './settle.js';
 
-/** What of a job can be changed while it waits. */
+/** The properties of a waiting job that `Queue.change` can update. */
 export interface JobChange<Input = unknown> extends Pick<EnqueueOptions, 'runAt' | 'delayMs'> {
   readonly value?: Input;
 }

@@ -14,7 +14,12 @@ import { nothing } from './read-job.js';
 import type { QueueParts } from './settle.js';
 
 export interface ClearOptions {
-  /** Only jobs that were enqueued at least this long ago, by the clocks of those who did. Milliseconds. @default 0: all */
+  /**
+   * Removes only jobs that were enqueued at least this many milliseconds ago, by the clock of the enqueuing
+   * process.
+   *
+   * @default 0 (all waiting jobs)
+   */
   readonly olderThanMs?: number;
 }
 

@@ -22,35 +22,50 @@ import type { DeadReason, DeadRecord } from './moves.js';
 import { splitForTransactions } from './prepare-job.js';
 import type { QueueParts } from './settle.js';
 
-/** A job that has failed for good, and is not tried again unless `retry` is called. */
+/** A job that failed permanently. It does not run again unless you call `deadLetters.retry`. */
 export interface DeadLetter {
   readonly id: string;
-  /** The value as it was enqueued, not checked by the queue's schema. */
+  /** The value as it was enqueued. It is not validated against the queue's schema. */
   readonly value: unknown;
   /**
-   * - `failed`: its last attempt failed, or its handler said that it failed for good (`fail`, `FailJob`).
-   * - `crashed`: too many workers were lost while they ran it (`maxCrashes`).
-   * - `expired`: a worker took it only after `expiresAt`.
-   * - `unreadable`: the schemas of its workers refused its value at the last attempt, or another program has overwritten it.
+   * The reason why the job was dead-lettered:
+   *
+   * - `failed`: its last attempt failed, or its handler failed it permanently (`fail`, `FailJob`).
+   * - `crashed`: too many workers were lost while running it (`maxCrashes`).
+   * - `expired`: no worker claimed it before `expiresAt`.
+   * - `unreadable`: the worker's schema rejected its value on the last attempt, or another application
+   *   overwrote the job.
    */
   readonly reason: DeadReason;
-  /** The latest error. */
+  /** The most recent error. */
   readonly error: string | undefined;
   /**
-   * What each attempt has failed with, the oldest first. Of more than ten, or of long ones, those in the middle are left out, and so
-   * are those of workers whose version did not keep them: `attempts` counts all.
+   * The error of each failed attempt, oldest first. If there are more than ten, or they are long, entries in
+   * the middle are omitted. Attempts by workers whose Conclave version does not record errors are also
+   * missing. `attempts` counts every attempt.
    */
   readonly errors: readonly FailedAttempt[];
-  /** How often it was tried: failures and lost workers. */
+  /** The number of attempts, including those whose worker was lost. */
   readonly attempts: number;
-  /** By the clock of the process that enqueued it; 1970 if it cannot be read. */
+  /**
+   * The time the job was enqueued, by the clock of the enqueuing process. It is the Unix epoch if the job is
+   * unreadable.
+   */
   readonly enqueuedAt: Date;
-  /** When it became a dead letter, by the clock of the process that made it one; 1970 if it cannot be read. */
+  /**
+   * The time the job was dead-lettered, by the clock of the process that did so. It is the Unix epoch if the
+   * job is unreadable.
+   */
   readonly diedAt: Date;
 }
 
 export interface DropOptions {
-  /** Only those that became dead letters at least this long ago, by the clocks of those who made them. Milliseconds. @default 0: all */
+  /**
+   * Deletes only jobs that were dead-lettered at least this many milliseconds ago, according to their
+   * `diedAt`.
+   *
+   * @default 0 (all dead-letter jobs)
+   */
   readonly olderThanMs?: number;
 }
 
@@ -59,11 +74,12 @@ const pageSize = 16;
 const bytesPerTransaction = 1_000_000;
 
 /**
- * The jobs that failed for good. They stay until they are retried or dropped; until then their ids cannot be enqueued again.
+ * The dead-letter queue, which holds the jobs that failed permanently. A job stays here until it is retried
+ * or dropped. Until then, enqueueing its id again has no effect, unless you pass `reuseId` or `replace`.
  *
- * Guarantees: `retry` and `drop` are done once or not at all, even if answers are lost. If several processes call them for
- * the same dead letter at the same time, one of them gets `true`. A late copy of a request does nothing: it compares the
- * dead letter.
+ * Guarantees: `retry` and `drop` take effect at most once, even if a response is lost. If several processes
+ * call them concurrently for the same job, one of them gets `true`. A delayed duplicate request has no
+ * effect, because it compares the revision of the dead-letter job.
  */
 export class DeadLetters {
   readonly #parts: QueueParts;
@@ -76,7 +92,8 @@ export class DeadLetters {
   }
 
   /**
-   * All dead letters, ordered by id. They are read page by page while the caller iterates, each page as it is at that time.
+   * Iterates over all dead-letter jobs, ordered by id. Pages are read as you iterate, so the result is not a
+   * single snapshot.
    *
    * @throws UnavailableError, ClosedError, AuthError
    */
@@ -84,7 +101,11 @@ export class DeadLetters {
     for await (const page of this.#pages()) yield* page.map(letterIn);
   }
 
-  /** undefined if there is no such dead letter. @throws as `list`; TypeError, RangeError for a bad id */
+  /**
+   * Returns the dead-letter job with this id, or `undefined` if there is none.
+   *
+   * @throws the same errors as `list`; TypeError or RangeError for an invalid id
+   */
   async get(id: string): Promise<DeadLetter | undefined> {
     const { connection, layout } = this.#parts;
     connection.closing.throwIfAborted();
@@ -93,12 +114,14 @@ export class DeadLetters {
   }
 
   /**
-   * Puts the job back into the queue as if it had just been enqueued: behind the waiting jobs of its priority, with all its
-   * attempts, and without `expiresAt`. If it was to wait for others, it waits for those that are in the queue or dead letters. Its attempts count from 1 again, so the `errors` of the former ones go with the dead letter.
+   * Moves a job back to the queue as if it had just been enqueued: behind the waiting jobs of its priority,
+   * and without `expiresAt`. Its attempt count restarts at 1, and its previous `errors` are discarded. If the
+   * job has dependencies, it waits for those that are still in the queue or in the dead-letter queue.
    *
-   * @returns false if there is no such dead letter
-   * @throws ConflictError if it cannot be read; ResourceExhaustedError, UnavailableError: it is still a dead letter;
-   * OutcomeUnknownError: call again
+   * @returns false if there is no such dead-letter job
+   * @throws ConflictError if the job is unreadable
+   * @throws ResourceExhaustedError or UnavailableError, in which case the job stays in the dead-letter queue
+   * @throws OutcomeUnknownError, after which it is safe to call again
    */
   async retry(id: string): Promise<boolean> {
     encodeName(id); // a bad id is an error before any I/O
@@ -116,11 +139,11 @@ export class DeadLetters {
   }
 
   /**
-   * Puts all jobs back but those that cannot be read: page by page, each page in one transaction or a few. Jobs that become
-   * dead letters meanwhile may be left out.
+   * Moves all readable dead-letter jobs back to the queue, one page at a time, with one or a few transactions
+   * per page. Jobs that are dead-lettered during the call may be skipped.
    *
-   * @returns how many were put back
-   * @throws as `retry`; the jobs of earlier transactions are back in the queue
+   * @returns the number of jobs retried
+   * @throws the same errors as `retry`. Jobs from earlier transactions are already back in the queue.
    */
   async retryAll(): Promise<number> {
     let count = 0;
@@ -136,10 +159,10 @@ export class DeadLetters {
   }
 
   /**
-   * Deletes a dead letter; its id can be enqueued again.
+   * Deletes a dead-letter job, so that its id can be enqueued again.
    *
-   * @returns false if there is no such dead letter
-   * @throws as `retry`
+   * @returns false if there is no such dead-letter job
+   * @throws the same errors as `retry`
    */
   async drop(id: string): Promise<boolean> {
     encodeName(id);
@@ -150,11 +173,13 @@ export class DeadLetters {
   }
 
   /**
-   * Deletes all dead letters, or those that have been there for long: page by page, each page in one transaction. It works while etcd
-   * is over its quota. One that cannot be read has no age, and goes only with all.
+   * Deletes all dead-letter jobs, or only those older than `olderThanMs`, with one transaction per page.
+   * Works while etcd is over quota. An unreadable job has no age, so it is deleted only when you delete all
+   * jobs.
    *
-   * @returns how many this call has deleted
-   * @throws TypeError, RangeError for bad options, before any I/O; otherwise as `retry`: those of earlier pages are gone
+   * @returns the number of jobs that this call deleted
+   * @throws TypeError or RangeError for invalid options, before any I/O
+   * @throws the same errors as `retry`. Jobs from earlier pages are already deleted.
    */
   async dropAll(options: DropOptions = {}): Promise<number> {
     const { connection, layout } = this.#parts;

@@ -28,36 +28,47 @@ import { type Disposition, type HeldJob, type QueueParts, settle } from './settl
 import { Steps } from './steps.js';
 
 export interface RetryOptions {
-  /** How long to wait before the next attempt, milliseconds; Infinity: for ever. @default by the job's `backoff` */
+  /**
+   * The delay before the next attempt, in milliseconds. `Infinity` delays the job indefinitely.
+   *
+   * @default computed from the job's `backoff`
+   */
   readonly delayMs?: number;
-  /** The reason, kept with the job. */
+  /** The reason for the failure, which is stored with the job. */
   readonly error?: unknown;
 }
 
 export interface AckOptions {
-  /** Jobs that follow this one, of any queue of this Conclave: `queue.nextJob(value)`. Also put if their queue is full. */
+  /**
+   * Follow-up jobs to enqueue atomically with the acknowledgment. Create them with `queue.nextJob(value)` on
+   * any queue of the same Conclave. They are enqueued even if their queue is full.
+   */
   readonly next?: NextJob | readonly NextJob[];
 }
 
 /**
- * A job that this process has taken: a `Hold` on its claim. Settle it with `ack`, `retry` or `fail`.
+ * A job that this process has claimed, and a `Hold` on that claim. Settle it with `ack`, `retry` or `fail`.
  *
- * Guarantees: `ack`, `retry` and `fail` compare the claim. Once it is lost and another worker may have the job, they change
- * nothing and reject with `HoldLostError`. Of all deliveries of a job, at most one is settled by its worker at a time, and
- * at most one `ack` ever succeeds.
+ * Guarantees: `ack`, `retry` and `fail` are conditional on the claim. Once the claim is lost and another
+ * worker may have the job, they change nothing and reject with `HoldLostError`. At most one delivery of a job
+ * can be settled at any time, and at most one `ack` ever succeeds.
  *
- * Not guaranteed: that a job is delivered only once. A worker that is lost before it has settled a job may have done the
- * work already. So guard what the job writes, by `guard()` or by `fencingToken`, which is larger than that of every earlier
- * delivery of the job.
+ * Not guaranteed: that a job is delivered only once. A worker may do the work and then be lost before it
+ * settles the job. Protect the job's writes with `guard()` or with `fencingToken`, which is greater than the
+ * token of every earlier delivery of the job.
  *
- * If it is disposed of before it is settled, the job is given back at once, and the attempt is not counted.
+ * Disposing of an unsettled delivery returns the job to the queue immediately, and the attempt does not
+ * count.
  */
 export class Delivery<T = unknown> extends Hold {
   readonly id: string;
   readonly value: T;
-  /** 1 for the first attempt. Failures and lost workers count, deliveries that were given back do not. */
+  /**
+   * The attempt number, starting at 1. Failures and lost workers count; deliveries that were returned to the
+   * queue do not.
+   */
   readonly attempt: number;
-  /** By the clock of the process that enqueued it. */
+  /** The time the job was enqueued, by the clock of the enqueuing process. */
   readonly enqueuedAt: Date;
   readonly #parts: QueueParts;
   readonly #steps: Steps;
@@ -113,8 +124,8 @@ export class Delivery<T = unknown> extends Hold {
   }
 
   /**
-   * The job was cancelled (`queue.cancel`): `signal` has aborted. It may still be acknowledged; otherwise it is not tried
-   * again.
+   * Whether the job was canceled with `queue.cancel`, in which case `signal` has aborted. You can still
+   * acknowledge the job. If you do not, it is not retried.
    */
   get isCancelled(): boolean {
     return this.releaseRequested.aborted;
@@ -141,13 +152,15 @@ export class Delivery<T = unknown> extends Hold {
   }
 
   /**
-   * The job is done. With `next`, the same transaction puts the jobs that follow it: all of that, or nothing.
+   * Acknowledges the job as completed. With `next`, the same transaction enqueues the follow-up jobs, so
+   * either both happen or neither does.
    *
-   * @param result kept for `waitFor`, for as long as the queue's `keepMs`: anything that JSON can carry
-   * @throws HoldLostError if the delivery was lost before: the job goes to another worker; OutcomeUnknownError if the
-   * session ended before the answer came; ConflictError if it was settled in another way, or given back; TypeError if JSON
-   * cannot carry the result, RangeError if it is larger than 900,000 bytes, and what `enqueue` throws of a next job before any
-   * I/O: the delivery is not settled then
+   * @param result any JSON-serializable value. It is available to `waitFor` for the queue's `keepMs`.
+   * @throws HoldLostError if the delivery was already lost, in which case the job goes to another worker
+   * @throws OutcomeUnknownError if the session ended before etcd responded
+   * @throws ConflictError if the delivery was already settled in another way, or released
+   * @throws TypeError if the result is not JSON-serializable, RangeError if it exceeds 900,000 bytes, or a
+   *   validation error of `enqueue` for a follow-up job. In these cases the delivery stays unsettled.
    */
   async ack(result?: unknown, options: AckOptions = {}): Promise<void> {
     checkOptions(options, ['next'], 'ack');
@@ -172,10 +185,12 @@ export class Delivery<T = unknown> extends Hold {
   }
 
   /**
-   * Not now: the job waits, and is taken again later, by any worker. That is no attempt, however often it happens.
+   * Returns the job to the queue with a delay, after which any worker can claim it. This never counts as an
+   * attempt, no matter how often the job is postponed.
    *
-   * @param options `delayMs`: how long it waits; 0: it goes to the end of its lane
-   * @throws as `ack`; RangeError for a bad delay
+   * @param options `delayMs` is the delay in milliseconds. With 0, the job goes behind the waiting jobs of
+   *   its priority.
+   * @throws the same errors as `ack`; RangeError for an invalid delay
    */
   async postpone(options: { readonly delayMs: number }): Promise<void> {
     checkOptions(options, ['delayMs'], 'postpone');
@@ -185,24 +200,32 @@ export class Delivery<T = unknown> extends Hold {
   }
 
   /**
-   * Does a part of the job that is not to be done again by a later attempt: its result is kept with the job, until that has
-   * ended. A name that was done before is not done again, and gives the same result. One round trip.
+   * Runs a named step of the job and stores its result until the job finishes, so that later attempts skip
+   * the step. If a step with this name has already completed, returns the stored result without calling
+   * `work`. Costs one round trip.
    *
-   * Guarantees: what is kept was done while this process held the job.
+   * Guarantees: a stored result was produced while this process held the job.
    *
-   * Not guaranteed: that a step is done once. If the process dies after `work` has done something, and before the result is
-   * kept, the next attempt does it again: so give what you call an idempotency key, such as `id` and the name.
+   * Not guaranteed: that a step runs only once. If the process dies after `work` has had an effect but before
+   * the result is stored, the next attempt runs the step again. Pass an idempotency key to external services,
+   * such as `id` combined with the step name.
    *
-   * @param work its result is anything that JSON can carry, and undefined; resolves with a copy as JSON has it
-   * @throws what `work` throws: nothing is kept then; HoldLostError if the job is lost before the result is known to be kept;
-   * TypeError, RangeError if JSON cannot carry the result: the step counts as done, and later attempts get undefined;
-   * OutcomeUnknownError if the store has no space
+   * @param work returns a JSON-serializable value or `undefined`. The step resolves with a JSON copy of that
+   *   value.
+   * @throws any error that `work` throws, in which case nothing is stored
+   * @throws HoldLostError if the job is lost before the result is known to be stored
+   * @throws TypeError or RangeError if the result is not JSON-serializable. The step still counts as
+   *   completed, and later attempts get `undefined`.
+   * @throws OutcomeUnknownError if etcd is over quota
    */
   async step<Result extends Json<Result>>(
     name: string,
     work: () => Result | Promise<Result>,
   ): Promise<Result>;
-  /** The same; JSON changes such a result: a Date comes back as a text, a Map as `{}`, an object without its methods. */
+  /**
+   * Runs a named step whose result does not survive JSON serialization unchanged: a Date comes back as a
+   * string, a Map as `{}`, and an object loses its methods. Otherwise it behaves like the first overload.
+   */
   async step(name: string, work: () => unknown): Promise<unknown>;
   async step(name: string, work: () => unknown): Promise<unknown> {
     if (typeof name !== 'string' || name === '') throw new TypeError('the name of a step must be a text');
@@ -212,9 +235,10 @@ export class Delivery<T = unknown> extends Hold {
   }
 
   /**
-   * The attempt has failed, and the job is tried again later. After its last attempt (`attempts`) it becomes a dead letter.
+   * Fails this attempt and schedules a retry. If this was the last attempt (`attempts`), the job moves to the
+   * dead-letter queue.
    *
-   * @throws as `ack`; RangeError for a bad delay
+   * @throws the same errors as `ack`; RangeError for an invalid delay
    */
   async retry(options: RetryOptions = {}): Promise<void> {
     checkOptions(options, ['delayMs', 'error'], 'retry');
@@ -223,16 +247,21 @@ export class Delivery<T = unknown> extends Hold {
     return this.#settle('retry', this.#afterFailure({ error, delayMs }));
   }
 
-  /** The job has failed for good, and becomes a dead letter. @param error kept with it @throws as `ack` */
+  /**
+   * Fails the job permanently and moves it to the dead-letter queue.
+   *
+   * @param error the reason, which is stored with the job
+   * @throws the same errors as `ack`
+   */
   async fail(error: unknown): Promise<void> {
     return this.#settle('fail', this.#dead(error));
   }
 
   /**
-   * Gives the job back unless it is settled: it is the next one of its priority again, for any worker. The attempt is
-   * not counted.
+   * Returns the job to the queue, unless it is already settled. The job goes to the front of its priority,
+   * where any worker can claim it. The attempt does not count.
    *
-   * @throws as `ack`
+   * @throws the same errors as `ack`
    */
   override release(): Promise<void> {
     this.#decision.decide('release');
@@ -240,10 +269,10 @@ export class Delivery<T = unknown> extends Hold {
   }
 
   /**
-   * Reports the progress of the job, for `queue.events()` and `inspect`. One round trip.
+   * Reports the job's progress to `queue.events()` and `queue.inspect()`. Costs one round trip.
    *
-   * @throws HoldLostError, `signal` has aborted then; TypeError if JSON cannot carry the value; RangeError if it is larger
-   * than 900,000 bytes
+   * @throws HoldLostError if the job was lost, in which case `signal` has aborted
+   * @throws TypeError if the value is not JSON-serializable; RangeError if it exceeds 900,000 bytes
    */
   async progress(value: unknown): Promise<void> {
     this.assertStanding();

@@ -31,9 +31,14 @@ import { newAmong, type QueueSize, SizeLimit } from './size-limit.js';
 
 export interface Enqueued {
   readonly id: string;
-  /** False if nothing was put: `reason` says why. */
+  /**
+   * Whether a new job was created. If false, a job with this id already exists, and `reason` gives its state.
+   */
   readonly created: boolean;
-  /** What became of the job that has this id: it is `waiting` or `running`, `dead` (a dead letter), or `ended` less than `keepMs` ago. */
+  /**
+   * The state of the existing job with this id: `waiting`, `running`, `dead` (in the dead-letter queue), or
+   * `ended` (finished less than `keepMs` ago).
+   */
   readonly reason?: KnownJobState;
 }
 

@@ -4,12 +4,12 @@ import { prefix } from '../store/model/operations.js';
 import { type QueueChange, eventsIn } from './job-events.js';
 import type { QueueParts } from './settle.js';
 
-/** What `Queue.events` yields. */
+/** An event that `Queue.events` yields. */
 export type QueueEvent = { readonly revision: bigint } & (
   | QueueChange
-  /** The first event: everything that happens after this revision follows. */
+  /** The first event. Every change after this revision follows it. */
   | { readonly kind: 'watching' }
-  /** The store has compacted everything up to this revision before it was read: events may be missing. */
+  /** etcd compacted its history up to this revision before it was read, so events may be missing. */
   | { readonly kind: 'missed' }
 );
 

@@ -2,11 +2,18 @@ import { errorText } from './failed-attempt.js';
 
 const brand = Symbol.for('conclave.fail-job');
 
-/** Thrown by a handler: the job has failed for good, and no other attempt is made. */
+/**
+ * Throw this from a handler to fail the job permanently. The job moves to the dead-letter queue without
+ * further attempts.
+ */
 export class FailJob extends Error {
   override readonly name = 'FailJob';
 
-  /** @param reason kept with the dead letter: an error or a text */
+  /**
+   * Creates the error.
+   *
+   * @param reason an error or a string, which is stored with the dead-letter job
+   */
   constructor(reason: unknown) {
     super(errorText(reason), { cause: reason });
     Object.defineProperty(this, brand, { value: true });

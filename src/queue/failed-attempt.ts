@@ -7,13 +7,16 @@ import { attemptOf, type JobRecord, type StoredError } from './job.js';
 import type { DeadReason, KnownJob } from './moves.js';
 import type { Disposition } from './settle.js';
 
-/** An attempt of a job that has failed, or whose worker was lost. */
+/** An attempt that failed, or whose worker was lost. */
 export interface FailedAttempt {
-  /** 1 for the first one. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** By the clock of its worker; of a lost worker, by that of the process that has found it lost. */
+  /**
+   * The time of the failure, by the worker's clock. For a lost worker, it is by the clock of the process that
+   * detected the loss.
+   */
   readonly failedAt: Date;
-  /** undefined if its worker has given no reason. */
+  /** The error message, or `undefined` if the worker gave no reason. */
   readonly error: string | undefined;
 }
 

@@ -17,50 +17,64 @@ import type { DeadRecord } from './moves.js';
 import type { QueueParts } from './settle.js';
 import { asDead, asEnd, type JobEnd } from './wait-for.js';
 
-/** Where a job waits: to be taken; for a slot of its group; for its time; for others to end. Or a worker has it. */
+/**
+ * The state of an unfinished job:
+ *
+ * - `ready`: waiting for a worker.
+ * - `grouped`: waiting for a free slot in its group.
+ * - `delayed`: waiting for its due time.
+ * - `held`: waiting for other jobs to finish.
+ * - `running`: claimed by a worker.
+ */
 export type JobState = 'ready' | 'grouped' | 'delayed' | 'held' | 'running';
 
-/** What is known of a job that has not ended. */
+/** Details of an unfinished job. */
 export interface JobInfo {
   readonly id: string;
   readonly state: JobState;
-  /** As it was enqueued, not checked by the schema. */
+  /** The value as it was enqueued. It is not validated against the queue's schema. */
   readonly value: unknown;
   readonly priority: number;
   readonly group: string | undefined;
-  /** By the clock of the process that enqueued it. */
+  /** The time the job was enqueued, by the clock of the enqueuing process. */
   readonly enqueuedAt: Date;
-  /** Of a `delayed` one, and of a `held` one that has a time: it does not run before. */
+  /** The earliest time the job can run. Set for a `delayed` job, and for a `held` job that has a due time. */
   readonly runAt: Date | undefined;
-  /** Of a `held` one: the ids of the jobs that it was put after. Some may have ended. */
+  /** The ids of the dependencies of a `held` job. Some of them may have finished already. */
   readonly after: readonly string[] | undefined;
-  /** How many attempts may fail, how many have, and how many workers were lost over it. */
+  /**
+   * The maximum number of failed attempts. `failures` counts the attempts that have failed, and `crashes`
+   * counts the workers lost while running the job.
+   */
   readonly attempts: number;
   readonly failures: number;
   readonly crashes: number;
-  /** What it failed with last. */
+  /** The most recent error. */
   readonly error: string | undefined;
-  /** What each attempt has failed with: see `DeadLetter.errors`. */
+  /** The error of each failed attempt. See `DeadLetter.errors`. */
   readonly errors: readonly FailedAttempt[];
-  /** Of a `running` one: who has it, since when, and how far that is. */
+  /** The worker, start time and progress of a `running` job. */
   readonly running: RunningJob | undefined;
 }
 
 export interface JobsOptions {
-  /** @default 'ready' */
+  /** The state of the jobs to list. @default 'ready' */
   readonly state?: JobState;
-  /** Only those of this group. A page may then have fewer jobs than `limit`, though there are more. */
+  /**
+   * Lists only the jobs of this group. A page may then have fewer than `limit` jobs even though more pages
+   * follow.
+   */
   readonly group?: string | undefined;
-  /** `next` of the page before. @default from the first one */
+  /** The `next` cursor of the previous page. @default the first page */
   readonly after?: string | undefined;
-  /** How many jobs a page has at most, up to 100: values may be large. @default 20 */
+  /** The maximum number of jobs per page. It is capped at 100 because values can be large. @default 20 */
   readonly limit?: number;
 }
 
-/** Some jobs of a list. */
+/** One page of the results of `Queue.jobs`. */
 export interface JobPage {
   readonly jobs: readonly JobInfo[];
-  /** For `after`; undefined on the last page. */
+  /** The cursor to pass as `after` to get the next page, or `undefined` on the last page. */
   readonly next: string | undefined;
 }
 

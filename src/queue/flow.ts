@@ -3,17 +3,18 @@ import { prepareJob, type PreparedJob } from './prepare-job.js';
 import type { CheckedQueueOptions, EnqueueOptions } from './queue-options.js';
 import type { QueueParts } from './settle.js';
 
-/** The options of a job that others wait for, or that waits for others: see `Queue.enqueueFlow`. */
+/** The options of a job that has dependencies or dependents. See `Queue.enqueueFlow`. */
 export interface FlowOptions extends EnqueueOptions {
   readonly id: string;
-  /** The ids of the jobs of this flow that have to be completed before this one begins. @default none */
+  /** The ids of the jobs in this flow that must complete before this job starts. @default none */
   readonly after?: readonly string[];
   /**
-   * What becomes of the jobs that wait for this one if it fails for good:
-   * - `hold`: they wait while it is a dead letter, so that `deadLetters.retry` of it mends the whole flow. If it is dropped
-   *   or cancelled, they become dead letters.
-   * - `fail`: they become dead letters at once.
-   * - `run`: they run all the same, also if it is cancelled.
+   * What happens to the jobs that depend on this job if it fails permanently:
+   *
+   * - `hold`: they keep waiting while it is in the dead-letter queue, so retrying it with `deadLetters.retry`
+   *   resumes the whole flow. If it is dropped or canceled, they are dead-lettered.
+   * - `fail`: they are dead-lettered immediately.
+   * - `run`: they run anyway, even if it is canceled.
    *
    * @default 'hold'
    */

@@ -9,34 +9,34 @@ import { attemptOf, decode, recordIn } from './job.js';
 import { idIn } from './lane.js';
 import type { QueueParts } from './settle.js';
 
-/** A job that a worker has taken. */
+/** A job that a worker has claimed. */
 export interface RunningJob {
   readonly id: string;
   readonly attempt: number;
   readonly holder: Holder | undefined;
-  /** When it was taken, by the worker's clock: ISO 8601. */
+  /** The time the job was claimed, by the worker's clock, in ISO 8601 format. */
   readonly since: string | undefined;
-  /** The latest value that the worker has given to `progress`. */
+  /** The latest value that the worker passed to `progress`. */
   readonly progress: unknown;
-  /** Its worker is lost, and the job waits to be given to another one. */
+  /** Whether the job's worker was lost and the job has yet to be returned to the queue. */
   readonly isOrphan: boolean;
 }
 
-/** The state of a queue at one revision of the store. */
+/** A snapshot of a queue at one etcd revision. */
 export interface QueueState {
   readonly revision: bigint;
   readonly isPaused: boolean;
-  /** Jobs that workers can take. */
+  /** The number of jobs that workers can claim. */
   readonly ready: number;
-  /** Jobs that wait for their time. */
+  /** The number of jobs waiting for their due time. */
   readonly delayed: number;
-  /** Jobs that wait for a slot of their group. */
+  /** The number of jobs waiting for a free slot in their group. */
   readonly grouped: number;
-  /** Jobs that wait for others to end, and further runs of those that run (`replace`). */
+  /** The number of jobs waiting for their dependencies, plus pending reruns of running jobs (`replace`). */
   readonly held: number;
   readonly dead: number;
   readonly running: readonly RunningJob[];
-  /** Processes that wait for a job. */
+  /** The number of processes waiting for a job. */
   readonly workers: number;
 }
 

@@ -9,16 +9,19 @@ import type { QueueLayout } from './layout.js';
 import type { DeadReason } from './moves.js';
 import { asDead, asEnd } from './wait-for.js';
 
-/** What has happened to a job. Attempts count from 1; times are by the clock of the process that caused the event. */
+/**
+ * An event in the lifecycle of a job. Attempts are numbered from 1. Times are by the clock of the process
+ * that caused the event.
+ */
 export type JobEvent = { readonly id: string } & (
   | {
       readonly kind: 'enqueued';
       readonly priority: number;
       readonly group: string | undefined;
-      /** When the job may begin; undefined: at once. */
+      /** The earliest time the job can start, or `undefined` if it can start immediately. */
       readonly until: Date | undefined;
     }
-  /** A worker has taken it. */
+  /** A worker claimed the job. */
   | {
       readonly kind: 'started';
       readonly attempt: number;
@@ -27,29 +30,29 @@ export type JobEvent = { readonly id: string } & (
     }
   | { readonly kind: 'progress'; readonly value: unknown }
   | { readonly kind: 'completed'; readonly result: unknown }
-  /** The attempt has failed, and the job waits for the next one. */
+  /** The attempt failed, and the job is waiting to be retried. */
   | {
       readonly kind: 'retrying';
       readonly attempt: number;
       readonly error: string | undefined;
       readonly until: Date | undefined;
     }
-  /** Its worker has given the job back, or put it off: the attempt does not count. */
+  /** The worker released or postponed the job. The attempt does not count. */
   | { readonly kind: 'returned'; readonly until: Date | undefined }
-  /** The worker was lost during this attempt, and the job waits for the next one. */
+  /** The worker was lost during this attempt, and the job is waiting to be retried. */
   | { readonly kind: 'crashed'; readonly attempt: number }
-  /** It has become a dead letter. */
+  /** The job moved to the dead-letter queue. */
   | { readonly kind: 'dead'; readonly reason: DeadReason; readonly error: string | undefined }
-  /** A dead letter was put back into the queue. */
+  /** A dead-letter job was moved back to the queue. */
   | { readonly kind: 'retried' }
-  /** A dead letter was deleted. */
+  /** A dead-letter job was deleted. */
   | { readonly kind: 'dropped' }
-  /** The job was cancelled while it runs. Another event follows when it ends. */
+  /** The job was canceled while running. Another event follows when it finishes. */
   | { readonly kind: 'cancelling' }
   | { readonly kind: 'cancelled' }
 );
 
-/** What has happened to a queue. */
+/** A change to a queue or to one of its jobs. */
 export type QueueChange = JobEvent | { readonly kind: 'paused' } | { readonly kind: 'resumed' };
 
 /** The changes of one revision to the keys of one job. */

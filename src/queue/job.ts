@@ -4,13 +4,13 @@ import type { Holder } from '../session/holder.js';
 import type { KeyValue } from '../store/model/results.js';
 
 /**
- * How long to wait before another attempt: `minMs` after the first failure, doubled with each further one, `maxMs` at most.
- * The actual pause is a random part of that, between half and all of it.
+ * Exponential backoff between attempts. The delay is `minMs` after the first failure and doubles with each
+ * further failure, up to `maxMs`. Random jitter then reduces it to between 50% and 100% of that value.
  */
 export interface Backoff {
-  /** Milliseconds. @default 1000 */
+  /** The delay after the first failure, in milliseconds. @default 1000 */
   readonly minMs?: number;
-  /** Milliseconds. @default 3600000 */
+  /** The maximum delay, in milliseconds. @default 3600000 */
   readonly maxMs?: number;
 }
 
@@ -71,7 +71,7 @@ export interface Prerequisite {
   readonly ifFailed?: IfFailed;
 }
 
-/** See `FlowOptions.dependentsIfFailed`. */
+/** What happens to the dependents of a job that fails permanently. See `FlowJob.dependentsIfFailed`. */
 export type IfFailed = 'hold' | 'fail' | 'run';
 
 /** What an attempt has failed with. */

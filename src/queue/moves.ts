@@ -19,7 +19,7 @@ export interface Move {
   readonly then: readonly Op[];
 }
 
-/** Why a job is a dead letter. */
+/** The reason why a job was dead-lettered. See `DeadLetter.reason`. */
 export type DeadReason = 'failed' | 'crashed' | 'expired' | 'unreadable';
 
 /** What is stored of a dead letter. */

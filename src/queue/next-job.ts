@@ -4,7 +4,10 @@ import type { Move } from './moves.js';
 import { jobsPerTransaction, type PreparedJob } from './prepare-job.js';
 import type { QueueParts } from './settle.js';
 
-/** A job that is put when another one is acknowledged, by the same transaction: see `Queue.nextJob`. */
+/**
+ * A follow-up job that is enqueued in the same transaction that acknowledges another job. See
+ * `Queue.nextJob`.
+ */
 export class NextJob {
   readonly #prepare: () => Promise<JobToPut>;
 

@@ -116,7 +116,10 @@ export function putJobUnlessKnown(layout: QueueLayout, job: NewJob, place: strin
   });
 }
 
-/** Why nothing was put: the job of this id waits, runs, is a dead letter, or ended less than `keepMs` ago. */
+/**
+ * The state of an existing job with the same id: waiting, running, in the dead-letter queue, or finished less
+ * than `keepMs` ago.
+ */
 export type KnownJobState = 'waiting' | 'running' | 'dead' | 'ended';
 
 export function readsOfKnown(layout: QueueLayout, id: string, revision?: bigint): readonly GetOp[] {

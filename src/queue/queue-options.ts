@@ -6,69 +6,112 @@ import { checkOptions, checkTimeout } from '../base/wait.js';
 import type { Backoff } from './job.js';
 
 export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
-  /** Checks values when they are enqueued, and again when they are received. @default any value that JSON can carry */
+  /**
+   * Validates values when they are enqueued, and again when they are received.
+   *
+   * @default any JSON-serializable value
+   */
   readonly schema?: Schema;
-  /** How many attempts of a job may fail before it becomes a dead letter. `enqueue` can set another number. @default 3 */
+  /**
+   * The number of failed attempts after which a job is dead-lettered. `enqueue` can override it. @default 3
+   */
   readonly attempts?: number;
-  /** The pause between attempts. `enqueue` can set another one. */
+  /** The exponential backoff between attempts. `enqueue` can override it. */
   readonly backoff?: Backoff;
   /**
-   * How long an attempt may take, milliseconds: then `delivery.signal` aborts, the attempt has failed, and its group goes on,
-   * whatever the handler does. For the jobs that this process works on; `enqueue` can set another time. @default Infinity
+   * The timeout of each attempt, in milliseconds. When it expires, `delivery.signal` aborts, the attempt
+   * fails, and the job's group continues, even if the handler keeps running. It applies to the jobs that this
+   * process runs. `enqueue` can override it.
+   *
+   * @default Infinity
    */
   readonly timeoutMs?: number;
-  /** How many workers may be lost while they run a job before it becomes a dead letter. @default 3 */
+  /**
+   * The number of workers that can be lost while running a job before the job is dead-lettered. @default 3
+   */
   readonly maxCrashes?: number;
   /**
-   * How many jobs may wait or run; `enqueue` refuses more. It is not stored: each process applies its own number. @default
-   * Infinity
+   * The maximum number of waiting and running jobs, beyond which `enqueue` rejects. The limit is not stored
+   * in etcd, so each process applies its own value.
+   *
+   * @default Infinity
    */
   readonly maxSize?: number;
   /**
-   * How many jobs may run at a time, in all processes together. It is not stored: while two versions of a program have
-   * different numbers, the larger one counts. @default Infinity
+   * The maximum number of jobs running concurrently across all processes. The limit is not stored in etcd.
+   * While two versions of an application use different values, the larger value applies.
+   *
+   * @default Infinity
    */
   readonly maxRunning?: number;
-  /** How many jobs of one group may run at a time, or be ready to run. @default 1 */
+  /** The maximum number of jobs per group that are running or ready to run. @default 1 */
   readonly groupConcurrency?: number;
   /**
-   * How long results are kept after a job has ended, and ids that `enqueue` was given, milliseconds. An id that is enqueued
-   * again within that time is no new job. 0: not at all; otherwise 1000 or more. @default 3600000
+   * How long to retain results and caller-supplied ids after a job finishes, in milliseconds. Enqueueing the
+   * same id within this time does not create a new job. Must be 0 (retain nothing) or at least 1000.
+   *
+   * @default 3600000
    */
   readonly keepMs?: number;
 }
 
 export interface EnqueueOptions {
   /**
-   * Makes `enqueue` safe to repeat: a job of this id is put only once while it is in the queue or a dead letter, and until
-   * `keepMs` after its end. @default a new id
+   * The job id, which makes `enqueue` idempotent. No second job with this id is created while the job is in
+   * the queue or the dead-letter queue, or for `keepMs` after it finishes.
+   *
+   * @default a generated id
    */
   readonly id?: string;
   /**
-   * The id is free again as soon as its job has ended: what is remembered of that one, also as a dead letter, gives way to the new job.
-   * While a job of this id waits or runs nothing is put. Needs an `id`. @default false
+   * Allows the id to be reused as soon as its job has finished. The new job replaces the stored result or
+   * dead-letter job with that id. While a job with this id is waiting or running, nothing is enqueued.
+   * Requires `id`.
+   *
+   * @default false
    */
   readonly reuseId?: boolean;
   /**
-   * The latest call counts. If a job of this id waits, it gets this value, and this time if one is given: with `delayMs`, it runs
-   * when nobody has called for so long. If it runs, there is one more run after it. Otherwise as `reuseId`. Needs an `id`. @default false
+   * Makes the latest call win. Requires `id`.
+   *
+   * - If a job with this id is waiting, it gets the new value. It gets a new due time only if you pass
+   *   `delayMs` or `runAt`, and otherwise keeps its old one. Combine `replace` with `delayMs` to debounce.
+   * - If the job is running, it runs once more afterward, with the new value.
+   * - Otherwise, this behaves like `reuseId`.
+   *
+   * @default false
    */
   readonly replace?: boolean;
-  /** 0 to 9; jobs with a higher number are taken first. @default 0 */
+  /** The priority, from 0 to 9. Jobs with a higher number are claimed first. @default 0 */
   readonly priority?: number;
-  /** The job does not run before this time: a Date, or milliseconds since 1970. @default at once */
+  /**
+   * The earliest time the job can run, as a Date or in milliseconds since the Unix epoch.
+   * @default immediately
+   */
   readonly runAt?: Date | number;
-  /** The same as a delay from now, instead of `runAt`, milliseconds. @default 0 */
+  /** The delay before the job can run, in milliseconds. Cannot be combined with `runAt`. @default 0 */
   readonly delayMs?: number;
-  /** If a worker takes the job after this time, it does not run but becomes a dead letter. @default never */
+  /**
+   * The time after which the job must not start. A worker that claims it later dead-letters it instead of
+   * running it.
+   *
+   * @default never
+   */
   readonly expiresAt?: Date | number;
-  /** How many attempts may fail before the job becomes a dead letter. @default `attempts` of the queue */
+  /** The number of failed attempts after which the job is dead-lettered. @default the queue's `attempts` */
   readonly attempts?: number;
-  /** The pause between attempts. @default `backoff` of the queue */
+  /** The exponential backoff between attempts. @default the queue's `backoff` */
   readonly backoff?: Backoff;
-  /** How long one attempt may take, milliseconds: see `QueueOptions.timeoutMs`. @default as the queue of the worker says */
+  /**
+   * The timeout of each attempt, in milliseconds. See `QueueOptions.timeoutMs`.
+   *
+   * @default the `timeoutMs` of the worker's queue
+   */
   readonly timeoutMs?: number;
-  /** Jobs of one group, for example of one tenant, share a limit (`groupConcurrency`), and do not hold up other jobs. */
+  /**
+   * The job's group, such as a tenant. Jobs in a group share a concurrency limit (`groupConcurrency`) and do
+   * not block other jobs.
+   */
   readonly group?: string;
 }
 

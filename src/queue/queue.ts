@@ -47,37 +47,44 @@ import { type JobEnd, waitFor } from './wait-for.js';
 import { Maintenance } from './maintenance/maintenance.js';
 import { type Receive, work, type WorkOptions } from './work.js';
 
-/** One of the jobs of `enqueueAll`. */
+/** A job passed to `enqueueAll`. */
 export interface NewJob<Input> extends EnqueueOptions {
   readonly value: Input;
 }
 
-/** One of the jobs of `enqueueFlow`. */
+/** A job passed to `enqueueFlow`. */
 export interface FlowJob<Input> extends FlowOptions {
   readonly value: Input;
 }
 
 /**
- * A queue of jobs for workers in any number of processes. One worker at a time runs a job, until one has completed it.
+ * A job queue with workers in any number of processes. Each job runs on one worker at a time until a worker
+ * completes it.
  *
  * Guarantees:
- * - A job that `enqueue` has confirmed is delivered until a worker acknowledges it, it becomes a dead letter, or it is
- *   cancelled. If a worker is lost, its job goes to another one as soon as the session of the lost worker has expired.
- * - Fenced: a worker that has lost its delivery cannot acknowledge, fail or retry it: its call rejects.
- * - In order: if one `enqueue` has resolved before another of the same priority began, its job is taken first. That holds
- *   for the first attempt; jobs that are tried again go to the end, those that are given back to the front.
- * - `enqueue` puts a job once, even if answers are lost; with an `id`, even if it is called again.
+ * - At-least-once delivery: once `enqueue` resolves, the job is delivered until it is acknowledged,
+ *   dead-lettered or canceled. If a worker is lost, its job goes to another worker as soon as the lost
+ *   worker's session expires.
+ * - Fencing: a worker that has lost its delivery cannot acknowledge, fail or retry it. Those calls reject.
+ * - Ordering: if one `enqueue` resolves before another of the same priority starts, its job is claimed first.
+ *   This applies to the first attempt. Retried jobs go to the back of the queue, and released jobs go to the
+ *   front.
+ * - `enqueue` creates a job only once, even if responses are lost. With an `id`, this also holds across
+ *   repeated calls.
  * - The cost of an operation does not grow with the number of waiting jobs.
  *
- * Not guaranteed: that a job is run only once. Guard what it writes, by `delivery.guard()` or by its `fencingToken`.
+ * Not guaranteed: that a job runs only once. Protect its writes with `delivery.guard()` or its
+ * `fencingToken`.
  *
- * Use one `Queue` object per queue and process: its jobs keep their order, and its `receive` calls share requests.
+ * Use one `Queue` object per queue in each process, so that its jobs keep their order and its `receive` calls
+ * share requests.
  *
- * @typeParam T what the jobs are, as in `Queue<Mail>`; or the schema that checks them, as in `Queue<typeof mailSchema>`. A function
- * `<Value>` about any queue takes a `Queue<StandardSchema<Value>>`, which is the same as a `Queue<Value>`
+ * @typeParam T the type of the job values, as in `Queue<Mail>`, or the schema that validates them, as in
+ *   `Queue<typeof mailSchema>`. A function that is generic in `Value` should accept a
+ *   `Queue<StandardSchema<Value>>`, which is equivalent to `Queue<Value>`.
  */
 export class Queue<T = unknown> {
-  /** The jobs that failed for good: list, retry or drop them. */
+  /** The dead-letter queue. Use it to list, retry or drop the jobs that failed permanently. */
   readonly deadLetters: DeadLetters;
   readonly #connection: Connection;
   readonly #parts: QueueParts;
@@ -114,12 +121,13 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Puts a job into the queue. Resolves when it is stored. One round trip, which calls made at the same time share; two
-   * where jobs of others wait.
+   * Adds a job to the queue, and resolves once the job is stored. Costs one round trip, which concurrent
+   * calls share, or two if jobs from other processes are waiting.
    *
-   * @throws InvalidValueError, TypeError, RangeError before any I/O; ResourceExhaustedError if the queue is full
-   * (`maxSize`), or the store; UnavailableError if the store cannot be reached: nothing was put; OutcomeUnknownError if
-   * nobody can tell whether the job was put: call again with the same `id`
+   * @throws InvalidValueError, TypeError or RangeError, before any I/O
+   * @throws ResourceExhaustedError if the queue is full (`maxSize`) or etcd is over quota
+   * @throws UnavailableError if etcd is unreachable, in which case nothing was enqueued
+   * @throws OutcomeUnknownError if it is unknown whether the job was enqueued. Call again with the same `id`.
    */
   async enqueue(value: InputOf<T>, options: EnqueueOptions = {}): Promise<Enqueued> {
     const job = await prepareJob(this.#parts, this.#options, value, options);
@@ -129,9 +137,11 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Puts jobs into the queue, in this order. Up to 40 go in one transaction, all or none.
+   * Adds several jobs to the queue, in the given order. Each batch of up to 40 jobs is enqueued atomically,
+   * in one transaction.
    *
-   * @throws as `enqueue`. If there are several transactions, the jobs of those before the failed one are in the queue
+   * @throws the same errors as `enqueue`. If the call needs several transactions, the jobs from those before
+   *   the failure stay in the queue.
    */
   async enqueueAll(jobs: readonly NewJob<InputOf<T>>[]): Promise<readonly Enqueued[]> {
     if (!Array.isArray(jobs)) throw new TypeError('enqueueAll needs an array of { value, ...options }');
@@ -146,16 +156,18 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Puts jobs that wait for each other: `[{ id: 'charge', value }, { id: 'ship', value, after: ['charge'] }]`. A job begins once
-   * all that it waits for are completed; a worker reads their results by `get`. If one of them fails for good,
-   * `dependentsIfFailed` says what becomes of those that wait for it.
+   * Enqueues jobs that depend on each other, such as
+   * `[{ id: 'charge', value }, { id: 'ship', value, after: ['charge'] }]`. A job starts once all its
+   * dependencies have completed, and its handler can read their results with `get`. If a job fails
+   * permanently, its `dependentsIfFailed` determines what happens to its dependents.
    *
-   * It may be called again, for example after a crash: jobs that are there stay, and what is missing is put. Their ids and
-   * ends are remembered for `keepMs`, so that has to be longer than until then.
+   * It is safe to call again, for example after a crash: existing jobs are kept, and missing jobs are
+   * enqueued. The ids and outcomes of finished jobs are retained for `keepMs`, so the repeated call must come
+   * within that time.
    *
-   * @returns what `enqueue` returns, in the order given
-   * @throws TypeError if jobs wait for each other in a circle, or for one that is not among these; otherwise as `enqueueAll`:
-   * jobs that others wait for are put first
+   * @returns the `enqueue` result of each job, in the given order
+   * @throws TypeError if the dependencies form a cycle or refer to a job that is not in `jobs`
+   * @throws the same errors as `enqueueAll`. Dependencies are enqueued before their dependents.
    */
   async enqueueFlow(jobs: readonly FlowJob<InputOf<T>>[]): Promise<readonly Enqueued[]> {
     const prepared = await prepareFlow(this.#parts, this.#options, jobs);
@@ -167,8 +179,9 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * A job that follows another one: `delivery.ack(result, { next: queue.nextJob(value) })` puts it in the transaction that
-   * acknowledges that. No I/O, and nothing is checked before.
+   * Describes a follow-up job. `delivery.ack(result, { next: queue.nextJob(value) })` enqueues it in the same
+   * transaction that acknowledges the delivery. This call performs no I/O, and the job is not validated until
+   * `ack`.
    */
   nextJob(value: InputOf<T>, options: EnqueueOptions = {}): NextJob {
     return new NextJob(async () => {
@@ -178,13 +191,16 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Waits for a job and takes it. Settle it with `ack`, `retry` or `fail`; if it is disposed of before that, it is given
-   * back. One search and one transaction serve all waiting calls of this process. While the queue is empty, nothing is sent
-   * but a look now and then, which all queues of the process share.
+   * Waits for a job and claims it. Settle the delivery with `ack`, `retry` or `fail`. Disposing of an
+   * unsettled delivery returns the job to the queue.
    *
-   * The wait goes on while the store is unreachable, and under the next session if this one is lost.
+   * One search and one transaction serve all pending calls in this process. While the queue is empty, the
+   * only request is a periodic resync, which all queues in the process share. The call keeps waiting while
+   * etcd is unreachable, and continues under a new session if the current one is lost.
    *
-   * @throws WaitTimeoutError, the signal's reason, ClosedError: a job that was taken at that moment is given back; AuthError
+   * @throws WaitTimeoutError, the signal's reason, or ClosedError. A job that was claimed at that moment is
+   *   returned to the queue.
+   * @throws AuthError
    */
   async receive(options: WaitOptions = {}): Promise<Delivery<OutputOf<T>>> {
     const delivery = await this.#receive(options, () => {});
@@ -215,29 +231,33 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Runs the default export of a module, a `ProcessHandler`, in child processes: for jobs that compute. There are `concurrency`
-   * processes, each with one job at a time. Results and errors count as those of a function do; a process that crashes fails its
-   * attempt, and is replaced.
+   * Runs CPU-bound jobs in child processes. The handler is the default export of `module`, a
+   * `ProcessHandler`. Starts `concurrency` processes, each running one job at a time. Results and errors are
+   * treated as they are for a function handler. If a process crashes, its attempt fails and the process is
+   * replaced.
    *
-   * Guarantees: the process is killed at once when its job is lost or has taken longer than `timeoutMs`, and `drainTimeoutMs` after the
-   * job was cancelled or `signal` has aborted. None outlives this call, or this process.
+   * Guarantees: a process is killed immediately when its job is lost or exceeds `timeoutMs`, and
+   * `drainTimeoutMs` after the job is canceled or `signal` aborts. No child process outlives this call or the
+   * parent process.
    *
-   * @param module `new URL('./resize.js', import.meta.url)`
-   * @throws an Error if the module cannot be loaded or exports no handler: no job has spent an attempt on that; otherwise as with a
-   * function
+   * @param module the URL of the handler module, such as `new URL('./resize.js', import.meta.url)`
+   * @throws Error if the module cannot be loaded or exports no handler. This does not use up an attempt of
+   *   any job.
+   * @throws the same errors as with a function handler
    */
   work(module: URL, options?: ProcessWorkOptions): Promise<void>;
   /**
-   * Runs a handler for each job, one job at a time or several (`concurrency`), until `signal` aborts. When the handler
-   * returns, the job is acknowledged with that result. When it throws, the attempt has failed, and the job is tried again
-   * later; after a `FailJob` it is not.
+   * Runs a handler for each job, up to `concurrency` jobs at a time, until `signal` aborts. If the handler
+   * returns, the job is acknowledged with the returned value as its result. If the handler throws, the
+   * attempt fails and the job is retried later, unless the error is a `FailJob`.
    *
-   * When `signal` aborts, this takes no more jobs, aborts `delivery.signal` of the running handlers while they still hold
-   * their jobs, waits for them up to `drainTimeoutMs`, and resolves. If a handler throws after that, its job is given back,
-   * and the attempt is not counted.
+   * When `signal` aborts, `work` stops claiming jobs and aborts the `delivery.signal` of running handlers,
+   * which still hold their jobs. It waits up to `drainTimeoutMs` for them and then resolves. If a handler
+   * throws after `signal` has aborted, its job is returned to the queue and the attempt does not count.
    *
-   * @throws ClosedError if the Conclave was closed first (not an unhandled rejection if the call is not awaited); AuthError, and
-   * other errors that another attempt cannot overcome
+   * @throws ClosedError if the Conclave is closed first. This does not cause an unhandled rejection if the
+   *   call is not awaited.
+   * @throws AuthError, and other errors that retrying cannot fix
    */
   work(handler: (delivery: Delivery<OutputOf<T>>) => unknown, options?: WorkOptions): Promise<void>;
   work(
@@ -260,18 +280,21 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Puts a job into the queue at each instant of a timing, until `unschedule`. A timing is
-   * `{ cron: '0 3 * * *', timeZone: 'Europe/Berlin' }` or `{ everyMs: 60_000 }`. Every process can call this when it starts:
-   * the same schedule again changes nothing. A changed timing begins now; other changes apply from the next job on.
+   * Creates or updates a schedule, which enqueues a job at each occurrence until you call `unschedule`.
+   * `when` is either a cron timing such as `{ cron: '0 3 * * *', timeZone: 'Europe/Berlin' }` or an interval
+   * such as `{ everyMs: 60_000 }`. The call is idempotent, so every process can make it at startup. A changed
+   * timing takes effect immediately, and other changes apply from the next job.
    *
-   * Each instant fires once, even if processes crash. One of the processes that have called this or `receive` fires it, by
-   * its clock; a clock that goes back fires nothing again. The id of the job is the name, `@` and the instant (ISO 8601).
-   * Instants at which none of these processes was running are missed, see `catchUp`. Scheduled jobs are also put when the
-   * queue is full (`maxSize`), since there is no caller to reject.
+   * Each occurrence fires once, even if processes crash. One of the processes that have called `schedule` or
+   * `receive` fires it, by its own clock. A clock that moves backward does not repeat an occurrence. The job
+   * id is the schedule name, `@`, and the scheduled time in ISO 8601 format. Occurrences are missed while
+   * none of these processes is running; see `catchUp`. Scheduled jobs are enqueued even if the queue is full
+   * (`maxSize`), because there is no caller to reject.
    *
-   * @returns the schedule, with its next instant
-   * @throws TypeError, RangeError, InvalidValueError before any I/O; ConflictError if a newer version of this library has
-   * put the schedule of this name; otherwise as `enqueue`
+   * @returns the schedule, including its next occurrence
+   * @throws TypeError, RangeError or InvalidValueError, before any I/O
+   * @throws ConflictError if a newer version of Conclave wrote the schedule with this name
+   * @throws the same errors as `enqueue`
    */
   async schedule(
     name: string,
@@ -285,13 +308,15 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Puts schedules as `schedule` does, and deletes those that an earlier call has put for the same set and that are missing in
-   * this one: so a schedule that a new version of a program has renamed, or given up, does not go on. The latest call
-   * decides. Schedules of other sets, and those put by `schedule`, stay.
+   * Creates or updates a named set of schedules, as `schedule` does for one, and deletes the schedules of
+   * that set that are not in the list. This stops schedules that a new version of your application has
+   * renamed or removed. The latest call wins. Schedules in other sets, and schedules created with `schedule`,
+   * are not affected.
    *
-   * @param set a name for all of these, such as that of the program
-   * @returns the schedules, in this order
-   * @throws as `schedule`; some may have been put then: call again
+   * @param set the name of the set, such as the name of the application
+   * @returns the schedules, in the given order
+   * @throws the same errors as `schedule`. Some schedules may already be stored, and it is safe to call
+   *   again.
    */
   async scheduleAll(
     set: string,
@@ -302,17 +327,31 @@ export class Queue<T = unknown> {
     return put;
   }
 
-  /** Deletes a schedule; its jobs stay in the queue. @returns false if there is no such schedule @throws as `enqueue` */
+  /**
+   * Deletes a schedule. Jobs that it has already enqueued stay in the queue.
+   *
+   * @returns false if there is no such schedule
+   * @throws the same errors as `enqueue`
+   */
   async unschedule(name: string): Promise<boolean> {
     return this.#schedules.remove(name);
   }
 
-  /** All schedules of the queue, by name. @throws ConflictError if a newer version of this library has put one */
+  /**
+   * Returns all schedules of the queue, ordered by name.
+   *
+   * @throws ConflictError if a newer version of Conclave wrote one of them
+   */
   async schedules(): Promise<readonly Schedule[]> {
     return this.#schedules.list();
   }
 
-  /** Once this has resolved, no process takes a job until `resume`. Running jobs go on. @throws as `enqueue` */
+  /**
+   * Pauses the queue. Once this resolves, no process claims a job until `resume` is called. Running jobs
+   * continue.
+   *
+   * @throws the same errors as `enqueue`
+   */
   async pause(): Promise<void> {
     const { holder, runtime } = this.#connection.options;
     const { paused } = this.#parts.layout;
@@ -328,7 +367,11 @@ export class Queue<T = unknown> {
     );
   }
 
-  /** Ends `pause`, for all processes. @throws as `enqueue` */
+  /**
+   * Resumes a paused queue in all processes.
+   *
+   * @throws the same errors as `enqueue`
+   */
   async resume(): Promise<void> {
     const { store } = this.#connection;
     await this.#withStoreTimeout('resume', async (signal) => {
@@ -337,35 +380,40 @@ export class Queue<T = unknown> {
     });
   }
 
-  /** How many jobs wait, run and so on, and which worker runs which job. The store counts: no waiting job is sent. */
+  /**
+   * Returns the number of jobs in each state, and the worker of each running job. etcd does the counting, so
+   * waiting jobs are not transferred.
+   */
   async inspect(): Promise<QueueState> {
     return inspect(this.#parts);
   }
 
   /**
-   * What is known of a job: where it is, or how it has ended, as long as that is remembered.
+   * Returns the current state of a job, or its outcome if it has finished and the outcome is still retained.
    *
-   * @returns undefined if there is no such job, or nothing is remembered of it
-   * @throws ConflictError if a newer version of this library has put it; UnavailableError, ClosedError, AuthError
+   * @returns undefined if there is no such job, or nothing about it is retained
+   * @throws ConflictError if a newer version of Conclave wrote the job
+   * @throws UnavailableError, ClosedError, AuthError
    */
   async get(id: string): Promise<JobInfo | JobEnd | undefined> {
     return getJob(this.#parts, id);
   }
 
   /**
-   * Jobs that have not ended, page by page, in the order in which they come up. Dead letters: `deadLetters.list()`.
+   * Lists unfinished jobs one page at a time, in queue order. For dead-letter jobs, use `deadLetters.list()`.
    *
-   * @throws TypeError, RangeError for bad options, before any I/O; otherwise as `get`
+   * @throws TypeError or RangeError for invalid options, before any I/O
+   * @throws the same errors as `get`
    */
   async jobs(options: JobsOptions = {}): Promise<JobPage> {
     return listJobs(this.#parts, options);
   }
 
   /**
-   * Changes the value of a job that waits, or the time at which it runs: `{ delayMs: 0 }` runs a delayed one now.
+   * Changes the value or due time of a waiting job. `{ delayMs: 0 }` makes a delayed job due immediately.
    *
-   * @returns false if no such job waits: a worker has it, it has ended, or there is none
-   * @throws as `enqueue`
+   * @returns false if the job is not waiting, because it is running, has finished, or does not exist
+   * @throws the same errors as `enqueue`
    */
   async change(id: string, change: JobChange<InputOf<T>>): Promise<boolean> {
     const changed = await changeJob(this.#parts, this.#options, id, change);
@@ -374,23 +422,25 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Removes all jobs that wait, or those that have waited for long. Running jobs and dead letters stay. It works while etcd is over its
-   * quota.
+   * Removes all waiting jobs, or only those older than `olderThanMs`. Running jobs and dead-letter jobs are
+   * not affected. Works while etcd is over quota.
    *
-   * @returns how many
-   * @throws TypeError, RangeError, before any I/O; UnavailableError, ClosedError, AuthError: some may have been removed
+   * @returns the number of jobs removed
+   * @throws TypeError or RangeError, before any I/O
+   * @throws UnavailableError, ClosedError or AuthError, in which case some jobs may have been removed
    */
   async clear(options: ClearOptions = {}): Promise<number> {
     return clear(this.#parts, options, (group) => this.#groups.promote(group));
   }
 
   /**
-   * Cancels a job that has not ended. A waiting job never begins, and its id can be put again at once. For a running one,
-   * `delivery.signal` aborts. It may still be completed, but it is not tried again if its handler throws or its worker is
-   * lost; and if a handler of `work` does not end within `drainTimeoutMs`, its job does.
+   * Cancels an unfinished job. A waiting job never starts, and its id can be enqueued again immediately. For
+   * a running job, `delivery.signal` aborts. That job can still complete, but it is not retried if its
+   * handler throws or its worker is lost. If a `work` handler does not return within `drainTimeoutMs`, its
+   * job finishes as canceled.
    *
-   * @returns whether the job was `waiting` or `running`; undefined if there is no such job, or it has ended
-   * @throws as `enqueue`
+   * @returns whether the job was `waiting` or `running`, or undefined if it has finished or does not exist
+   * @throws the same errors as `enqueue`
    */
   async cancel(id: string): Promise<'waiting' | 'running' | undefined> {
     const was = await cancel(this.#parts, id);
@@ -399,30 +449,35 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Takes a running job away from its worker, who is told so (`HoldLostError`), and gives it to another. The attempt counts as
-   * that of a lost worker. To end a job, `cancel` it.
+   * Revokes the claim on a running job so that another worker can run it. The current worker is notified with
+   * `HoldLostError`, and the attempt counts as a lost worker. To stop a job permanently, use `cancel`.
    *
-   * @param options `reason`: told to the worker
-   * @returns false if nobody works on this job
-   * @throws as `enqueue`
+   * @param options `reason` is reported to the worker
+   * @returns false if no worker is running this job
+   * @throws the same errors as `enqueue`
    */
   async forceRelease(id: string, options: { readonly reason?: string } = {}): Promise<boolean> {
     return forceRelease(this.#parts, id, options);
   }
 
   /**
-   * Waits until a job has ended, and tells how; at once if it has ended already. One read and one watch of one key, however
-   * long it takes. The wait goes on while the store is unreachable. A dead letter has ended; one that is retried has not.
+   * Waits for a job to finish and returns its outcome. Resolves immediately if the job has already finished.
+   * A dead-letter job counts as finished until it is retried. Costs one read and one single-key watch,
+   * however long the job takes, and keeps waiting while etcd is unreachable.
    *
-   * If the caller of `enqueue` chose no `id`, only a result is kept of a completed job. If nothing at all is kept, because
-   * `keepMs` is 0 or the store had no space, a job that was cancelled and acknowledged all the same counts as cancelled.
+   * If the job was enqueued without an `id`, its completion is retained only if it has a result. If nothing
+   * is retained, because `keepMs` is 0 or etcd was over quota, a job that was canceled but still acknowledged
+   * is reported as canceled.
    *
-   * @throws NotFoundError if there is no such job: it was never put, or ended longer than `keepMs` ago; or if it has ended
-   * while the store could not be watched, and nothing is kept of it;
-   * WaitTimeoutError, the signal's reason, ClosedError; AuthError
+   * @throws NotFoundError if the job was never enqueued or finished more than `keepMs` ago, or if it finished
+   *   while etcd could not be watched and its outcome was not retained
+   * @throws WaitTimeoutError, the signal's reason, ClosedError, AuthError
    */
   async waitFor<Result extends Json<Result>>(id: string, options?: WaitOptions): Promise<JobEnd<Result>>;
-  /** @deprecated JSON changes such a result: a Date arrives as a text, a Map as `{}`, an object without its methods. */
+  /**
+   * @deprecated This result type does not survive JSON serialization: a Date arrives as a string, a Map as
+   *   `{}`, and an object loses its methods.
+   */
   async waitFor<Result extends NotJson<Result>>(id: string, options?: WaitOptions): Promise<JobEnd<Result>>;
   async waitFor(id: string, options: WaitOptions = {}): Promise<JobEnd> {
     const keeper = keepProcessAlive(this.#connection.runtime);
@@ -434,16 +489,20 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * The events of all jobs of the queue, in all processes and in order, from now on. The first event is `watching`. No event
-   * comes twice, and none is left out silently: if events were compacted before they could be read, there is a `missed`.
-   * Each delivery ends with one event, which says what becomes of its job: `completed`, `retrying`, `returned`, `crashed`,
-   * `dead` or `cancelled`. Events that etcd itself loses are not noticed (3.4.23 does at compactions).
+   * Streams the events of all jobs in the queue, from all processes and in order, starting now. The first
+   * event is `watching`. Events are never duplicated or silently dropped: if etcd compacts events before they
+   * are read, the stream yields `missed`. Events that etcd itself loses cannot be detected (3.4.23 loses
+   * events at compactions).
    *
-   * One watch over all keys of the queue, which opens with the first `next()`. `break` ends it. While nobody reads, the
-   * watch stops; then it goes on where it was.
+   * Each delivery ends with one event that gives its outcome: `completed`, `retrying`, `returned`, `crashed`,
+   * `dead` or `cancelled`.
    *
-   * @throws the signal's reason; ClosedError; AuthError; ConflictError if a newer version of this library has written to the
-   * queue. It never ends by itself: while the store is unreachable it waits.
+   * Uses one watch on all keys of the queue, which opens on the first `next()` and closes on `break`. The
+   * watch pauses while the stream is not being read, and resumes where it stopped. The stream never ends on
+   * its own, and waits while etcd is unreachable.
+   *
+   * @throws the signal's reason, ClosedError, AuthError
+   * @throws ConflictError if a newer version of Conclave has written to the queue
    */
   events(
     options: { readonly signal?: AbortSignal | undefined } = {},

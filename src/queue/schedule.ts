@@ -6,20 +6,21 @@ import type { Calendar, CheckedTiming } from './calendar.js';
 import { type Backoff, decode, type JobBody } from './job.js';
 
 /**
- * What happens with instants that were missed, because no process was running or a clock has jumped over them:
+ * How a schedule handles occurrences that were missed because no process was running or a clock jumped
+ * forward:
  *
- * - `none`: they do not fire if they are more than a minute past.
- * - `last`: only the latest of them fires.
- * - `all`: each of them fires, one job after the other; at most the latest 100.
+ * - `none`: occurrences that are more than a minute late are skipped.
+ * - `last`: only the most recent missed occurrence fires.
+ * - `all`: every missed occurrence fires, in order, up to the most recent 100.
  */
 export type CatchUp = 'none' | 'last' | 'all';
 
 export const catchUps: readonly CatchUp[] = ['none', 'last', 'all'];
 /**
- * What happens with an instant while the job of an earlier one still waits or runs:
+ * How a schedule handles an occurrence while the job of an earlier occurrence is still waiting or running:
  *
- * - `allow`: it fires all the same.
- * - `skip`: it is left out.
+ * - `allow`: the occurrence fires anyway.
+ * - `skip`: the occurrence is skipped.
  */
 export type Overlap = 'allow' | 'skip';
 
@@ -46,31 +47,31 @@ export interface ScheduleRecord extends ScheduleDefinition {
   readonly since: number;
   /** All instants up to this one have fired or are left out. */
   readonly upTo: number;
-  /** The latest instant that has fired. */
+  /** The most recent occurrence that fired. */
   readonly last?: number;
 }
 
-/** A schedule, as `Queue.schedules` returns it. */
+/** A schedule, as returned by `Queue.schedules`. */
 export interface Schedule {
   readonly name: string;
   readonly cron: string | undefined;
-  /** undefined without `cron`. */
+  /** The time zone of `cron`, or `undefined` for an interval schedule. */
   readonly timeZone: string | undefined;
   readonly everyMs: number | undefined;
   readonly value: unknown;
   readonly catchUp: CatchUp;
   readonly overlap: Overlap;
-  /** As it was given to `scheduleAll`; undefined if it was put by `schedule`. */
+  /** The set name passed to `scheduleAll`, or `undefined` if the schedule was created with `schedule`. */
   readonly set: string | undefined;
   readonly priority: number;
   readonly attempts: number;
   readonly backoff: Required<Backoff>;
   readonly group: string | undefined;
-  /** The latest instant that has fired. */
+  /** The most recent occurrence that fired. */
   readonly last: Date | undefined;
   /**
-   * The next instant, by the clock of this process; undefined if there is none, or if this version of the library cannot
-   * tell.
+   * The next occurrence, by the clock of this process. It is `undefined` if there is none, or if this version
+   * of Conclave cannot compute it.
    */
   readonly next: Date | undefined;
 }

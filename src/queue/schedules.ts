@@ -24,24 +24,28 @@ import {
 import type { QueueParts } from './settle.js';
 
 export interface ScheduleOptions {
-  /** What happens with instants that were missed because no process was running. @default 'last' */
+  /** How to handle occurrences that were missed because no process was running. @default 'last' */
   readonly catchUp?: CatchUp;
-  /** What happens with an instant while the job of an earlier one still waits or runs. @default 'allow' */
+  /**
+   * How to handle an occurrence while the job of an earlier occurrence is still waiting or running.
+   *
+   * @default 'allow'
+   */
   readonly overlap?: Overlap;
-  /** 0 to 9; jobs with a higher number are taken first. @default 0 */
+  /** The priority, from 0 to 9. Jobs with a higher number are claimed first. @default 0 */
   readonly priority?: number;
-  /** How many attempts of a job may fail before it becomes a dead letter. @default `attempts` of the queue */
+  /** The number of failed attempts after which a job is dead-lettered. @default the queue's `attempts` */
   readonly attempts?: number;
-  /** The pause between attempts. @default `backoff` of the queue */
+  /** The exponential backoff between attempts. @default the queue's `backoff` */
   readonly backoff?: Backoff;
   /**
-   * Jobs of one group share a limit (`groupConcurrency`): with 1, the default, each job waits until the one before has
-   * ended.
+   * The group of the scheduled jobs. Jobs in a group share a concurrency limit (`groupConcurrency`). With the
+   * default limit of 1, each job waits for the previous job to finish.
    */
   readonly group?: string;
 }
 
-/** One of the schedules of `scheduleAll`. */
+/** A schedule passed to `scheduleAll`. */
 export interface NewSchedule<Input> extends ScheduleOptions {
   readonly name: string;
   readonly when: Timing;

@@ -11,18 +11,21 @@ import { decode } from './job.js';
 import type { DeadReason, DeadRecord, EndRecord } from './moves.js';
 import type { QueueParts } from './settle.js';
 
-/** How a job has ended. */
+/** The outcome of a finished job. */
 export type JobEnd<Result = unknown> =
-  /** A worker has done it. */
+  /** A worker completed the job. */
   | { readonly state: 'completed'; readonly result: Result | undefined }
-  /** It is a dead letter; `error` is what it failed with last. `get` tells all `errors`: see `DeadLetter`. */
+  /**
+   * The job is in the dead-letter queue, and `error` is its most recent error. `Queue.get` also returns
+   * `errors`; see `DeadLetter`.
+   */
   | {
       readonly state: 'dead';
       readonly reason: DeadReason;
       readonly error: string | undefined;
       readonly errors?: readonly FailedAttempt[];
     }
-  /** Somebody has taken it back, or it was told to stop and its worker did. */
+  /** The job was canceled while waiting, or it was canceled while running and its worker stopped. */
   | { readonly state: 'cancelled' };
 
 /**

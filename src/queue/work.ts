@@ -11,20 +11,22 @@ import type { Delivery } from './delivery.js';
 import { checkWholeNumber } from '../base/numbers.js';
 
 export interface WorkOptions {
-  /** How many jobs this call works on at a time. @default 1 */
+  /** The maximum number of jobs that this call runs concurrently. @default 1 */
   readonly concurrency?: number;
-  /** How often jobs may begin, in all processes together that name the same rate. @default as often as there are jobs */
+  /** Limits how often jobs start, across all processes that specify the same rate. @default no limit */
   readonly rate?: Rate;
-  /** Stops the work when it aborts. @default never */
+  /** Stops the worker when it aborts. @default never */
   readonly signal?: AbortSignal | undefined;
   /**
-   * How long to wait for a handler that was told to stop, milliseconds: because `signal` has aborted, or because its job is
-   * cancelled, lost or has taken too long. After that `work` goes on without the handler, or returns. @default 10000
+   * How long to wait for a handler to stop, in milliseconds, after `signal` aborts or its job is canceled,
+   * lost or timed out. After this time, `work` continues without the handler, or returns.
+   *
+   * @default 10000
    */
   readonly drainTimeoutMs?: number;
   /**
-   * Called with what a handler throws, and with other errors that the work survives: also if a job is done, but what its
-   * handler returned cannot be kept.
+   * Called with the errors that handlers throw, and with other errors that do not stop the worker. It is also
+   * called if a job completes but its result cannot be stored.
    */
   readonly onError?: (error: unknown, delivery?: Delivery) => void;
 }

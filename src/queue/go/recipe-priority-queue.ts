@@ -10,13 +10,13 @@ import { itemPrefix, nextItemName, priorityKeys, type PriorityKeys } from './rec
 const maxPriority = 65_535;
 
 /**
- * The priority queue of etcd's Go client (`recipes.PriorityQueue`), on the same keys. The lowest number first; within a
- * priority first in, first out.
+ * A priority queue that is compatible with `recipes.PriorityQueue` in etcd's Go client and uses the same
+ * keys. The lowest priority number is dequeued first, and items of equal priority are first in, first out.
  *
- * It has the guarantees of `RecipeQueue`, and no more: an item that is taken is gone. A waiting `dequeue` takes the first
- * item by priority when it wakes up; one in Go takes the item that came first. Items are at `<path>/<priority>/<number>`.
- * Those of one priority are put one at a time, by means of a key outside of `<path>/`, `__<path>/<priority>`, which is never
- * deleted.
+ * It has the same guarantees as `RecipeQueue`: delivery is at most once, because dequeuing an item deletes
+ * it. When a blocked `dequeue` wakes up, it takes the first item by priority, whereas the Go client takes the
+ * item that arrived first. Items are stored at `<path>/<priority>/<number>`. Writes to one priority are
+ * serialized through the key `__<path>/<priority>`, which is outside `<path>/` and is never deleted.
  */
 export class RecipePriorityQueue {
   readonly #connection: Connection;
@@ -32,12 +32,13 @@ export class RecipePriorityQueue {
   }
 
   /**
-   * Puts an item behind those of its priority. Two round trips; more if other processes put items of the same priority
-   * meanwhile.
+   * Adds an item behind the other items of its priority. Costs two round trips, or more if other processes
+   * concurrently enqueue at the same priority.
    *
-   * @param priority 0 to 65535, 0 is the first
-   * @throws as `RecipeQueue.enqueue`; ConflictError if there is a key below this priority that is no item
-   * @throws TypeError, RangeError for a bad value or priority, before any I/O
+   * @param priority 0 to 65535, where 0 is dequeued first
+   * @throws the same errors as `RecipeQueue.enqueue`; ConflictError if a key under this priority is not a
+   *   queue item
+   * @throws TypeError or RangeError for an invalid value or priority, before any I/O
    */
   async enqueue(value: Bytes, priority: number): Promise<void> {
     const bytes = toBytes(value);
@@ -56,7 +57,11 @@ export class RecipePriorityQueue {
     });
   }
 
-  /** Takes the first item of the lowest number; waits if the queue is empty. @throws as `RecipeQueue.dequeue` */
+  /**
+   * Removes and returns the first item with the lowest priority number. Waits if the queue is empty.
+   *
+   * @throws the same errors as `RecipeQueue.dequeue`
+   */
   async dequeue(options: WaitOptions = {}): Promise<Uint8Array> {
     return this.#items.take(options);
   }

@@ -6,27 +6,27 @@ import { RecipeItems } from './recipe-items.js';
 import { itemName, itemPrefix } from './recipe-keys.js';
 
 /**
- * The queue of etcd's Go client (`recipes.Queue`), on the same keys, for programs in Go and with Conclave that share a
- * queue. Use it only for that: an item that is taken is gone, so a process that crashes before it has worked on the item
- * loses it.
+ * A queue that is compatible with `recipes.Queue` in etcd's Go client and uses the same keys. Use it only to
+ * share a queue with Go applications. Dequeuing an item deletes it, so the item is lost if the process
+ * crashes before handling it.
  *
  * Guarantees:
- * - `enqueue` puts its item once, even if the answer is lost.
- * - At most one `dequeue` takes an item, here or in Go. A lost answer does not lose the item: a receipt tells whether it was
- *   taken, also after the session has ended.
- * - First in, first out, in the order in which the store got the items.
+ * - `enqueue` adds its item exactly once, even if the response is lost.
+ * - At most one `dequeue` gets an item, in Conclave or in Go. A lost response does not lose the item, because
+ *   a receipt records whether it was removed, even after the session has ended.
+ * - Items are first in, first out, in the order in which etcd received them.
  *
- * Not guaranteed: that an item is worked on. It is lost if the process ends between its removal and its use. It may be lost
- * if a call ends with `OutcomeUnknownError`.
+ * Not guaranteed: that an item is processed. It is lost if the process exits between removing it and using
+ * it. It may also be lost if a call rejects with `OutcomeUnknownError`.
  *
- * Within a process, the first `dequeue` gets the first item, unless another process is faster. There is no order between
- * processes: the layout has no place for a line of them. For each new item, each waiting process reads once and tries to
- * take it once.
+ * Within a process, the first `dequeue` call gets the first item, unless another process is faster. There is
+ * no order between processes, because the key layout has no wait queue. For each new item, every waiting
+ * process reads once and makes one attempt to remove it.
  *
- * To find the oldest item, the server sorts all items. While there are many, this object remembers the next 500, so keep it
- * instead of making one for each call. Items are at `<path>/<number>`. Put nothing else below `<path>/`, not even another
- * queue: every key there counts as an item. A queue in Go takes every key that *begins* with its name: the one called `q`
- * also empties `q1`.
+ * To find the oldest item, etcd sorts all items. When there are many, this object caches the next 500, so
+ * reuse it instead of creating one per call. Items are stored at `<path>/<number>`. Store nothing else under
+ * `<path>/`, not even another queue, because every key there counts as an item. A Go queue consumes every key
+ * that *starts* with its name, so a queue named `q` also drains `q1`.
  */
 export class RecipeQueue {
   readonly #connection: Connection;
@@ -42,11 +42,13 @@ export class RecipeQueue {
   }
 
   /**
-   * Puts an item at the end. One round trip. Text is stored as UTF-8.
+   * Adds an item to the end of the queue. Strings are stored as UTF-8. Costs one round trip.
    *
-   * @throws UnavailableError if the store does not answer within `dialTimeoutMs`: nothing was put; OutcomeUnknownError if
-   * nobody can tell whether the item was put, or if the store is over its quota; AuthError; ClosedError
-   * @throws TypeError for a value that is neither text nor bytes, before any I/O
+   * @throws UnavailableError if etcd does not respond within `dialTimeoutMs`, in which case nothing was
+   *   enqueued
+   * @throws OutcomeUnknownError if it is unknown whether the item was enqueued, or if etcd is over quota
+   * @throws AuthError, ClosedError
+   * @throws TypeError for a value that is neither a string nor bytes, before any I/O
    */
   async enqueue(value: Bytes): Promise<void> {
     const bytes = toBytes(value);
@@ -59,17 +61,19 @@ export class RecipeQueue {
   }
 
   /**
-   * Takes the oldest item; waits if the queue is empty, also while the store is unreachable. Two round trips if there is an
-   * item. `toText` converts it to text.
+   * Removes and returns the oldest item. Waits while the queue is empty or etcd is unreachable. Costs two
+   * round trips if an item is available. Use `toText` to convert the item to a string.
    *
-   * While an item is being removed, `timeoutMs`, `signal` and `close` take effect only when the answer has come, or after
-   * some seconds: otherwise the item would be lost. Unless this rejects with `OutcomeUnknownError`, a rejection means that
-   * no item was taken.
+   * While a removal is in flight, `timeoutMs`, `signal` and `close` take effect only when the response
+   * arrives, or after a few seconds, because the item would otherwise be lost. Any rejection other than
+   * `OutcomeUnknownError` means that no item was removed.
    *
-   * A store that is over its quota has no space for the receipt: then a lost answer loses the item, as in Go.
+   * While etcd is over quota, the receipt cannot be written, so a lost response loses the item, as it does in
+   * Go.
    *
-   * @throws WaitTimeoutError; the signal's reason; ClosedError; AuthError
-   * @throws OutcomeUnknownError if it is not known in time whether an item was taken; the message names its key
+   * @throws WaitTimeoutError, the signal's reason, ClosedError, AuthError
+   * @throws OutcomeUnknownError if it cannot be determined in time whether an item was removed. The message
+   *   includes the item's key.
    */
   async dequeue(options: WaitOptions = {}): Promise<Uint8Array> {
     return this.#items.take(options);

@@ -2,9 +2,11 @@ import type { Delivery } from '../delivery.js';
 import type { WorkOptions } from '../work.js';
 
 /**
- * A `Delivery` as a handler in a process of its own gets it. The process that called `work` holds the job, and carries out these calls.
+ * The `Delivery` that a handler receives in a child process. The parent process, which called `work`, holds
+ * the job and executes these calls.
  *
- * There is no `isHeld`: only the holder can tell, and it kills this process when the job is lost.
+ * There is no `isHeld`, because only the parent knows whether it holds the job. The parent kills the child
+ * when the job is lost.
  */
 export interface ProcessDelivery<T = unknown> extends Pick<
   Delivery<T>,
@@ -25,14 +27,25 @@ export interface ProcessDelivery<T = unknown> extends Pick<
   | 'guard'
   | 'commit'
 > {
-  /** As `Delivery.ack`, without next jobs: those are made by the queues of the other process. */
+  /**
+   * Acknowledges the job like `Delivery.ack`, but without follow-up jobs, because the queues are in the
+   * parent process.
+   */
   ack(result?: unknown): Promise<void>;
 }
 
-/** The default export of a module that is given to `Queue.work`. It can be given to `work` as a function, too. */
+/**
+ * The default export of a module whose URL is passed to `Queue.work`. You can also pass it to `work` directly
+ * as a function.
+ */
 export type ProcessHandler<T = unknown> = (delivery: ProcessDelivery<T>) => unknown;
 
 export interface ProcessWorkOptions extends WorkOptions {
-  /** Options of Node for the processes, after those that they inherit: `['--max-old-space-size=512']`. @default none */
+  /**
+   * Node.js options for the child processes, appended to the inherited options. For example:
+   * `['--max-old-space-size=512']`.
+   *
+   * @default none
+   */
   readonly execArgv?: readonly string[];
 }
