@@ -2,34 +2,44 @@ import { Inject } from '@nestjs/common';
 import type { Conclave } from '../index.js';
 import { type Method, prototypesOf } from './method.js';
 
-/** What a decorated instance knows of the application that it belongs to. A process may have several. */
+/** The application that a decorated instance belongs to. A process can run several applications. */
 export interface Owner {
   readonly conclave: Conclave;
-  /** Has a shutdown wait for it. */
+  /** Makes a shutdown wait for `work`. */
   track<T>(title: string, work: Promise<T>): Promise<T>;
-  /** @throws Error if the instance has handlers, and comes too late for them to be started */
+  /**
+   * Registers an instance with the application.
+   *
+   * @throws Error if the instance has handlers and was created too late for them to start
+   */
   admit(instance: object): void;
 }
 
-/** Both the property and its provider. Nest prints it if the provider is missing. */
+/**
+ * Serves as both the property key and the provider token. Nest prints its description if the provider is
+ * missing.
+ */
 export const ownerToken: unique symbol = Symbol(
   'ConclaveModule.forRoot(), which the decorators of conclave/nestjs need',
 );
 
-/** Has Nest inject the owner into each instance of the class, in whatever scope, and refuse to start if there is none. */
+/**
+ * Makes Nest inject the owner into every instance of the class, in any scope, and fail at startup if there is
+ * no owner.
+ */
 export function injectOwner({ prototype }: Method): void {
   if (Object.hasOwn(prototype, ownerToken)) return;
   Inject(ownerToken)(prototype, ownerToken);
   Object.defineProperty(prototype, ownerToken, {
     set(this: object, owner: Owner) {
       owner.admit(this);
-      // Not enumerable: a provider that is logged does not print the connection.
+      // Not enumerable, so that logging a provider does not print the connection.
       Object.defineProperty(this, ownerToken, { value: owner, writable: true, configurable: true });
     },
   });
 }
 
-/** For `useFactory` and `useValue`, into which Nest injects nothing. */
+/** Sets the owner of an instance from `useFactory` or `useValue`, because Nest injects nothing into those. */
 export function bindIfDecorated(instance: object, owner: Owner): void {
   if (prototypesOf(instance).some((prototype) => Object.hasOwn(prototype, ownerToken)))
     Reflect.set(instance, ownerToken, owner);

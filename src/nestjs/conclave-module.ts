@@ -1,4 +1,4 @@
-/* eslint-disable @typescript-eslint/no-extraneous-class -- Nest knows a module by its class */
+/* eslint-disable @typescript-eslint/no-extraneous-class -- Nest identifies a module by its class */
 import { type DynamicModule, Inject } from '@nestjs/common';
 import { HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { checkOptions } from '../base/wait.js';
@@ -17,18 +17,23 @@ import { Supervisor } from './supervisor.js';
 const optionsToken = Symbol('ConclaveModuleOptions');
 
 /**
- * Connects, provides `Conclave` and {@link ConclaveHealthIndicator} to all modules, and runs the decorated methods. Import it once.
+ * Connects to etcd, provides `Conclave` and {@link ConclaveHealthIndicator} to all modules, and runs the
+ * decorated methods. Import it once.
  *
- * Handlers start after every `onApplicationBootstrap` and are drained before any `onModuleDestroy`. The connection is closed after
- * every `onApplicationShutdown`.
+ * Handlers start after every `onApplicationBootstrap` hook and are drained before any `onModuleDestroy` hook.
+ * The connection closes after every `onApplicationShutdown` hook.
  */
 export class ConclaveModule {
-  /** @param target what `connect` takes, and the options of the module */
+  /**
+   * Configures the module.
+   *
+   * @param target an endpoint, or the options of `connect` together with the module's own options
+   */
   static forRoot(target: string | ConclaveModuleOptions): DynamicModule {
     return ConclaveModule.forRootAsync({ useFactory: () => target });
   }
 
-  /** As `forRoot`, with options that come from other providers. */
+  /** Configures the module like `forRoot`, with options that come from other providers. */
   static forRootAsync(options: ConclaveModuleAsyncOptions): DynamicModule {
     checkOptions(options, ['imports', 'inject', 'useFactory'], 'ConclaveModule.forRootAsync');
     const { imports = [], inject = [], useFactory } = options;
@@ -75,10 +80,10 @@ export class ConclaveModule {
   }
 }
 
-/** A module of its own, since its hooks have another place in the order. */
+/** A separate module, because its hooks run at a different point in the lifecycle order. */
 class ConclaveHandlersModule {}
 
-/** Injects the `Conclave`, also where it is imported only as a type. */
+/** Injects the `Conclave`. Works even if `Conclave` is imported only as a type. */
 export function InjectConclave(): PropertyDecorator & ParameterDecorator {
   return Inject(Conclave);
 }

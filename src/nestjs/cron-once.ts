@@ -5,22 +5,27 @@ import { handlerDecorator } from './handler.js';
 
 export interface CronOnceOptions
   extends Pick<ScheduleOptions, 'catchUp' | 'attempts' | 'backoff'>, Pick<QueueOptions, 'timeoutMs'> {
-  /** What happens with an instant while the job of an earlier one still waits or runs. @default 'skip' */
+  /**
+   * How to handle an occurrence while the job of an earlier occurrence is still waiting or running.
+   *
+   * @default 'skip'
+   */
   readonly overlap?: ScheduleOptions['overlap'];
 }
 
-/** One read, unless the stored schedule differs. */
+/** How often the schedule is reapplied. Each time costs one read, unless the stored schedule differs. */
 const rescheduleMs = 60_000;
 
 /**
- * Calls a method in one replica at each instant of a timing, with the `Delivery` of a job that `queue.schedule` has put. A run
- * that throws, or whose replica is lost, is tried again.
+ * Calls a method in one replica at each occurrence of a schedule. The method receives the `Delivery` of a job
+ * that `queue.schedule` enqueued. A run is retried if it throws or its replica is lost.
  *
- * Each name has a queue of its own, `cron/<application>/<name>`, so only replicas that have the method fire its schedule and take
- * its jobs. With one queue and `scheduleAll`, an old replica would take jobs that it does not know, and delete the schedules of
- * the new version if it restarted during a deploy.
+ * Each name has its own queue, `cron/<application>/<name>`, so only replicas that have the method fire its
+ * schedule and claim its jobs. With a shared queue and `scheduleAll`, an old replica would claim jobs that it
+ * cannot handle, and would delete the new version's schedules if it restarted during a deploy.
  *
- * @param name the same in all versions of the application, whatever the method is called
+ * @param name identifies the schedule. Keep it the same in all versions of the application, even if the
+ *   method is renamed.
  * @param when a cron expression in UTC, `{ cron, timeZone }` or `{ everyMs }`
  */
 export function CronOnce(
@@ -41,7 +46,8 @@ export function CronOnce(
     const place = `cron/${application}/${name}`;
     const queue = conclave.queue<null>(place, { timeoutMs });
     const schedule = (): Promise<unknown> => queue.schedule(name, timing, null, { ...others, overlap });
-    // The replica that has started last may be an old one. So the oldest one that is alive has the last word.
+    // The replica that started last may run an old version, so the oldest live replica periodically reapplies
+    // its schedule.
     const reschedule = async ({ signal }: Leadership): Promise<void> => {
       while (true) {
         await schedule();

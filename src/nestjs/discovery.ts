@@ -2,7 +2,10 @@ import type { ModulesContainer } from '@nestjs/core';
 import { declaredHandlers, type Handler, handlersOf } from './handler.js';
 import { type Method, prototypesOf } from './method.js';
 
-/** An instance in Nest's container. Of one that is no singleton, the container has an empty stand-in. */
+/**
+ * An instance in Nest's container. For a provider that is not a singleton, the container holds an empty
+ * placeholder.
+ */
 export interface Provided {
   readonly instance: object;
   readonly isSingleton: boolean;
@@ -12,7 +15,7 @@ export interface BoundHandler extends Handler {
   readonly instance: object;
 }
 
-/** Each once, under however many tokens it is provided. */
+/** Returns each instance once, even if it is provided under several tokens. */
 export function providedBy(modules: ModulesContainer): Provided[] {
   const found = new Map<object, Provided>();
   for (const { providers, controllers, injectables, middlewares } of modules.values()) {
@@ -30,7 +33,11 @@ export function providedBy(modules: ModulesContainer): Provided[] {
   return [...found.values()];
 }
 
-/** @throws Error for a handler that could not run as it is declared */
+/**
+ * Returns the handlers of the provided instances.
+ *
+ * @throws Error for a handler that could not run as declared
+ */
 export function handlersIn(provided: readonly Provided[]): BoundHandler[] {
   const found = new Map<string, BoundHandler>();
   for (const { instance, isSingleton } of provided) {
@@ -56,7 +63,7 @@ export function handlersIn(provided: readonly Provided[]): BoundHandler[] {
   return [...found.values()];
 }
 
-/** The handlers of classes that are loaded, and that no module provides. */
+/** Returns the handlers of classes that are loaded but not provided by any module. */
 export function handlersOutside(provided: readonly Provided[]): Handler[] {
   const used = new Set(provided.flatMap(({ instance }) => prototypesOf(instance)));
   return [...declaredHandlers.values()].flat().filter(({ prototype }) => !used.has(prototype));

@@ -2,33 +2,36 @@ import type { Conclave, Hold, Runtime } from '../index.js';
 import { injectOwner } from './binding.js';
 import { decoratedMethod, type Method, prototypesOf } from './method.js';
 
-/** What the application gives a handler. */
+/** The context that the application passes to a handler. */
 export interface HandlerContext {
   readonly conclave: Conclave;
   readonly application: string | undefined;
   readonly runtime: Runtime;
-  /** Calls the method, with all its other decorators. */
+  /** Calls the method, including all its other decorators. */
   readonly call: (hold: Hold) => Promise<unknown>;
   readonly onError: (error: unknown, job?: { readonly id: string }) => void;
 }
 
 /**
- * Runs until `signal` aborts, and then until its callbacks have ended. With a signal that has aborted already it only checks its
- * options, as `work` and `lead` do.
+ * Runs until `signal` aborts and its callbacks have finished. With an already aborted signal, it only
+ * validates its options, as `work` and `lead` do.
  */
 export type Loop = (options: {
   readonly signal: AbortSignal;
   readonly drainTimeoutMs: number;
 }) => Promise<void>;
 
-/** A method that Conclave calls: for a leadership, or for a job. */
+/** A method that Conclave calls for a leadership or a job. */
 export interface Handler extends Method {
-  /** As it was written, `@Processor("mails")`: an application has one handler for each. */
+  /** The decorator as written, such as `@Processor("mails")`. It must be unique within an application. */
   readonly decorator: string;
   readonly prepare: (context: HandlerContext) => Loop[] | Promise<Loop[]>;
 }
 
-/** Kept by class and name, not on the function, which a later decorator may replace. */
+/**
+ * Handlers are recorded by class and method name, not on the function, because a later decorator may replace
+ * the function.
+ */
 export const declaredHandlers: Map<object, readonly Handler[]> = new Map();
 
 export function handlerDecorator(kind: string, name: string, prepare: Handler['prepare']): MethodDecorator {
@@ -43,7 +46,9 @@ export function handlerDecorator(kind: string, name: string, prepare: Handler['p
   };
 }
 
-/** Also the inherited ones, unless a subclass has decorated the same method. */
+/**
+ * Returns the handlers of an instance, including inherited ones, unless a subclass decorates the same method.
+ */
 export function handlersOf(instance: object): Handler[] {
   const handlers: Handler[] = [];
   for (const prototype of prototypesOf(instance)) {

@@ -3,24 +3,27 @@ import type { Supervisor } from './supervisor.js';
 
 export interface HealthStatus extends Health {
   readonly status: 'up' | 'down';
-  /** Why it is down. */
+  /** The reason why the status is `down`. */
   readonly message?: string;
 }
 
-/** For `HealthCheckService.check` of `@nestjs/terminus`, which it does not need. */
+/**
+ * A health indicator for `HealthCheckService.check` in `@nestjs/terminus`. It also works without that
+ * package.
+ */
 export class ConclaveHealthIndicator {
   readonly #supervisor: Supervisor;
 
-  /** @internal It is injected. */
+  /** @internal Nest creates and injects the instance. */
   constructor(supervisor: Supervisor) {
     this.#supervisor = supervisor;
   }
 
   /**
-   * Down if the store does not answer, if a handler has stopped for good, and from the start of a shutdown.
+   * Reports `down` if etcd is unreachable, a handler has stopped permanently, or a shutdown has started.
    *
-   * @param key its name in the report
-   * @throws TypeError, RangeError for bad options
+   * @param key the name of the indicator in the health report
+   * @throws TypeError or RangeError for invalid options
    */
   async isHealthy(key = 'conclave', options: HealthOptions = {}): Promise<Record<string, HealthStatus>> {
     const health = await this.#supervisor.conclave.health(options);

@@ -1,5 +1,6 @@
 /**
- * Locks, leaders, job queues and cron for NestJS 11 and 12. Needs `@nestjs/common` and `@nestjs/core`.
+ * Locks, leader election, job queues and cron jobs for NestJS 11 and 12. Requires `@nestjs/common` and
+ * `@nestjs/core`.
  *
  * @module conclave/nestjs
  */

@@ -13,12 +13,15 @@ import type { CheckedOptions } from './options.js';
 import { beforeFatalSignal } from './signals.js';
 import type { Supervisor } from './supervisor.js';
 
-/** Nest's `HttpAdapterHost`, which is empty in an application without a server. */
+/** Nest's `HttpAdapterHost`, which is empty in an application without an HTTP server. */
 interface HttpHost {
   readonly httpAdapter?: AbstractHttpAdapter<Server> | null;
 }
 
-/** The first hooks to be called at the start, and the last at the end: all other hooks can use the connection. */
+/**
+ * Returns hooks that run first at startup and last at shutdown, so that all other hooks can use the
+ * connection.
+ */
 export function connectionHooks(
   supervisor: Supervisor,
   modules: ModulesContainer,
@@ -32,7 +35,10 @@ export function connectionHooks(
   };
 }
 
-/** The last hooks to be called at the start, and the first at the end: handlers run only while all providers are ready. */
+/**
+ * Returns hooks that run last at startup and first at shutdown, so that handlers run only while all providers
+ * are ready.
+ */
 export function handlerHooks(
   supervisor: Supervisor,
   modules: ModulesContainer,
@@ -41,14 +47,17 @@ export function handlerHooks(
   return {
     onApplicationBootstrap: () =>
       supervisor.start(providedBy(modules)).catch(async (error: unknown) => {
-        await supervisor.close(); // the caller may have no application to close
+        await supervisor.close(); // the caller may have no application object to close
         throw error;
       }),
     onModuleDestroy: () => supervisor.drain(),
   };
 }
 
-/** Without `enableShutdownHooks` a signal would end the process at once, and others would wait for its lease to run out. */
+/**
+ * Returns hooks that shut down gracefully on a signal. Without `enableShutdownHooks`, a signal would
+ * terminate the process immediately, and other processes would have to wait for its lease to expire.
+ */
 export function signalHooks(
   supervisor: Supervisor,
   http: HttpHost,
@@ -67,14 +76,16 @@ export function signalHooks(
 
 async function closeServer({ httpAdapter }: HttpHost): Promise<void> {
   if (!httpAdapter) return;
-  httpAdapter.getHttpServer().keepAliveTimeout = 1; // a connection ends with its answer
+  httpAdapter.getHttpServer().keepAliveTimeout = 1; // close each connection after its response
   await httpAdapter.close();
 }
 
 /**
- * Nest starts the modules that are farthest from the root first, and stops them last. It has no hook before `onModuleDestroy`,
- * so an imported module would hear of a shutdown when the providers of the root are gone. Rejected: wrapping the hooks of all
- * other providers.
+ * Sets a module's position in the lifecycle order. Nest starts the modules farthest from the root first, and
+ * stops them last. It has no hook before `onModuleDestroy`, so an imported module would otherwise learn of a
+ * shutdown only after the root's providers are destroyed.
+ *
+ * Rejected alternative: wrapping the hooks of all other providers.
  */
 function setDistance(
   modules: ModulesContainer,

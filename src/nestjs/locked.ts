@@ -6,15 +6,22 @@ import { injectOwner, type Owned, ownerOf } from './binding.js';
 import { handlersOf } from './handler.js';
 import { checkResult, decoratedMethod, type Method } from './method.js';
 
-/** The name of a mutex, or of several that are taken together, as by `multiLock`. */
+/** The name of a mutex, or the names of several mutexes that are acquired together, as with `multiLock`. */
 export type LockNames = string | readonly string[];
 
 export interface LockedOptions extends LockOptions {
-  /** How long a call waits for the lock before it rejects with `WaitTimeoutError`, milliseconds. @default Infinity */
+  /**
+   * How long a call waits for the lock before it rejects with `WaitTimeoutError`, in milliseconds.
+   *
+   * @default Infinity
+   */
   readonly timeoutMs?: number;
 }
 
-/** Only for methods that return a promise: the callers of another one would not expect to wait. */
+/**
+ * A decorator for methods that return a promise. Callers of a synchronous method would not expect to wait for
+ * a lock.
+ */
 export type AsyncMethodDecorator = <T extends (...args: never[]) => Promise<unknown>>(
   target: object,
   key: string | symbol,
@@ -25,11 +32,12 @@ const holds = callbackStorage<Hold>();
 const lockedKey = Symbol('locked');
 
 /**
- * Runs each call of a method under a mutex, as `conclave.mutex(name).run` does, and with its errors. {@link currentHold} gives
- * the method its hold.
+ * Runs each call of a method under a mutex, with the same behavior and errors as `conclave.mutex(name).run`.
+ * Inside the method, {@link currentHold} returns the hold.
  *
- * @param names or a function that makes them of the arguments of the call
- * @throws TypeError, RangeError for bad arguments, and if it is not the only `@Locked` of an instance method
+ * @param names the lock names, or a function that derives them from the arguments of the call
+ * @throws TypeError or RangeError for invalid arguments, if the target is not an instance method, or if the
+ *   method already has `@Locked`
  */
 export function Locked(
   names: LockNames | ((...args: never[]) => LockNames),
@@ -61,7 +69,8 @@ export function Locked(
       const signal = this && handlerSignal(this, method, args[0]);
       return checkResult(method, await owner.track(title, lock.run(work, { timeoutMs, signal })));
     }
-    // `@Cron`, `@Post` and `@UseGuards` keep their metadata on the function. Without it they would silently do nothing.
+    // `@Cron`, `@Post` and `@UseGuards` store their metadata on the function. Copy it, or they would silently
+    // do nothing.
     for (const each of Reflect.getOwnMetadataKeys(body))
       Reflect.defineMetadata(each, Reflect.getOwnMetadata(each, body), locked);
     descriptor.value = Object.defineProperties(locked, {
@@ -72,9 +81,10 @@ export function Locked(
 }
 
 /**
- * The hold of the innermost `@Locked` call around the caller: its `fencingToken`, `signal` and `guard()`.
+ * Returns the hold of the innermost enclosing `@Locked` call, which provides `fencingToken`, `signal` and
+ * `guard()`.
  *
- * @throws Error if there is no such call
+ * @throws Error if called outside a `@Locked` method
  */
 export function currentHold(): Hold {
   const hold = holds.getStore();
@@ -84,7 +94,10 @@ export function currentHold(): Hold {
   );
 }
 
-/** Ends a handler's wait for its lock. Otherwise it could begin when its job or its leadership has long been another's. */
+/**
+ * Returns the signal that aborts a handler's wait for its lock. Without it, the handler could start long
+ * after its job or leadership has passed to another process.
+ */
 function handlerSignal(instance: object, { key }: Method, hold: Hold | undefined): AbortSignal | undefined {
   return handlersOf(instance).some((handler) => handler.key === key) ? hold?.signal : undefined;
 }

@@ -1,15 +1,19 @@
 import { types } from 'node:util';
 
-/** A method that carries one of the decorators. */
+/** A method that has one of Conclave's decorators. */
 export interface Method {
   readonly prototype: object;
   readonly key: string | symbol;
   readonly body: (...args: unknown[]) => unknown;
-  /** For messages: `@Locked on Orders.pay`. */
+  /** The label used in messages, such as `@Locked on Orders.pay`. */
   readonly title: string;
 }
 
-/** Reads the arguments of a decorator. @throws TypeError if it stands where it could never take effect */
+/**
+ * Parses the arguments that a decorator receives.
+ *
+ * @throws TypeError if the decorator is applied where it could never take effect
+ */
 export function decoratedMethod(
   decorator: string,
   [target, key, descriptor]: readonly [object, unknown, PropertyDescriptor?],
@@ -28,7 +32,11 @@ export function decoratedMethod(
   return { prototype: target, key, body: body as Method['body'], title };
 }
 
-/** @throws TypeError if the method has returned work that has not begun: it would run without its lock, or never */
+/**
+ * Checks the return value of a decorated method.
+ *
+ * @throws TypeError if the method returned lazy work, which would run without its lock or not at all
+ */
 export function checkResult({ title }: Method, result: unknown): unknown {
   const isObservable =
     typeof result === 'object' && result !== null && 'subscribe' in result && 'pipe' in result;
@@ -38,7 +46,7 @@ export function checkResult({ title }: Method, result: unknown): unknown {
   );
 }
 
-/** Nearest first. */
+/** Returns the prototype chain, nearest first. */
 export function prototypesOf(instance: object): object[] {
   const prototype = Reflect.getPrototypeOf(instance);
   return prototype ? [prototype, ...prototypesOf(prototype)] : [];

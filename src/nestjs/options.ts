@@ -5,24 +5,33 @@ import type { ConnectOptions } from '../index.js';
 
 export interface ConclaveModuleOptions extends ConnectOptions {
   /**
-   * The same in all replicas and versions of this application. `@CronOnce` needs it, to keep its jobs apart from those of other
-   * applications in the namespace.
+   * The name of the application, which must be the same in all replicas and versions. `@CronOnce` requires it
+   * to separate its jobs from the jobs of other applications in the namespace.
    */
   readonly application?: string;
-  /** false: `@OnLeader`, `@Processor` and `@CronOnce` do not run in this process, as in a script. @default true */
+  /**
+   * Whether `@OnLeader`, `@Processor` and `@CronOnce` methods run in this process. Set it to false in a
+   * script, for example.
+   *
+   * @default true
+   */
   readonly runHandlers?: boolean;
-  /** How long a shutdown waits for handlers and for calls of `@Locked` methods, milliseconds. @default 10000 */
+  /** How long a shutdown waits for handlers and `@Locked` calls, in milliseconds. @default 10000 */
   readonly drainTimeoutMs?: number;
-  /** Shuts down on a SIGTERM or SIGINT that nothing else in the process listens to. @default true */
+  /**
+   * Whether to shut down gracefully on a SIGTERM or SIGINT that has no other listener in the process.
+   *
+   * @default true
+   */
   readonly handleSignals?: boolean;
 }
 
 export interface ConclaveModuleAsyncOptions {
-  /** The modules that export what is injected. */
+  /** The modules that export the injected providers. */
   readonly imports?: ModuleMetadata['imports'];
-  /** The arguments of `useFactory`. */
+  /** The providers to pass as arguments to `useFactory`. */
   readonly inject?: FactoryProvider['inject'];
-  /** Returns what `forRoot` takes. */
+  /** Returns the argument that you would pass to `forRoot`. */
   readonly useFactory: FactoryProvider<string | ConclaveModuleOptions>['useFactory'];
 }
 
@@ -32,11 +41,15 @@ export interface CheckedOptions {
   readonly drainTimeoutMs: number;
   readonly handleSignals: boolean;
   readonly runtime: Runtime;
-  /** Checked by `connect`. */
+  /** The connection options, which `connect` validates. */
   readonly connection: ConnectOptions;
 }
 
-/** @throws TypeError, RangeError */
+/**
+ * Validates the module options and applies the defaults.
+ *
+ * @throws TypeError, RangeError
+ */
 export function checkModuleOptions(
   target: string | ConclaveModuleOptions | null | undefined,
 ): CheckedOptions {

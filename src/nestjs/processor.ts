@@ -3,13 +3,13 @@ import type { QueueOptions, WorkOptions } from '../index.js';
 import { handlerDecorator } from './handler.js';
 
 export interface ProcessorOptions extends Pick<WorkOptions, 'concurrency' | 'rate'> {
-  /** As for `conclave.queue`, such as a `schema` or a `timeoutMs`. */
+  /** The options for `conclave.queue`, such as `schema` or `timeoutMs`. */
   readonly queue?: QueueOptions;
 }
 
 /**
- * Calls a method with the `Delivery` of each job of a queue, as `queue.work` does. What it returns is the result of the job. What
- * it throws is logged, and fails the attempt.
+ * Calls a method with the `Delivery` of each job in a queue, as `queue.work` does. The return value becomes
+ * the job's result. If the method throws, the error is logged and the attempt fails.
  */
 export function Processor(name: string, options: ProcessorOptions = {}): MethodDecorator {
   checkOptions(options, ['concurrency', 'rate', 'queue'], '@Processor');

@@ -2,16 +2,20 @@ import { constants } from 'node:os';
 import { whenAborted } from '../base/when-aborted.js';
 
 const signals = ['SIGTERM', 'SIGINT'] as const;
-/** Of all applications in this process. They share one listener, or each would leave the signal to the other. */
+/**
+ * The shutdown functions of all applications in this process. They share one signal listener, because
+ * otherwise each would defer to the others.
+ */
 const shutdowns = new Set<() => Promise<void>>();
 
 /**
- * Runs `shutDown` before a signal that nobody else listens to ends the process. A second signal ends it at once.
+ * Runs `shutDown` before the process exits on a signal that has no other listener. A second signal terminates
+ * the process immediately.
  *
- * @param until takes it back
+ * @param until unregisters `shutDown` when it aborts
  */
 export function beforeFatalSignal(shutDown: () => Promise<void>, until: AbortSignal): void {
-  // First of all listeners, to count those of `once` before they are gone.
+  // Prepend the listener, so that it can count `once` listeners before they are removed.
   if (shutdowns.size === 0) for (const signal of signals) process.prependListener(signal, onSignal);
   shutdowns.add(shutDown);
   whenAborted(until, () => {
@@ -21,12 +25,12 @@ export function beforeFatalSignal(shutDown: () => Promise<void>, until: AbortSig
 }
 
 function onSignal(signal: NodeJS.Signals): void {
-  // Other libraries also end the process only if they are the last to listen.
+  // Remove this listener first, because other libraries also exit only if they are the last listener.
   process.off(signal, onSignal);
   if (process.listenerCount(signal) > 0) return;
   stopListening();
   void Promise.allSettled([...shutdowns].map((shutDown) => shutDown())).then(() => {
-    // The first process of a container does not die of a signal.
+    // PID 1 in a container is not terminated by a signal's default action.
     if (process.pid === 1) process.exit(128 + constants.signals[signal]);
     process.kill(process.pid, signal);
   });

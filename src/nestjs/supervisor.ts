@@ -8,14 +8,14 @@ import { handlersOf, type Loop } from './handler.js';
 import { checkResult } from './method.js';
 import type { CheckedOptions } from './options.js';
 
-/** Starts the handlers of one application, knows what runs, and stops it. */
+/** Starts, tracks and stops the handlers of one application. */
 export class Supervisor implements Owner {
   readonly conclave: Conclave;
   readonly #options: CheckedOptions;
   readonly #logger = new Logger('Conclave');
   readonly #stop = new AbortController();
   readonly #closed = new AbortController();
-  /** Loops and calls, with their titles. */
+  /** The running loops and calls, with their titles. */
   readonly #running = new Map<Promise<unknown>, string>();
   #hasStarted = false;
   #failure: string | undefined;
@@ -26,12 +26,12 @@ export class Supervisor implements Owner {
     this.#options = options;
   }
 
-  /** Why this replica does not do all its work. */
+  /** The reason why this replica is not fully operational, if any. */
   get problem(): string | undefined {
     return this.#stop.signal.aborted ? 'the application is shutting down' : this.#failure;
   }
 
-  /** Aborts when `close` is done. */
+  /** Aborts when `close` has finished. */
   get closed(): AbortSignal {
     return this.#closed.signal;
   }
@@ -49,11 +49,14 @@ export class Supervisor implements Owner {
     return work.finally(() => this.#running.delete(work));
   }
 
-  /** Starts all handlers, or none. Only once: `init()` of a microservice calls the hooks twice. */
+  /**
+   * Starts either all handlers or none. Runs only once, because a microservice's `init()` calls the hooks
+   * twice.
+   */
   async start(provided: readonly Provided[]): Promise<void> {
     if (!this.#options.runHandlers || this.#hasStarted) return;
     this.#hasStarted = true;
-    // No error: the class may belong to another application that is built from the same files.
+    // Only a warning, because the class may belong to another application built from the same files.
     for (const { title } of handlersOutside(provided))
       this.#logger.warn(
         `${title} does not run in this application: add its class to the providers of a module`,
@@ -63,12 +66,18 @@ export class Supervisor implements Owner {
     for (const [{ title }, loops] of prepared) for (const loop of loops) void this.#run(title, loop);
   }
 
-  /** Tells the handlers to stop, and waits for them and for `@Locked` calls. Locks can still be taken afterwards. Idempotent. */
+  /**
+   * Signals the handlers to stop, and waits for them and for `@Locked` calls. Locks can still be acquired
+   * afterward. Idempotent.
+   */
   drain(): Promise<void> {
     return (this.#drained ??= this.#drain());
   }
 
-  /** What still runs after `drainTimeoutMs` keeps its key until the lease ends. */
+  /**
+   * Drains and closes the connection. Work that is still running after `drainTimeoutMs` keeps its key until
+   * the lease expires.
+   */
   async close(): Promise<void> {
     await this.drain();
     await this.conclave.close({ drainTimeoutMs: this.#options.drainTimeoutMs });

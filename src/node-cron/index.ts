@@ -1,5 +1,5 @@
 /**
- * Lets each instant of a task of node-cron run in one process of many.
+ * Runs each occurrence of a node-cron task in only one of many processes.
  *
  * @module conclave/node-cron
  */

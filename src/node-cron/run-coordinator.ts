@@ -1,36 +1,41 @@
 import { Conclave } from '../conclave.js';
 import { type CronRun, RunLog } from './run-log.js';
 
-/** A `RunCoordinator` of node-cron that remembers who ran what. */
+/** A node-cron `RunCoordinator` that also records which process claimed each occurrence. */
 export interface CronCoordinator {
   /**
-   * Called by node-cron: claims an instant for this process. If it rejects, node-cron logs the error and skips the run.
+   * Claims an occurrence for this process. node-cron calls this method; if it rejects, node-cron logs the
+   * error and skips the run.
    *
-   * @param key the name of the task, a colon, and the instant as `toISOString` writes it
-   * @returns false if it has been claimed before
-   * @throws UnavailableError after `dialTimeoutMs`: another process may run it; OutcomeUnknownError: perhaps none will;
-   * ConflictError if 100 later instants were claimed; ClosedError, AuthError; TypeError, RangeError before any I/O
+   * @param key the task name, a colon, and the scheduled time in `toISOString` format
+   * @returns false if the occurrence was already claimed
+   * @throws UnavailableError after `dialTimeoutMs`, in which case another process may run the occurrence
+   * @throws OutcomeUnknownError, in which case the occurrence may not run at all
+   * @throws ConflictError if 100 later occurrences were already claimed
+   * @throws ClosedError, AuthError; TypeError or RangeError before any I/O
    */
   shouldRun(key: string): Promise<boolean>;
 
   /**
-   * Who has claimed the latest 100 instants of a task, the latest first.
+   * Returns the 100 most recent claimed occurrences of a task and the process that claimed each, newest
+   * first.
    *
-   * @throws UnavailableError, ClosedError, AuthError; TypeError, RangeError for a bad name, before any I/O
+   * @throws UnavailableError, ClosedError, AuthError; TypeError or RangeError for an invalid name, before any
+   *   I/O
    */
   runs(task: string): Promise<readonly CronRun[]>;
 }
 
 /**
- * For `cron.setRunCoordinator`, or the option `runCoordinator` of a task. node-cron asks it about tasks with `distributed: true`.
- * No I/O.
+ * Creates a coordinator to pass to `cron.setRunCoordinator`, or as a task's `runCoordinator` option.
+ * node-cron consults it for tasks with `distributed: true`. Performs no I/O.
  *
- * Guarantees: each instant of a task runs at most once in a namespace, however far clocks are apart.
+ * Guarantees: each occurrence of a task runs at most once in a namespace, regardless of clock skew.
  *
- * Not guaranteed: that it runs. Nobody takes over from a process that crashes after its claim, see `Queue.schedule` for that.
- * Runs of different instants may overlap.
+ * Not guaranteed: that an occurrence runs. No process takes over from one that crashes after its claim; use
+ * `Queue.schedule` if you need that. Runs of different occurrences may overlap.
  *
- * @throws TypeError unless it is given a Conclave
+ * @throws TypeError if the argument is not a Conclave
  */
 export function runCoordinator(conclave: Conclave): CronCoordinator {
   if (!(conclave instanceof Conclave))

@@ -8,38 +8,49 @@ import { encodeTicket, readTicket } from '../line/ticket-value.js';
 import type { Holder } from '../session/holder.js';
 import { compare, prefix, put, remove } from '../store/model/operations.js';
 
-/** An instant of a task, and the process that was given it. It does not say how the run ended. */
+/** An occurrence of a task and the process that claimed it. The outcome of the run is not recorded. */
 export interface CronRun {
-  /** When it was due: ISO 8601. */
+  /** The scheduled time, in ISO 8601 format. */
   readonly instant: string;
   readonly holder: Holder;
-  /** By the holder's wall clock: ISO 8601. */
+  /** The time of the claim, by the holder's wall clock, in ISO 8601 format. */
   readonly claimedAt: string;
 }
 
-/** Part of the stored format: a version that kept more would take a full log for one that has forgotten nothing. */
+/**
+ * Part of the storage format: a version with a higher limit would mistake a full log for one that has never
+ * dropped an entry.
+ */
 const keptRuns = 100;
 
 /**
- * The latest instants of a task that were claimed, a key for each. A full log drops its oldest with each claim, and refuses all
- * that is older than what it has: so what is forgotten is never claimed again.
+ * The most recent claimed occurrences of a task, one key each. Once the log is full, each claim evicts the
+ * oldest entry, and occurrences older than every entry are rejected. An evicted occurrence therefore can
+ * never be claimed again.
  *
- * Rejected: a key with a lease, which a clock that is further behind outlasts; only the latest instant, with which a single claim
- * by a clock that is a year ahead stops the task for a year.
+ * Rejected alternatives:
+ * - A key with a lease: a process whose clock lags by more than the TTL could claim the occurrence again.
+ * - Storing only the latest occurrence: one claim by a clock that is a year ahead would stop the task for a
+ *   year.
  */
 export class RunLog {
   readonly #connection: Connection;
   readonly #prefix: string;
   readonly #title: string;
 
-  /** No I/O. @throws TypeError, RangeError for a bad name */
+  /** Performs no I/O. @throws TypeError or RangeError for an invalid name */
   constructor(connection: Connection, task: string) {
     this.#connection = connection;
     this.#prefix = cronPrefix(connection.namespace, task);
     this.#title = `cron task ${JSON.stringify(task)}`;
   }
 
-  /** @param instant ISO 8601 in UTC, which sorts as time does @returns true to one caller at most */
+  /**
+   * Claims an occurrence.
+   *
+   * @param instant the scheduled time in ISO 8601 format and UTC, which sorts chronologically
+   * @returns true for at most one caller
+   */
   claim(instant: string): Promise<boolean> {
     const connection = this.#connection;
     const { store, runtime, options } = connection;
@@ -65,7 +76,7 @@ export class RunLog {
     });
   }
 
-  /** The latest first. */
+  /** Returns the claimed occurrences, newest first. */
   async list(): Promise<readonly CronRun[]> {
     const { store, closing } = this.#connection;
     const { kvs } = await store.get(prefix(this.#prefix), { signal: closing });

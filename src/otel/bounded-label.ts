@@ -1,7 +1,10 @@
-/** What the semantic conventions call a value that is not told apart. */
+/** The semantic conventions' placeholder for values that are not reported individually. */
 export const other = '_OTHER';
 
-/** Each value of a label is a time series for ever. The first `max` values stay as they are, all later ones become `other`. */
+/**
+ * Limits the cardinality of a label, because each value creates a permanent time series. The first `max`
+ * distinct values are kept, and later values become `other`.
+ */
 export function boundedLabel(max: number): (value: string) => string {
   const known = new Set<string>();
   return (value) => {

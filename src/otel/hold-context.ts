@@ -5,11 +5,11 @@ import type { Hold } from '../index.js';
 const contexts = new WeakMap<object, Context>();
 
 /**
- * The context with the span of a hold or a delivery. Callbacks of `run` and `work` run in it by themselves; after `acquire` or
- * `receive`, use `context.with(contextOf(hold), work)`.
+ * Returns the context that contains the span of a hold or delivery. Callbacks of `run` and `work` run in this
+ * context automatically. After `acquire` or `receive`, use `context.with(contextOf(hold), work)`.
  *
- * @returns the active context if it has no span, as without `instrument`
- * @throws TypeError if it is no hold
+ * @returns the active context if the hold has no span, for example because `instrument` was not called
+ * @throws TypeError if the argument is not a hold
  */
 export function contextOf(hold: Hold): Context {
   if (!('fencingToken' in Object(hold)))
@@ -17,12 +17,12 @@ export function contextOf(hold: Hold): Context {
   return contexts.get(hold) ?? context.active();
 }
 
-/** For `contextOf`. */
+/** Stores the context for `contextOf`. */
 export function keepContext({ hold }: Scope, inner: Context): void {
   if (hold) contexts.set(hold, inner);
 }
 
-/** Has the callback run in this context. */
+/** Makes the scope's callback run in this context. */
 export function enterContext(scope: Scope, inner: Context): void {
   scope.around = (callback) => context.with(inner, callback);
 }

@@ -1,5 +1,5 @@
 /**
- * Traces and metrics for OpenTelemetry. Needs `@opentelemetry/api`.
+ * OpenTelemetry traces and metrics. Requires `@opentelemetry/api`.
  *
  * @module conclave/otel
  */

@@ -7,25 +7,32 @@ import { observeSessions } from './sessions.js';
 import { Telemetry } from './telemetry.js';
 
 export interface InstrumentOptions {
-  /** @default the global one, also if it is registered later */
+  /** The provider of the tracer. @default the global provider, even if it is registered later */
   readonly tracerProvider?: TracerProvider | undefined;
-  /** @default the global one, also if it is registered later */
+  /** The provider of the meter. @default the global provider, even if it is registered later */
   readonly meterProvider?: MeterProvider | undefined;
-  /** How many queues are named in labels and in the names of spans; those that are used later are `_OTHER`. @default 100 */
+  /**
+   * The maximum number of distinct queue names in metric labels and span names. Further queues are reported
+   * as `_OTHER`.
+   *
+   * @default 100
+   */
   readonly maxQueues?: number | undefined;
 }
 
 export interface Instrumentation extends Disposable {
-  /** Records nothing more, not even the end of what has begun. Idempotent. */
+  /** Stops all recording, including the end of operations that are in progress. Idempotent. */
   disable(): void;
 }
 
 let running: Telemetry | undefined;
 
 /**
- * Makes spans and metrics of what all Conclaves of this thread do from here on, and stores the trace context with each job.
+ * Starts recording spans and metrics for all Conclave instances in this thread, and stores the trace context
+ * with each job.
  *
- * @throws TypeError, RangeError for bad options; TypeError if it was called before, and that is not disabled
+ * @throws TypeError or RangeError for invalid options; TypeError if an earlier instrumentation is still
+ *   enabled
  */
 export function instrument(options: InstrumentOptions = {}): Instrumentation {
   checkOptions(options, ['tracerProvider', 'meterProvider', 'maxQueues'], 'instrument');

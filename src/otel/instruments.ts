@@ -5,9 +5,9 @@ export type Instruments = Readonly<
     Record<'sent' | 'consumed' | 'losses' | 'retries', Counter>
 >;
 
-/** Seconds, as the conventions for messaging advise. */
+/** Bucket boundaries in seconds, as recommended by the messaging semantic conventions. */
 const short = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10];
-/** A quantile is never above the last bound, and jobs and holds take minutes. */
+/** Jobs and holds can take minutes, and an estimated quantile never exceeds the last bucket boundary. */
 const long = [...short, 30, 60, 300, 900, 3_600];
 
 export function createInstruments(meter: Meter): Instruments {
@@ -31,7 +31,7 @@ export function createInstruments(meter: Meter): Instruments {
     losses: count('conclave.session.losses', '{session}', 'Sessions that are over.'),
     retries: count('conclave.retries', '{retry}', 'Requests and streams that were tried again.'),
   };
-  // Prometheus sees no increase of what begins with 1.
+  // Start the counters at 0, because Prometheus sees no increase in a series whose first sample is 1.
   for (const reason of ['expired', 'revoked', 'stalled'])
     instruments.losses.add(0, { 'conclave.session.reason': reason });
   instruments.retries.add(0);

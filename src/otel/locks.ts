@@ -3,10 +3,13 @@ import type { LockFacts } from '../base/activity.js';
 import { enterContext, keepContext } from './hold-context.js';
 import type { Telemetry } from './telemetry.js';
 
-/** Held for days: all that is done meanwhile would be one trace, sampled as a whole or not at all. */
+/**
+ * These kinds can be held for days. If their spans were active, all work during that time would form one
+ * trace, which is sampled entirely or not at all.
+ */
 const lasting: readonly LockFacts['kind'][] = ['election', 'shard'];
 
-/** Spans and metrics of waiting and holding. */
+/** Records spans and metrics for lock waits and holds. */
 export function observeLocks(telemetry: Telemetry): void {
   const { tracer } = telemetry;
 
@@ -25,7 +28,7 @@ export function observeLocks(telemetry: Telemetry): void {
     const attributes = {
       ...attributesOf(hold),
       'conclave.lock.key': hold.key,
-      'conclave.lock.fencing_token': String(hold.fencingToken), // 64 bits
+      'conclave.lock.fencing_token': String(hold.fencingToken), // a 64-bit integer
     };
     const span = tracer.startSpan(`hold ${hold.kind}`, { attributes });
     const inner = trace.setSpan(context.active(), span);

@@ -16,7 +16,7 @@ import type { Telemetry } from './telemetry.js';
 
 const spanKinds = { send: SpanKind.PRODUCER, process: SpanKind.CONSUMER, settle: SpanKind.CLIENT };
 
-/** An operation of the semantic conventions for messaging. */
+/** An operation as defined by the messaging semantic conventions. */
 interface Operation extends SpanOptions {
   readonly type: keyof typeof spanKinds;
   readonly name: string;
@@ -24,7 +24,7 @@ interface Operation extends SpanOptions {
   readonly parent?: Context;
 }
 
-/** Spans and metrics of jobs. */
+/** Records spans and metrics for jobs. */
 export function observeQueues(telemetry: Telemetry, maxQueues: number): void {
   const queueLabel = boundedLabel(maxQueues);
 
@@ -65,7 +65,7 @@ export function observeQueues(telemetry: Telemetry, maxQueues: number): void {
   });
 
   telemetry.onActivity('delivery', (job) => {
-    // Not the active context: that is of whatever has started the worker.
+    // Do not use the active context, which belongs to the code that started the worker.
     const parent = propagation.extract(ROOT_CONTEXT, job.trace);
     const sender = trace.getSpanContext(parent);
     const { span, labels } = start(job, {

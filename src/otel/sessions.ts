@@ -1,6 +1,6 @@
 import type { Telemetry } from './telemetry.js';
 
-/** Metrics of how this process fares with etcd. */
+/** Records metrics for the health of this process's sessions and etcd connection. */
 export function observeSessions(telemetry: Telemetry): void {
   telemetry.onEvent('conclave:keep-alive', ({ latencyMs }) =>
     telemetry.instruments.renewals.record(latencyMs / 1_000),

@@ -14,17 +14,17 @@ import type { DiagnosticEvents } from '../base/diagnostics.js';
 import { boundedLabel, other } from './bounded-label.js';
 import { createInstruments, type Instruments } from './instruments.js';
 
-/** What is made of an activity. */
+/** The span and metrics recorded for an activity. */
 export interface Recording {
   readonly span: Span;
-  /** Called before the span ends. @param outcome `error.type`, if it has failed */
+  /** Called before the span ends. @param outcome contains `error.type` if the activity failed */
   readonly onEnd: (seconds: number, outcome: Attributes) => void;
 }
 
 const scope = 'conclave';
 const maxErrorTypes = 50;
 
-/** Stands between the channels of the library and the SDK. */
+/** Connects the library's diagnostics channels to the OpenTelemetry SDK. */
 export class Telemetry {
   readonly tracer: Tracer;
   readonly #meterProvider: () => MeterProvider;
@@ -39,7 +39,10 @@ export class Telemetry {
     this.#subscribe('conclave:activity:end', (end) => this.#end(end as ActivityEnd));
   }
 
-  /** Of the present provider: unlike a tracer, a meter that was got before the SDK has started stays mute. */
+  /**
+   * The instruments of the current provider. Unlike a tracer, a meter obtained before the SDK starts never
+   * records anything.
+   */
   get instruments(): Instruments {
     const provider = this.#meterProvider();
     if (this.#made?.provider !== provider)
@@ -69,7 +72,10 @@ export class Telemetry {
     this.#subscriptions.clear();
   }
 
-  /** What a subscriber throws would end the process, which a faulty sampler or exporter is not worth. */
+  /**
+   * Subscribes with a guard. An exception in a subscriber would crash the process, and a faulty sampler or
+   * exporter must not do that.
+   */
   #subscribe(channel: string, listener: (message: unknown) => void): void {
     const guarded = (message: unknown): void => {
       try {
@@ -94,7 +100,7 @@ export class Telemetry {
   }
 }
 
-/** @returns the type of the error */
+/** Marks the span as failed. @returns the type of the error */
 function markFailed(span: Span, error: unknown): string {
   const isError = error instanceof Error || isNativeError(error);
   const type = isError ? typeOf(error) : other;
@@ -105,7 +111,7 @@ function markFailed(span: Span, error: unknown): string {
   return type;
 }
 
-/** Many classes of errors set no name. */
+/** Falls back to the class name, because many error classes do not set `name`. */
 function typeOf(error: Error): string {
   return (error.name === 'Error' ? error.constructor.name : error.name) || other;
 }

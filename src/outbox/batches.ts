@@ -4,34 +4,37 @@ import type { JobToPut } from '../queue/next-job.js';
 import { jobsPerTransaction, splitForTransactions } from '../queue/prepare-job.js';
 import type { CheckedOutboxOptions, OutboxId, OutboxRow } from './options.js';
 
-/** A row, ready to be put. */
+/** A row that is ready to be enqueued. */
 export interface RowJob<Id> extends JobToPut {
   readonly rowId: Id;
 }
 
-/** Each is read and checked again with every batch. */
+/** The most rejected rows to read past. Each of them is read and validated again with every batch. */
 const maxRefused = 1_000;
 
-/** Makes jobs of rows. Rows that the queue refuses stay in the table, so it knows how far to read to get past them. */
+/**
+ * Converts rows to jobs. Rows that the queue rejects stay in the table, so this class tracks how many extra
+ * rows to read to get past them.
+ */
 export class Batches<T, Id extends OutboxId> {
   readonly #options: CheckedOutboxOptions<T, Id>;
-  /** Among the rows that were read last. */
+  /** The rejected rows in the most recent read. */
   #refused: ReadonlySet<Id> = new Set();
 
   constructor(options: CheckedOutboxOptions<T, Id>) {
     this.#options = options;
   }
 
-  /** How many rows to read. */
+  /** The number of rows to read. */
   get limit(): number {
     return jobsPerTransaction + Math.min(this.#refused.size, maxRefused);
   }
 
   /**
-   * The first rows that can be enqueued, as many as fit into one transaction.
+   * Returns jobs for the first valid rows, as many as fit in one transaction.
    *
-   * @param onRefused told of each row once
-   * @throws ConflictError if there are too many refused rows to see past them
+   * @param onRejected called once for each rejected row
+   * @throws ConflictError if there are too many rejected rows to read past them
    */
   async of(
     rows: readonly OutboxRow<InputOf<T>, Id>[],

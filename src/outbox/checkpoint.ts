@@ -4,10 +4,10 @@ import { checkFormat } from '../base/json.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { OutboxId } from './options.js';
 
-/** The rows that are in the queue, and may still be in the table. */
+/** The rows that have been enqueued but may still be in the table. */
 export interface Checkpoint<Id extends OutboxId> {
   readonly ids: readonly Id[];
-  /** Of its key, which is never deleted; 0 before the first row. */
+  /** The revision of the checkpoint key, which is never deleted. It is 0 until the first row is enqueued. */
   readonly modRevision: bigint;
 }
 
@@ -26,7 +26,11 @@ export function encodeCheckpoint(ids: readonly OutboxId[]): string {
   return JSON.stringify(stored);
 }
 
-/** @throws ConflictError if another program, or a newer version of this library, has written it */
+/**
+ * Parses a stored checkpoint.
+ *
+ * @throws ConflictError if another application or a newer version of Conclave wrote it
+ */
 export function decodeCheckpoint<Id extends OutboxId>(kv: KeyValue | undefined): Checkpoint<Id> {
   if (!kv) return { ids: [], modRevision: 0n };
   try {

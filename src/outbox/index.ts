@@ -1,5 +1,5 @@
 /**
- * Moves rows of your own database into a queue, each once.
+ * A transactional outbox relay, which moves each row of a table in your database into a queue exactly once.
  *
  * @module conclave/outbox
  */

@@ -5,44 +5,54 @@ import { checkOptions } from '../base/wait.js';
 import type { EnqueueOptions } from '../queue/queue-options.js';
 import { Queue } from '../queue/queue.js';
 
-/** A text of up to 512 characters, or a whole number. `remove` gets it in the type that `read` has given. */
+/**
+ * The id of a row: a string of up to 512 characters, or an integer. `remove` receives it with the same type
+ * that `read` returned.
+ */
 export type OutboxId = string | number | bigint;
 
 export interface OutboxRow<Value = unknown, Id extends OutboxId = OutboxId> {
-  /** Never given to another row, not even after this one is removed. It is not the id of the job. */
+  /** The id of the row, which is not the job id. It must never be reused, even after the row is removed. */
   readonly id: Id;
-  /** Of the job. */
+  /** The value of the job. */
   readonly value: Value;
-  /** Of the job. @default those of the queue */
+  /** The options of the job. @default the queue's options */
   readonly options?: Omit<EnqueueOptions, 'replace'> | null | undefined;
 }
 
 export interface OutboxOptions<T = unknown, Id extends OutboxId = OutboxId> {
   readonly queue: Queue<T>;
   /**
-   * The first `limit` committed rows, in the order in which they are to be enqueued. It must not show what `remove` has removed:
-   * read from the primary. `signal` aborts when the answer is not waited for any more.
+   * Returns the first `limit` committed rows, in the order in which they should be enqueued. It must not
+   * return rows that `remove` has removed, so read from the primary. `signal` aborts when the relay stops
+   * waiting for the result.
    */
   readonly read: (
     limit: number,
     signal: AbortSignal,
   ) => PromiseLike<readonly OutboxRow<InputOf<T>, Id>[]> | readonly OutboxRow<InputOf<T>, Id>[];
-  /** Removes exactly these rows, 1 to 40, and resolves when that is committed. Some may be gone already. */
+  /**
+   * Removes exactly these rows (1 to 40), and resolves once the removal is committed. Some of the rows may
+   * already be gone.
+   */
   readonly remove: (ids: Id[], signal: AbortSignal) => unknown;
   /**
-   * Stands for the table within the namespace. All relays of one table need the same name, and those of another table another:
-   * one relay removes the ids that another of its name has enqueued. @default the name of the queue
+   * Identifies the table within the namespace. All relays of a table must use the same name, and each table
+   * needs a different name, because a relay removes the ids that any relay with its name has enqueued.
+   *
+   * @default the name of the queue
    */
   readonly name?: string;
-  /** The pause when there is nothing to move, or the queue is full, milliseconds. @default 500 */
+  /** The polling interval while the table is empty or the queue is full, in milliseconds. @default 500 */
   readonly pollMs?: number;
-  /** How long a call of `read` or `remove` is waited for, milliseconds. @default 30000 */
+  /** The timeout of each `read` or `remove` call, in milliseconds. @default 30000 */
   readonly timeoutMs?: number;
-  /** Ends the relay. @default never */
+  /** Stops the relay when it aborts. @default never */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Told when `read`, `remove` or a request to the store has failed; and, with the row, when one cannot be enqueued. The relay goes
-   * on. Without it, the relay rejects with the first error other than an outage of the store.
+   * Called when `read`, `remove` or an etcd request fails. It is also called, with the row, when a row cannot
+   * be enqueued. The relay keeps running. Without `onError`, the relay rejects with the first error other
+   * than an etcd outage.
    */
   readonly onError?: (error: unknown, row?: OutboxRow<unknown, Id>) => void;
 }
@@ -51,7 +61,7 @@ export interface CheckedOutboxOptions<T, Id extends OutboxId> extends OutboxOpti
   readonly name: string;
   readonly pollMs: number;
   readonly timeoutMs: number;
-  /** For messages. */
+  /** The label used in messages. */
   readonly title: string;
 }
 
@@ -66,7 +76,11 @@ const knownOptions = [
   'onError',
 ] satisfies (keyof OutboxOptions)[];
 
-/** @throws TypeError, RangeError */
+/**
+ * Validates the options and applies the defaults.
+ *
+ * @throws TypeError, RangeError
+ */
 export function checkOutboxOptions<T, Id extends OutboxId>(
   options: OutboxOptions<T, Id>,
 ): CheckedOutboxOptions<T, Id> {

@@ -8,27 +8,31 @@ import { Queue } from '../queue/queue.js';
 import { checkOutboxOptions, type OutboxId, type OutboxOptions } from './options.js';
 import { Relay } from './relay.js';
 
-/** The names of the relays that run. */
+/** The names of the running relays. */
 const running = new WeakMap<Connection, Set<string>>();
 
 /**
- * Moves the rows of a table into a queue until `signal` aborts. Every replica calls it; the leader of the election
- * `outbox/<name>` does the work. A leader that fails resigns, since another may reach the database, and stands again after a second.
+ * Moves the rows of a table into a queue until `signal` aborts. Call it in every replica; the leader of the
+ * election `outbox/<name>` does the work. After an error, the leader resigns, because another replica may be
+ * able to reach the database, and campaigns again one second later.
  *
- * Guarantees: each row is enqueued exactly once, and removed only after that, whatever crashes, pauses or is lost on the way, and
- * whatever the queue remembers. That needs ids that are never used again, a `read` that does not show what `remove` has removed,
- * and one `name` for each table.
+ * Guarantees: each row is enqueued exactly once, and is removed only afterward. This holds through crashes,
+ * pauses and lost messages, and does not depend on how long the queue retains ids. It requires that row ids
+ * are never reused, that `read` never returns rows that `remove` has removed, and that each table has exactly
+ * one `name`.
  *
- * Not guaranteed: that a job runs only once; that jobs are in the order of the ids; that `remove` is called once for a row, or
- * only by the present leader.
+ * Not guaranteed: that a job runs only once; that jobs are ordered by row id; or that `remove` is called only
+ * once per row, or only by the current leader.
  *
- * @throws ConflictError if this Conclave runs a relay of that name already
- * @throws TypeError, RangeError before any I/O; ClosedError if the Conclave is closed first (not an unhandled rejection if the call
- * is not awaited); AuthError; see also `onError`
+ * @throws ConflictError if this Conclave is already running a relay with this name
+ * @throws TypeError or RangeError, before any I/O
+ * @throws ClosedError if the Conclave is closed first. This does not cause an unhandled rejection if the call
+ *   is not awaited.
+ * @throws AuthError; see also `onError`
  */
 export function relayOutbox<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): Promise<void> {
   const relaying = runRelay(options);
-  // Invalid options must reject, which `relaying` does, and not throw here.
+  // Invalid options must reject the promise, as `relaying` does, instead of throwing here.
   const queue = (options as Partial<typeof options> | undefined)?.queue;
   return queue instanceof Queue ? handledOnClose(Queue.partsOf(queue).connection, relaying) : relaying;
 }
@@ -38,7 +42,8 @@ async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): 
   const { queue, name, signal, onError } = checked;
   const { connection } = Queue.partsOf(queue);
   const relay = new Relay(checked);
-  // Not the `onError` of `lead`: a relay ends no term but by an error, so its pauses would grow with errors that are months apart.
+  // Do not use the `onError` of `lead`. A relay's term ends only with an error, so the backoff would keep
+  // growing even if errors were months apart.
   const serve = (leadership: Hold): Promise<void> =>
     relay.run(leadership).catch((error: unknown) => {
       leadership.signal.throwIfAborted();

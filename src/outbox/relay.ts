@@ -15,7 +15,7 @@ import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from './checkpoin
 import type { CheckedOutboxOptions, OutboxId } from './options.js';
 import { Table } from './table.js';
 
-/** Rows for which the queue has room, and what compares that it still has. */
+/** The rows for which the queue has room, and the comparisons that check that it still does. */
 interface Admitted<Id> extends Move {
   readonly jobs: readonly RowJob<Id>[];
 }
@@ -23,17 +23,20 @@ interface Admitted<Id> extends Move {
 const maxPauseAfterRefusalMs = 50;
 
 /**
- * What the leader does, over and over:
+ * The leader's loop:
  *
- * 1. removes the rows that the checkpoint names;
- * 2. reads rows;
- * 3. puts their jobs, and their ids as the next checkpoint, in one transaction, if the checkpoint is still that of step 1.
+ * 1. Remove the rows listed in the checkpoint.
+ * 2. Read rows.
+ * 3. In one transaction, enqueue their jobs and store their ids as the next checkpoint, provided that the
+ *    checkpoint has not changed since step 1.
  *
- * So a row that was enqueued is named by the checkpoint or gone from the table, and step 2 never sees one. A read that has grown
- * old, and a copy of a request, fail the comparison. After a lost answer the checkpoint tells what was done.
+ * An enqueued row is therefore either listed in the checkpoint or gone from the table, so step 2 never reads
+ * it again. A stale read or a duplicate request fails the comparison. After a lost response, the checkpoint
+ * shows what was committed.
  *
- * Rejected: the id of the row as that of the job, which protects only while the queue remembers it; the highest id as a cursor,
- * which skips a row whose transaction commits late.
+ * Rejected alternatives:
+ * - Using the row id as the job id, which deduplicates only while the queue retains the id.
+ * - Using the highest id as a cursor, which skips a row whose transaction commits late.
  */
 export class Relay<T, Id extends OutboxId> {
   readonly #connection: Connection;
@@ -43,7 +46,7 @@ export class Relay<T, Id extends OutboxId> {
   readonly #batches: Batches<T, Id>;
   readonly #sizeLimit: SizeLimit | undefined;
 
-  /** No I/O. @throws TypeError, RangeError for a bad name */
+  /** Performs no I/O. @throws TypeError or RangeError for an invalid name */
   constructor(options: CheckedOutboxOptions<T, Id>) {
     const { connection, layout, maxSize } = Queue.partsOf(options.queue);
     this.#connection = connection;
@@ -54,7 +57,7 @@ export class Relay<T, Id extends OutboxId> {
     this.#sizeLimit = maxSize === Infinity ? undefined : new SizeLimit(layout, maxSize);
   }
 
-  /** Until the leadership ends, or something fails. */
+  /** Relays rows until the leadership ends or an error occurs. */
   async run(leadership: Hold): Promise<never> {
     const { store, runtime } = this.#connection;
     const { signal } = leadership;
@@ -66,12 +69,12 @@ export class Relay<T, Id extends OutboxId> {
     }
   }
 
-  /** @returns the checkpoint to go on from; undefined if the store has refused */
+  /** Runs one iteration. @returns the next checkpoint, or undefined if the transaction's comparison failed */
   async #advance(checkpoint: Checkpoint<Id>, leadership: Hold): Promise<Checkpoint<Id> | undefined> {
     const { signal } = leadership;
     await this.#table.remove(checkpoint.ids, signal);
     const admitted = await this.#admit(await this.#read(checkpoint, signal), signal);
-    // Without jobs this empties the checkpoint: a relay at rest leaves no ids for the next leader to remove.
+    // With no jobs, this clears the checkpoint, so an idle relay leaves no ids for the next leader to remove.
     if (admitted.jobs.length > 0 || checkpoint.ids.length > 0)
       return this.#commit(admitted, checkpoint, leadership);
     await sleep(this.#connection.runtime, this.#options.pollMs, { signal });
@@ -89,7 +92,7 @@ export class Relay<T, Id extends OutboxId> {
           'Let remove wait for its commit, read from the primary, and give no id to a second row',
       );
     return this.#batches.of(rows, (error, row) => {
-      signal.throwIfAborted(); // a Conclave that closes refuses every row
+      signal.throwIfAborted(); // a closing Conclave rejects every row
       if (!onError) throw error;
       onError(error, row);
     });
@@ -114,7 +117,7 @@ export class Relay<T, Id extends OutboxId> {
     const ids = jobs.map(({ rowId }) => rowId);
     const unchanged = compare.modRevision(this.#key, '=', from.modRevision);
     const prepared = jobs.map(({ job }) => job);
-    // The jobs do not carry its trace: rows have nothing in common but the moment at which they were read.
+    // The jobs do not inherit this span's trace, because the rows are related only by when they were read.
     const sending = jobs[0] && beginSending(jobs[0].parts, prepared);
     try {
       const puts = await toQueues(jobs);

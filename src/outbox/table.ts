@@ -6,7 +6,7 @@ import type { CheckedOutboxOptions, OutboxId, OutboxRow } from './options.js';
 
 const maxIdLength = 512;
 
-/** The user's `read` and `remove`, each with a time limit. */
+/** Wraps the user's `read` and `remove` functions with a timeout. */
 export class Table<T, Id extends OutboxId> {
   readonly #runtime: Runtime;
   readonly #options: CheckedOutboxOptions<T, Id>;
@@ -16,7 +16,12 @@ export class Table<T, Id extends OutboxId> {
     this.#options = options;
   }
 
-  /** @throws TypeError unless `read` gives rows with distinct ids; WaitTimeoutError; what `read` throws; the signal's reason */
+  /**
+   * Reads and validates rows.
+   *
+   * @throws TypeError unless `read` returns rows with distinct ids; WaitTimeoutError; any error from `read`;
+   *   the signal's reason
+   */
   async read(limit: number, signal: AbortSignal): Promise<readonly OutboxRow<InputOf<T>, Id>[]> {
     const { read, title } = this.#options;
     const rows = await this.#call('read', signal, async (over) => read(limit, over));
@@ -24,7 +29,12 @@ export class Table<T, Id extends OutboxId> {
     return rows;
   }
 
-  /** @throws WaitTimeoutError; what `remove` throws; the signal's reason: the rows may be removed all the same, also later */
+  /**
+   * Removes rows.
+   *
+   * @throws WaitTimeoutError, any error from `remove`, or the signal's reason. The rows may still be removed,
+   *   even later.
+   */
   async remove(ids: readonly Id[], signal: AbortSignal): Promise<void> {
     const { remove } = this.#options;
     if (ids.length > 0) await this.#call('remove', signal, (over) => Promise.resolve(remove([...ids], over)));
