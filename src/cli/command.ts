@@ -8,35 +8,38 @@ import { printJson, printLine, warn } from './io/printing.js';
 import type { Signals } from './signals.js';
 import { whereabouts } from './hints/other-namespaces.js';
 
-/** How a command speaks with its caller. */
+/** The output and signal helpers that a running command uses. */
 export interface Context {
   readonly isJson: boolean;
-  /** Prints the object with --json, else the lines. */
+  /** Prints `json` if `--json` is set, and `lines` otherwise. */
   readonly print: (json: unknown, ...lines: readonly string[]) => void;
-  /** After an empty answer: says on stderr what is not there, where it was looked for, and where there is something. */
+  /**
+   * Explains an empty result on stderr: what was not found, where the command searched, and which other
+   * namespaces have data.
+   */
   readonly tellWhere: (nothing: string) => Promise<void>;
   readonly signals: Signals;
-  /** User of etcd. */
+  /** The etcd user name. */
   readonly username: string | undefined;
 }
 
-/** All there is to a command: parsing, usage errors and --help come from it. */
+/** The complete definition of a command. Parsing, usage errors and `--help` are derived from it. */
 interface Definition<Operands extends readonly string[], Own extends Options, Request>
   extends Syntax<Operands, Own>, Pick<Description, 'description' | 'examples' | 'statuses'> {
-  /** Exit statuses of errors, where they differ from the usual ones. */
+  /** Overrides for the default mapping from error codes to exit statuses. */
   readonly failures?: StatusByCode;
-  /** Checks the arguments and reads stdin, before anything is opened. @default nothing is left to check */
+  /** Validates the arguments and reads stdin before connecting. @default no further validation */
   readonly prepare?: (args: Arguments<Operands, Own>) => Request | Promise<Request>;
-  /** @default that of the library */
+  /** Returns the session TTL to connect with. @default the library's default TTL */
   readonly sessionTtlMs?: (request: Request) => number;
-  /** @returns the exit status, if it is not 0 */
+  /** Runs the command. Resolves to the exit status, or to nothing for status 0. */
   readonly run: (conclave: Conclave, request: Request, context: Context) => Promise<number> | Promise<void>;
 }
 
 export interface Command extends Description {
-  /** What it makes of its arguments. @throws Failure for what cannot be understood */
+  /** Parses and validates the arguments without running the command. @throws Failure if they are invalid */
   readonly prepare: (args: readonly string[]) => Promise<unknown>;
-  /** @returns the exit status */
+  /** Runs the command and resolves to its exit status. */
   readonly run: (args: readonly string[]) => Promise<number>;
 }
 
@@ -47,7 +50,7 @@ export function command<
 >(definition: Definition<Operands, Own, Request>): Command {
   const { prepare, run, sessionTtlMs, failures, ...description } = definition;
   const requestOf = async (own: Arguments<Operands, Own>): Promise<Request> =>
-    prepare ? await prepare(own) : (own as Request); // as the default of the type parameter says
+    prepare ? await prepare(own) : (own as Request); // without `prepare`, Request defaults to Arguments
   return {
     ...description,
     prepare: async (args) => requestOf(parseArguments(definition, args).own),

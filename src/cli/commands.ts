@@ -38,7 +38,7 @@ import { snapshotSave } from './commands/snapshot.js';
 import { status } from './commands/status/status.js';
 import { ui } from './commands/ui.js';
 
-/** All commands, in the order of the overview. */
+/** All commands, in the order in which `conclave --help` lists them. */
 export const commands: readonly Command[] = [
   ...[lock, rwlock, semaphore, elect],
   ...[status, ls, inspect, release],
@@ -53,14 +53,14 @@ export const commands: readonly Command[] = [
 
 export interface Found {
   readonly command: Command | undefined;
-  /** What the command is called with. */
+  /** The arguments, without the command name. */
   readonly args: readonly string[];
-  /** The commands whose names begin with the first word, and the second word that is to tell them apart. */
+  /** The commands whose names start with the first word. `second` is the word that selects one of them. */
   readonly group: readonly Command[];
   readonly second: string | undefined;
 }
 
-/** Finds the command that is named. Before the second word of a name options may stand. */
+/** Finds the command that the arguments name. Options may precede the second word of a two-word name. */
 export function findCommand([first = '', ...rest]: readonly string[]): Found {
   const command = commands.find(({ name }) => name === first);
   if (command) return { command, args: rest, group: [], second: undefined };

@@ -1,14 +1,17 @@
 import { type ErrorCode, isConclaveError, SessionLostError } from '../index.js';
 
-/** After sysexits.h where that has a word for it. Statuses of a command that was run are passed on. */
+/**
+ * Exit statuses, which follow sysexits.h where it has a match. The status of a child command is passed
+ * through.
+ */
 export const exitStatus = {
   ok: 0,
-  /** Of `kv txn`. */
+  /** Returned by `kv txn` if a condition is false. */
   conditionsFailed: 1,
-  /** Of `doctor`. */
+  /** Returned by `doctor` and `status` if they find a problem. */
   problemFound: 1,
   usage: 64,
-  /** Of a command that works on jobs: this one will never succeed. */
+  /** Invalid input. From a command that processes a job, it means that the job can never succeed. */
   badData: 65,
   missing: 66,
   unavailable: 69,
@@ -19,11 +22,11 @@ export const exitStatus = {
   denied: 77,
   notExecutable: 126,
   notFound: 127,
-  /** Plus the number of the signal. */
+  /** The base to which the signal number is added. */
   signalled: 128,
 } as const;
 
-/** Exit statuses for errors of the library, by their code. */
+/** Exit statuses for library errors, keyed by error code. */
 export type StatusByCode = Readonly<Partial<Record<ErrorCode, number>>>;
 
 const statusByCode: StatusByCode = {
@@ -43,14 +46,14 @@ const statusByCode: StatusByCode = {
   FUTURE_REVISION: exitStatus.missing,
 };
 
-/** What to do about an error, where its message does not say so. */
+/** Advice for errors whose messages do not include any. */
 const adviceByCode: Readonly<Partial<Record<ErrorCode, string>>> = {
   BROKEN_BARRIER: 'Run it again',
   SESSION_LOST: 'Run it again',
   AUTH: 'Check --username and the password, --ca, --cert and --key, and --namespace',
 };
 
-/** Ends the program with this status, and this line on stderr. */
+/** An error that makes the CLI print its message to stderr and exit with `status`. */
 export class Failure extends Error {
   readonly status: number;
 
@@ -60,21 +63,21 @@ export class Failure extends Error {
   }
 }
 
-/** For a command line that cannot be understood. */
+/** Creates the failure for an invalid command line. */
 export function usageError(message: string, options?: ErrorOptions): Failure {
   return new Failure(exitStatus.usage, message, options);
 }
 
 /**
- * What an error means for the caller of the program.
+ * Converts any error to a `Failure` with the appropriate exit status and advice.
  *
- * @param statuses those that differ from the usual ones
+ * @param statuses overrides for the default mapping from error codes to exit statuses
  */
 export function failureOf(error: unknown, statuses: StatusByCode = {}): Failure {
   if (error instanceof Failure) return error;
   const text = oneLine(error);
   const cause = { cause: error };
-  // The library refuses bad arguments with these. Here the user has typed them.
+  // The library throws these for invalid arguments, which here come from the command line.
   if (error instanceof TypeError || error instanceof RangeError) return usageError(text, cause);
   if (!isConclaveError(error)) return new Failure(exitStatus.internal, `unexpected error: ${text}`, cause);
   const isExpired = error instanceof SessionLostError && error.reason === 'expired';
@@ -85,13 +88,13 @@ export function failureOf(error: unknown, statuses: StatusByCode = {}): Failure 
   return new Failure(statuses[error.code] ?? usual ?? exitStatus.internal, withAdvice(text, advice), cause);
 }
 
-/** What has happened, and what to do, as sentences. */
+/** Appends advice to a message as a separate sentence. */
 export function withAdvice(text: string, advice?: string): string {
   if (advice === undefined) return text;
   return `${text}${/[.?!]$/.test(text) ? '' : '.'} ${advice.charAt(0).toUpperCase()}${advice.slice(1)}`;
 }
 
-/** The message of anything that was thrown. */
+/** Returns the message of any thrown value as a single line. */
 export function oneLine(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
   return text.replace(/\s*\n\s*/g, ' ').trim();

@@ -29,13 +29,13 @@ async function main(args: readonly string[]): Promise<number> {
   throw usageError(`there is no command ${JSON.stringify(both)}. ${advice}`);
 }
 
-/** Explains what could be meant. */
+/** Prints the list of commands to stderr and returns the usage error status. */
 function refuse(overview: string): number {
   process.stderr.write(overview);
   return exitStatus.usage;
 }
 
-/** What stands behind `--` belongs to the command that is run. */
+/** Returns whether help was requested. Arguments after `--` belong to the child command and are ignored. */
 function asksForHelp(args: readonly string[]): boolean {
   const end = args.indexOf('--');
   return (end < 0 ? args : args.slice(0, end)).some((arg) => arg === '--help' || arg === '-h');
@@ -51,15 +51,16 @@ function print(text: string): number {
   return exitStatus.ok;
 }
 
-// What Node tells the developers of gRPC is not for the users of a command.
+// Node's deprecation warnings about gRPC are irrelevant to users of the CLI.
 process.noDeprecation = true;
 
-// `conclave ls | head -1`: the reader has seen enough.
+// Ignore a pipe that the reader closed, as in `conclave ls | head -1`.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') throw error;
 });
 
-// The process ends by itself once everything is closed: what was printed gets out, and a leak would show.
+// Let the process exit naturally once everything is closed. This flushes the output and exposes leaked
+// handles.
 main(process.argv.slice(2)).then(
   (status) => {
     process.exitCode = status;

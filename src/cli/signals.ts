@@ -1,26 +1,35 @@
 import { constants } from 'node:os';
 import { exitStatus, Failure } from './failure.js';
 
-/** What others send to make a program stop or take notice. SIGKILL and SIGSTOP cannot be seen. */
+/** The signals commonly used to stop or notify a process. SIGKILL and SIGSTOP cannot be caught. */
 const relayed: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'];
 
-/** The Ctrl-C that has ended a command may reach us after the news of that end: any thread takes a signal. */
+/**
+ * The Ctrl-C that killed a child command can arrive after the child's exit event, because any thread may
+ * receive a signal.
+ */
 const lateMs = 250;
 
 export type Receiver = (name: NodeJS.Signals) => void;
 
-/** The signals sent to this process. Until the first of these methods is called they do what they always do. */
+/**
+ * Routes the signals sent to this process. Signals keep their default behavior until one of the methods is
+ * called.
+ */
 export class Signals {
   #receiver: Receiver | undefined;
   #cleaningSince: number | undefined;
 
-  /** From now on they are this one's. */
+  /** Delivers all further signals to `receiver`. */
   handTo(receiver: Receiver): void {
     if (!this.#receiver) for (const name of relayed) process.on(name, () => this.#receiver?.(name));
     this.#receiver = receiver;
   }
 
-  /** For cleaning up, which takes as long as the store is away: one more signal ends it. */
+  /**
+   * Makes the next signal exit the process immediately. Used during cleanup, which blocks while etcd is
+   * unavailable.
+   */
   exitAtOnce(): void {
     const since = (this.#cleaningSince ??= performance.now());
     this.handTo((name) => {
@@ -29,14 +38,17 @@ export class Signals {
     });
   }
 
-  /** @returns a signal that aborts with `Interrupted`, which ends the program as a signal does */
+  /**
+   * Returns an `AbortSignal` that aborts with `Interrupted` on the next signal, so that the CLI exits with
+   * 128 + N.
+   */
   interruption(): AbortSignal {
     const controller = new AbortController();
     this.handTo((name) => controller.abort(new Interrupted(name)));
     return controller.signal;
   }
 
-  /** For what prints until a signal comes, or until nobody reads it any more. Both are a good end. */
+  /** Runs `print` until a signal arrives or stdout is closed. Both count as success. */
   async untilStopped(print: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const controller = new AbortController();
     const stop = (): void => controller.abort();
@@ -50,19 +62,22 @@ export class Signals {
   }
 }
 
-/** A signal has ended the work. That needs no message. */
+/** The failure for work that a signal interrupted. Its message is not printed. */
 export class Interrupted extends Failure {
   constructor(name: NodeJS.Signals) {
     super(statusOfSignal(name), `interrupted by ${name}`);
   }
 }
 
-/** Ctrl-C and Ctrl-\ reach every process of the terminal's foreground group, the command too: once is enough. */
+/**
+ * Returns whether a terminal may have sent the signal. Ctrl-C and Ctrl-\ reach the whole foreground process
+ * group, including the child command, so they must not be forwarded.
+ */
 export function comesFromTerminal(name: NodeJS.Signals): boolean {
   return process.stdin.isTTY && (name === 'SIGINT' || name === 'SIGQUIT');
 }
 
-/** As a shell reports a program that a signal has ended. */
+/** Returns the exit status that a shell reports for a process killed by this signal. */
 export function statusOfSignal(name: NodeJS.Signals): number {
   return exitStatus.signalled + constants.signals[name];
 }

@@ -5,24 +5,24 @@ import { commonOptions, type CommonValues } from './connection.js';
 import { oneLine, usageError } from '../failure.js';
 import type { Option, Options, OptionValues } from './option.js';
 
-/** How a command is called. */
+/** The syntax of a command: its name, operands and options. */
 export interface Syntax<
   Operands extends readonly string[] = readonly string[],
   Own extends Options = Options,
 > {
-  /** As it is typed: `lock`, `kv get`. */
+  /** The name as typed, such as `lock` or `kv get`. */
   readonly name: string;
   /**
-   * `NAME`; `[VALUE]` may be left out; of `NAME...` there may be several. If there is an option `path`, it may stand in the
-   * place of the first.
+   * The operand labels: `NAME` is required, `[VALUE]` is optional and `NAME...` is repeatable. If the command
+   * has a `path` option, that option can replace the first operand.
    */
   readonly operands: Operands;
   readonly options: Own;
-  /** Whether a command to run stands behind `--`. @default it runs none */
+  /** Whether a child command follows `--`. @default no child command */
   readonly child?: 'required' | 'optional';
 }
 
-/** What a command is called with. */
+/** The parsed arguments of a command. */
 export interface Arguments<Operands extends readonly string[], Own extends Options> {
   readonly operands: {
     readonly [I in keyof Operands]: Operand<
@@ -31,7 +31,7 @@ export interface Arguments<Operands extends readonly string[], Own extends Optio
     >;
   };
   readonly options: OptionValues<Own>;
-  /** The command to run, and its arguments; empty if there is none. */
+  /** The child command and its arguments, or an empty array if there is none. */
   readonly child: readonly string[];
 }
 
@@ -48,7 +48,11 @@ export interface Parsed<Operands extends readonly string[], Own extends Options>
 
 type Given = Readonly<Record<string, string | boolean | undefined>>;
 
-/** @throws Failure that says how the command is called */
+/**
+ * Parses a command line according to `syntax`.
+ *
+ * @throws Failure with a usage message if the arguments are invalid
+ */
 export function parseArguments<const Operands extends readonly string[], const Own extends Options>(
   syntax: Syntax<Operands, Own>,
   args: readonly string[],
@@ -94,7 +98,7 @@ function scan(
     });
     return { values: values, positionals };
   } catch (error) {
-    // The rest of Node's message is advice for another situation.
+    // Drop the rest of Node's message, whose advice does not apply here.
     const what = oneLine(error).replace(/(\. To specify .*|\.)$/, '');
     const [, unknown = ''] = /^Unknown option '(--[^']+)'/.exec(what) ?? [];
     const names = Object.keys(known).map((name) => `--${name}`);
@@ -103,7 +107,7 @@ function scan(
   }
 }
 
-/** For `parseArgs`. */
+/** Converts option definitions to the format that `parseArgs` expects. */
 export function typesOf(options: Options): Record<string, { type: 'string' | 'boolean' }> {
   const typeOf = ({ value }: Option): 'string' | 'boolean' => (value === undefined ? 'boolean' : 'string');
   return Object.fromEntries(
@@ -144,7 +148,7 @@ function readOperands(
   return isRepeated ? [all] : all;
 }
 
-/** `Usage: conclave kv get KEY [OPTIONS]` */
+/** Returns the usage line, such as `Usage: conclave kv get KEY [OPTIONS]`. */
 export function usageOf({ name, operands, options, child }: Syntax): string {
   const required = Object.entries(options).flatMap(([option, { isRequired, value = '' }]) =>
     isRequired ? [`--${option} ${value}`] : [],

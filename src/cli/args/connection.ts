@@ -6,7 +6,7 @@ import { askPassword } from '../io/password.js';
 import { Signals } from '../signals.js';
 import { readText } from '../io/text-reader.js';
 
-/** Of every command. */
+/** The global options, which every command accepts. */
 export const commonOptions = {
   endpoints: { value: 'URL,...', description: 'addresses of etcd (default http://127.0.0.1:2379)' },
   namespace: { value: 'NAME', description: 'first part of every key (default conclave)' },
@@ -26,8 +26,8 @@ export const commonOptions = {
 export type CommonValues = OptionValues<typeof commonOptions>;
 
 /**
- * Environment variables, each read where its option is not given. Those of files end in FILE: CONCLAVE_KEY is the key of the lock
- * under which a command runs.
+ * The environment variable that serves as the fallback for each option. Variables that hold a file path end
+ * in `_FILE`, because `CONCLAVE_KEY` already passes the key of the lock to a child command.
  */
 export const variables = {
   endpoints: 'CONCLAVE_ENDPOINTS',
@@ -42,7 +42,7 @@ export const variables = {
 
 type Setting = keyof typeof variables;
 
-/** With what the environment says where an option is not given. An empty variable says nothing. */
+/** Fills in omitted options from the environment. An empty variable counts as unset. */
 export function withEnvironment(given: CommonValues): CommonValues {
   const named = Object.entries(variables).map(([name, variable]) => {
     const text = process.env[variable];
@@ -52,14 +52,14 @@ export function withEnvironment(given: CommonValues): CommonValues {
 }
 
 export interface ConnectionSettings extends Pick<ConnectOptions, 'sessionTtlMs'> {
-  /** Exit statuses that differ from the usual ones. */
+  /** Overrides for the default mapping from error codes to exit statuses. */
   readonly failures?: StatusByCode | undefined;
 }
 
 /**
- * Connects for as long as `use` takes, and gives back whatever is held then.
+ * Connects, calls `use`, then closes the connection, which releases anything that is still held.
  *
- * @throws Failure with the exit status of what went wrong
+ * @throws Failure with the exit status that matches the error
  */
 export async function withConclave<T>(
   given: CommonValues,
@@ -97,7 +97,7 @@ async function open(given: CommonValues, options: ConnectOptions): Promise<Concl
   }
 }
 
-/** @param sourceOf for messages: the option or the variable that has named something */
+/** @param sourceOf returns the option or variable that supplied a setting, for error messages */
 async function loginOf(
   values: CommonValues,
   sourceOf: (name: Setting) => string,
@@ -115,20 +115,25 @@ async function loginOf(
   return { ...defined({ username, password }), ...(Object.keys(tls).length > 0 && { tls }) };
 }
 
-/** As `connect` reads them. */
+/** Returns the endpoints in the format that `connect` accepts. */
 export function endpointsOf({ endpoints = '' }: CommonValues): string {
   if (/^[\s"']*memory:/i.test(endpoints))
     throw usageError('memory: lives within one process: a command needs an etcd to meet others');
   return endpoints === '' ? '127.0.0.1:2379' : endpoints;
 }
 
-/** @param file what a file says; its first line is the password */
+/** @param file the contents of the password file, whose first line is the password */
 async function passwordOf(username: string, file: string | undefined): Promise<string> {
   if (file !== undefined) return file.split(/\r?\n/, 1)[0] ?? '';
   return process.env['CONCLAVE_PASSWORD'] ?? (await askPassword(`Password of etcd user ${username}: `));
 }
 
-/** @param source for messages: the option or the variable that names it @throws Failure */
+/**
+ * Reads the text file that an option points to.
+ *
+ * @param source the option or variable that supplied the path, for error messages
+ * @throws Failure if the file cannot be read or decoded
+ */
 export function readOptionFile(path: string, source: string): string {
   let bytes: Buffer;
   try {

@@ -2,16 +2,18 @@ import { type Syntax, usageOf } from './arguments.js';
 import { commonOptions, variables } from './connection.js';
 import type { Option, Options } from './option.js';
 
-/** What --help says of a command, besides how it is called. */
+/** The syntax of a command, plus the text that `--help` shows for it. */
 export interface Description extends Syntax {
-  /** A sentence for the overview; then paragraphs. One that is indented is printed as it is. */
+  /**
+   * A one-sentence summary for the command list, followed by paragraphs. Indented paragraphs are not wrapped.
+   */
   readonly description: string;
   readonly examples: readonly string[];
-  /** Exit statuses that not every command has. */
+  /** The exit statuses that are specific to this command. */
   readonly statuses?: Readonly<Record<string, string>>;
 }
 
-/** Fits a terminal of the usual size. */
+/** The width of a standard terminal. */
 const lineWidth = 80;
 
 const commonStatuses = {
@@ -36,7 +38,7 @@ export function helpOf(command: Description): string {
   ].join('\n\n');
 }
 
-/** @param group the word that all their names begin with, if there is one */
+/** @param group the first word that the command names share, if any */
 export function overviewOf(commands: readonly Description[], group?: string): string {
   const rows = commands.map(({ name, operands, description }) => {
     const [summary = ''] = description.split('\n\n');
@@ -58,7 +60,7 @@ function describe(options: Options): readonly (readonly [string, string])[] {
   ]);
 }
 
-/** Says which environment variable is read in the place of an option. */
+/** Appends the fallback environment variable to the description of each option that has one. */
 function withVariables(options: Options): Options {
   const variableOf: Readonly<Record<string, string>> = variables;
   const described = Object.entries(options).map(([name, option]) => {
@@ -72,13 +74,13 @@ function defaultOf({ default: value }: Option): string {
   return value === undefined ? '' : ` (default ${value})`;
 }
 
-/** Two columns. */
+/** Formats rows as two aligned columns. */
 function table(rows: readonly (readonly [string, string])[]): string {
   const width = Math.max(...rows.map(([label]) => label.length)) + 4;
   return rows.map(([label, text]) => `  ${label}`.padEnd(width) + wrap(text, width)).join('\n');
 }
 
-/** @param indent of every line but the first */
+/** @param indent the indentation of every line after the first */
 function wrap(text: string, indent = 0): string {
   let column = indent;
   return text

@@ -5,14 +5,14 @@ const unit = /ms|s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?
 const part = new RegExp(String.raw`(\d+(?:\.\d+)?)\s*(${unit.source})\s*`, 'gi');
 const duration = new RegExp(`^(?:${part.source})+$`, 'i');
 
-/** What a Node timer can wait. */
+/** The longest delay that a Node timer supports. */
 const longestMs = 2 ** 31 - 1;
 
 /**
- * `500ms`, `15s`, `1m30s`, `1.5 min`, `2h`, `1d`, or `0`. A number without a unit is refused: the library counts
- * milliseconds, most programs seconds, and a lock is a bad place to find out which.
+ * Parses a duration such as `500ms`, `15s`, `1m30s`, `1.5 min`, `2h`, `1d` or `0`. Any other number without a
+ * unit is rejected as ambiguous: the library uses milliseconds, while most command-line tools use seconds.
  *
- * @returns milliseconds
+ * @returns the duration in milliseconds
  */
 export function parseDuration(text: string, option: string): number {
   if (text === '0') return 0;
@@ -23,33 +23,36 @@ export function parseDuration(text: string, option: string): number {
     const unitName = name.toLowerCase() === 'ms' ? 'ms' : name.charAt(0).toLowerCase();
     return ms + Number(digits) * (unitMs[unitName] ?? NaN);
   }, 0);
-  const ms = Number(sum.toFixed(3)); // 0.07 * 1000 is a little more than 70
+  const ms = Number(sum.toFixed(3)); // 0.07 * 1000 is slightly more than 70
   if (Number.isSafeInteger(ms)) return ms;
   throw unexpected(option, 'whole milliseconds', text);
 }
 
-/** How long to wait for something. */
+/** Parses a duration that must fit in a Node timer. */
 export function parseTimeout(text: string, option: string): number {
   const ms = parseDuration(text, option);
   if (ms <= longestMs) return ms;
   throw unexpected(option, '24 days at most', text);
 }
 
-/** @returns whole seconds, as leases are counted */
+/** Parses a duration as whole seconds, the unit of a lease TTL. */
 export function parseSeconds(text: string, option: string): number {
   const seconds = parseDuration(text, option) / 1_000;
   if (Number.isInteger(seconds) && seconds > 0) return seconds;
   throw unexpected(option, 'whole seconds, 1s or more', text);
 }
 
-/** A whole number, 1 or more. */
+/** Parses a positive integer. */
 export function parseCount(text: string, option: string): number {
   const count = /^\d+$/.test(text) ? Number(text) : NaN;
   if (Number.isSafeInteger(count) && count > 0) return count;
   throw unexpected(option, 'a whole number, 1 or more', text);
 }
 
-/** A revision or a lease. With `0x` before it hexadecimal, as etcdctl shows leases. */
+/**
+ * Parses a revision or a lease ID. A `0x` prefix selects hexadecimal, the base in which etcdctl prints
+ * leases.
+ */
 export function parseInt64(text: string, option: string): bigint {
   if (/^(\d+|0x[0-9a-f]+)$/i.test(text)) return BigInt(text);
   throw unexpected(option, 'a whole number, 0 or more', text);
@@ -57,7 +60,7 @@ export function parseInt64(text: string, option: string): bigint {
 
 const choice = new Intl.ListFormat('en', { type: 'disjunction' });
 
-/** @returns what reads one of these words, in upper or lower case */
+/** Returns a parser that accepts one of `words`, ignoring case. */
 export function oneOf<Word extends string>(words: readonly Word[]): (text: string, option: string) => Word {
   return (text, option) => {
     const word = words.find((each) => each.toLowerCase() === text.toLowerCase());

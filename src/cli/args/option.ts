@@ -1,26 +1,32 @@
-/** An option of a command, as it is parsed and as --help shows it. */
+/** The definition of a command option, used both for parsing and for `--help`. */
 export interface Option {
-  /** What stands for its value in texts, as in `--ttl DURATION`. @default none: it is a flag */
+  /** The placeholder for the value, such as `DURATION` in `--ttl DURATION`. @default none (a boolean flag) */
   readonly value?: string;
   readonly description: string;
-  /** @param option for messages: `--ttl` @throws Failure @default the text as it stands */
+  /**
+   * Converts the text of the value.
+   *
+   * @param option the option as typed, such as `--ttl`, for error messages
+   * @throws Failure if the value is invalid
+   * @default the text is used unchanged
+   */
   readonly parse?: (text: string, option: string) => unknown;
-  /** As it would be typed. */
+  /** The default value, written as a user would type it. */
   readonly default?: string;
   readonly isRequired?: true;
-  /** Names of options that it cannot be used with. */
+  /** The names of the options that conflict with this one. */
   readonly excludes?: readonly string[];
 }
 
 export type Options = Readonly<Record<string, Option>>;
 
-/** An option with a value, for commands that share it. */
+/** An option that has a value. This type declares options that several commands share. */
 export interface ValueOption<T> extends Option {
   readonly value: string;
   readonly parse: (text: string, option: string) => T;
 }
 
-/** What a command gets: of a flag whether it was given, else the value, or undefined without one. */
+/** The parsed options: a boolean for each flag, and otherwise the value, or `undefined` if it was omitted. */
 export type OptionValues<O extends Options> = { readonly [Name in keyof O]: OptionValue<O[Name]> };
 
 type OptionValue<O extends Option> = O extends { readonly value: string }
@@ -31,7 +37,7 @@ type Parsed<O extends Option> = O extends { readonly parse: (text: string, optio
   ? T
   : string;
 
-/** Without what is undefined: options of the library are there or not. */
+/** Removes the properties that are `undefined`, because library options must be either set or absent. */
 export function defined<T extends object>(
   values: T,
 ): { readonly [Name in keyof T]?: Exclude<T[Name], undefined> } {
@@ -40,13 +46,13 @@ export function defined<T extends object>(
   };
 }
 
-/** An option `path` of a command whose NAME is that of a lock, or of another thing with a line. */
+/** The `--path` option of commands whose NAME is a lock or another resource with a wait queue. */
 export const pathOfLine = {
   value: 'PREFIX',
   description: 'instead of NAME: a raw etcd prefix, such as programs in Go use',
 } as const;
 
-/** An option `only` of a command that looks at all namespaces. */
+/** The `--only` option of commands that read all namespaces. */
 export const onlyNamespaces: ValueOption<readonly string[]> = {
   value: 'NAME,...',
   description: 'show these namespaces, and read no others',

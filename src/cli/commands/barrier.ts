@@ -21,7 +21,7 @@ const pathOfGate = {
   description: 'instead of NAME: a raw etcd key, as for recipes.Barrier in Go',
 } as const;
 
-/** Others have named another number. */
+/** A conflict means that other clients specified a different count. */
 const failures = { CONFLICT: exitStatus.usage };
 
 const meet = command({
@@ -135,7 +135,7 @@ interface Observable {
   observe(options: { readonly signal: AbortSignal }): AsyncIterable<{ readonly arrived: number }>;
 }
 
-/** On a terminal, shows how many have come while `work` waits for the rest. */
+/** Shows the number of arrivals on a terminal while `work` waits for the remaining participants. */
 async function withProgress<T>(
   name: string,
   total: number,
@@ -148,7 +148,7 @@ async function withProgress<T>(
   const showing = (async () => {
     for await (const { arrived } of barrier.observe({ signal: over.signal }))
       status.show(`${escapeControls(name)} ${progressBar(arrived, total, 'have come')}`);
-  })().catch(() => {}); // only to be seen
+  })().catch(() => {}); // the progress bar is only cosmetic
   try {
     return await work();
   } finally {

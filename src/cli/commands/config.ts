@@ -88,7 +88,7 @@ It goes on until SIGINT or SIGTERM. If something is stored that is not JSON, std
       const reporting = (async () => {
         for await (const problem of value.errors({ signal })) warn(problem);
       })();
-      reporting.catch(() => {}); // what ends it ends the other, too
+      reporting.catch(() => {}); // any error here also stops the loop below
       for await (const each of value.changes({ signal })) {
         const json = await jsonOf(conclave, value, each);
         printValue(isJson ? `{"value":${json}}` : json);
@@ -103,7 +103,10 @@ function condition(revision: bigint | undefined): { readonly ifRevision: bigint 
   return revision === undefined ? { force: true } : { ifRevision: revision };
 }
 
-/** The value as JSON. JavaScript makes another number of a large one: then it is the text that is stored, unless it has changed. */
+/**
+ * Returns the value as JSON. JavaScript rounds large numbers, so a value that may contain one is printed from
+ * the stored text, unless that text has changed in the meantime.
+ */
 async function jsonOf(
   { store }: Conclave,
   { key, revision }: LiveValue<unknown>,
@@ -115,7 +118,7 @@ async function jsonOf(
   return stored?.modRevision === revision ? compactJson(toText(stored.value)) : json;
 }
 
-/** JSON, in which nothing speaks to the terminal. */
+/** Prints JSON with its control characters escaped, so that it cannot affect the terminal. */
 function printValue(json: string): void {
   const text = json.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) =>
     Array.from({ length: character.length }, (_, i) => {

@@ -26,7 +26,7 @@ If it has another port, name its address to conclave in CONCLAVE_ENDPOINTS.`,
   statuses: { 65: 'the data file holds something else', 69: 'the port or the data file is in use' },
 } as const satisfies Description & Syntax;
 
-/** Unlike the others it connects to nothing. */
+/** The `dev` command. Unlike the other commands, it does not connect to etcd. */
 export const dev: Command = {
   ...description,
   prepare: async (args) => Promise.resolve(read(args)),
@@ -39,7 +39,8 @@ export const dev: Command = {
     const { address } = server;
     const kept = options.data === undefined ? 'nothing is kept' : `kept in ${options.data}`;
     const signals = new Signals();
-    // Print only once the handlers are installed: a process that has read the address may send a signal.
+    // Print only after the handlers are installed, because a process that reads the address may send a
+    // signal.
     await signals.untilStopped((signal) => {
       if (isJson) printJson({ address });
       else

@@ -25,7 +25,8 @@ have waited first. On a terminal HELD FOR says how long it is held.`,
   operands: ['NAME'],
   options: { kind: kindOption('every kind that is in use, with --path a mutex'), path: pathOfLine },
   async run(conclave, { operands: [place], options: { kind } }, { isJson, tellWhere }) {
-    // A path does not tell what it is used as: the tickets of most kinds stand at the same place below it.
+    // A path does not reveal the kind of resource, because most kinds store their tickets at the same keys
+    // under it.
     const only = kind ?? (typeof place === 'string' ? undefined : 'mutex');
     const shown = only ? [await inspectKind(conclave, only, place)] : await kindsInUse(conclave, place);
     if (isJson) {

@@ -2,18 +2,18 @@ import type { Candidate, Conclave, LineKind, Place, TicketInfo } from '../../ind
 import type { ValueOption } from '../args/option.js';
 import { oneOf } from '../args/option-values.js';
 
-/** Who holds, and who waits. */
+/** The holders and waiters of a resource. */
 export interface Inspection {
-  /** Not of an election. */
+  /** The revision of the read. Absent for elections. */
   readonly revision?: bigint;
-  /** Semaphore: null if none is set yet. */
+  /** The limit of a semaphore, or `null` if none is stored yet. */
   readonly limit?: number | null;
-  /** Semaphore: permits taken. */
+  /** The number of semaphore permits in use. */
   readonly used?: number;
-  /** Semaphore: more are taken than there are, since it was made smaller. */
+  /** Whether more permits are in use than the limit allows, because the limit was lowered. */
   readonly isOverLimit?: boolean;
   readonly holders: readonly (TicketInfo | Candidate)[];
-  /** In the order in which they will get it. */
+  /** The waiters, in the order in which they will acquire the resource. */
   readonly waiters: readonly (TicketInfo | Candidate)[];
 }
 
@@ -33,15 +33,15 @@ const inspections: Readonly<Record<LineKind, (conclave: Conclave, place: Place) 
   },
 };
 
-/** Of what can be held. */
+/** All kinds of resources that can be held. */
 export const allKinds: readonly LineKind[] = Object.keys(inspections) as LineKind[];
 
-/** As the command is called: `rwlock` is `rwLock` in the library. */
+/** Returns the command-line spelling of a kind, such as `rwlock` for the library's `rwLock`. */
 export function wordFor(kind: LineKind): string {
   return kind.toLowerCase();
 }
 
-/** @param omitted which kinds a command is about without the option */
+/** @param omitted help text that describes the default when the option is omitted */
 export function kindOption(omitted: string): ValueOption<LineKind> {
   return {
     value: 'KIND',
@@ -58,7 +58,9 @@ export async function inspectKind(conclave: Conclave, kind: LineKind, place: Pla
   return { kind, ...(await inspections[kind](conclave, place)) };
 }
 
-/** The same name may stand for a lock and an election, for example. */
+/**
+ * Returns every kind that is in use under this name. For example, a lock and an election can share a name.
+ */
 export async function kindsInUse(conclave: Conclave, place: Place): Promise<readonly KindInUse[]> {
   const all = await Promise.all(allKinds.map((kind) => inspectKind(conclave, kind, place)));
   return all.filter(isInUse);

@@ -25,7 +25,7 @@ ${tokenHelp}`,
   options: { ...holdOptions, path: pathOfLine },
   prepare(args) {
     const [places] = args.operands;
-    // `conclave lock a make`, short of a "--", would hold two locks and never make anything.
+    // Without the "--", `conclave lock a make` would hold two locks and never run make.
     if (places.length > 1 && args.child.length === 0) {
       const [name, ...command] = places.map(nameOf);
       throw usageError(`"--" is missing before the command: conclave lock ${name} -- ${command.join(' ')}`);
@@ -41,7 +41,7 @@ ${tokenHelp}`,
         name: places.map(nameOf).join(', '),
         noun: 'lock',
         acquire: (wait) => wanted.acquire(wait),
-        // A multi-lock stands in the lines of mutexes.
+        // A multi-lock uses the wait queues of the individual mutexes.
         holders: async () => {
           const states = await Promise.all(places.map((each) => conclave.mutex(each).inspect()));
           return states.flatMap(({ holder }) => holder ?? []);

@@ -6,14 +6,17 @@ import { wordFor } from './kinds.js';
 import { describeHolder, jsonOf, warn } from '../io/printing.js';
 import { Screen } from '../io/screen.js';
 
-/** No more often, and no more than this part of the time is spent on reading, however many locks there are. */
+/**
+ * The delay between polls is at least `minIntervalMs`, and at least `intervalPerRead` times the duration of
+ * the last read. This limits the load however many locks exist.
+ */
 const pauseMs = 1_000;
 const pausePerRead = 9;
 
-/** All that is in use, or why that cannot be said. */
+/** The resources in use, or the error that prevented reading them. */
 type Look = readonly ListEntry[] | Error;
 
-/** Looks again and again until the signal aborts, also while etcd is away. @throws AuthError */
+/** Polls until the signal aborts, and keeps polling while etcd is unavailable. @throws AuthError */
 export async function* looks(
   conclave: Conclave,
   options: ListOptions,
@@ -39,7 +42,7 @@ async function read(conclave: Conclave, options: ListOptions): Promise<readonly 
   return entries;
 }
 
-/** Nobody waits for an etcd that is away once he has pressed Ctrl-C. */
+/** Resolves to `undefined` as soon as the signal aborts, so that Ctrl-C works while etcd is unavailable. */
 async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
   let onAbort = (): void => {};
   const aborted = new Promise<undefined>((resolve) => {
@@ -54,7 +57,7 @@ async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<
   }
 }
 
-/** On a terminal the list, drawn again and again; elsewhere a line for each lock that has changed. */
+/** Redraws the list in place on a terminal. Otherwise prints one line for each lock that changed. */
 export async function watch(
   conclave: Conclave,
   options: ListOptions,
@@ -86,7 +89,7 @@ export async function watch(
   });
 }
 
-/** Each as it has become; without anybody if it is free. */
+/** Returns the new state of each entry that changed. An entry that became free has no holders or waiters. */
 export function changes(before: readonly ListEntry[], now: readonly ListEntry[]): readonly ListEntry[] {
   const placeOf = ({ kind, name }: ListEntry): string => `${kind} ${name}`;
   const old = new Map(before.map((entry) => [placeOf(entry), entry]));
@@ -98,7 +101,7 @@ export function changes(before: readonly ListEntry[], now: readonly ListEntry[])
   return [...[...old.values()].map((entry) => ({ ...entry, holders: [], waiters: [] })), ...changed];
 }
 
-/** Who holds and who waits. That a ticket says since when it is held is no change. */
+/** Serializes the holders and waiters for comparison. Recording `heldSince` does not count as a change. */
 function standing({ holders, waiters }: ListEntry): string {
   return jsonOf([holders.map((ticket) => ({ ...ticket, heldSince: undefined })), waiters]);
 }

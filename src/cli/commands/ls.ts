@@ -45,7 +45,7 @@ function table(entries: readonly ListEntry[]): readonly string[] {
   return tableOf(header, entries.flatMap(rowsOf), [...optionalColumns, ...ageColumns]);
 }
 
-/** One for each holder. If nobody holds, but some wait, that is worth a line, too. */
+/** Returns one row per holder, or a single row if the resource has waiters but no holder. */
 function rowsOf({ kind, name, holders, waiters }: ListEntry): (readonly string[])[] {
   const start = [wordFor(kind), name];
   const waiting = String(waiters.length);

@@ -76,9 +76,12 @@ writes to should check the fencing token.`,
   },
 });
 
-/** @throws Failure if the name stands for several that are in use: taking the wrong one away would do harm */
+/**
+ * @throws Failure if several kinds are in use under the name, because releasing the wrong one would be
+ *   harmful
+ */
 async function onlyKindInUse(conclave: Conclave, place: Place): Promise<LineKind> {
-  // A path does not tell what it is used as.
+  // A path does not reveal the kind of resource.
   if (typeof place !== 'string') return 'mutex';
   const [first, ...others] = await kindsInUse(conclave, place);
   if (!first) return 'mutex';
@@ -87,7 +90,7 @@ async function onlyKindInUse(conclave: Conclave, place: Place): Promise<LineKind
   throw usageError(`${JSON.stringify(place)} is in use as ${words}: say which with --kind`);
 }
 
-/** Waits until it is gone, or the signal aborts. */
+/** Resolves to false when the ticket is deleted, or to true if the signal aborts first. */
 async function isThereStill(
   { store }: Conclave,
   { key, fencingToken }: TicketInfo,
@@ -106,7 +109,10 @@ async function isThereStill(
   }
 }
 
-/** Resolves with the first deletion; with false if the past was compacted away: then it has to be read again. */
+/**
+ * Resolves to true at the first deletion, or to false if the history was compacted and the key must be read
+ * again.
+ */
 async function hasDelete(changes: ReturnType<Conclave['store']['watch']>): Promise<boolean> {
   try {
     for await (const notice of changes) {

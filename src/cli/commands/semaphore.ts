@@ -62,7 +62,10 @@ ${sharedTokenHelp}`,
   },
 });
 
-/** @throws Failure if another limit is stored than the one that was named, or none: trying again would not help */
+/**
+ * @throws Failure with a usage error if the stored limit is missing or conflicts with the request, since a
+ *   retry would not help
+ */
 async function acquire(
   semaphore: Semaphore,
   options: WaitOptions & { readonly permits: number },

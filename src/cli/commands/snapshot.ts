@@ -32,7 +32,7 @@ then there is FILE, a number and .part. It holds all data and the hashes of pass
   },
 });
 
-/** @throws Failure if the file is the reason */
+/** Rethrows the error, as a `Failure` if it concerns the output file. */
 function explain(error: unknown): never {
   const isThere = isConclaveError(error, 'ALREADY_EXISTS');
   if (!isThere && !(error instanceof Error && 'syscall' in error)) throw error;

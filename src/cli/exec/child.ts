@@ -7,36 +7,37 @@ import { warn } from '../io/printing.js';
 import { comesFromTerminal, type Signals, statusOfSignal } from '../signals.js';
 
 export interface ChildOptions {
-  /** A program and its arguments. */
+  /** The executable and its arguments. */
   readonly command: readonly string[];
-  /** Those that are sent to us, for the command to have. @default it gets none */
+  /** The signals of this process, to forward to the command. @default no signals are forwarded */
   readonly signals?: Signals;
-  /** What it reads from stdin. @default what we read */
+  /** The text to write to the command's stdin. @default stdin is inherited */
   readonly input?: string;
-  /** Variables besides the key and the token. */
+  /** Environment variables to set in addition to the key and the fencing token. */
   readonly env?: Readonly<Record<string, string>>;
-  /** SIGTERM when this aborts. @default never */
+  /** Sends SIGTERM to the command when aborted. @default never */
   readonly stop?: AbortSignal;
-  /** What is held, for messages. */
+  /** The name of the held resource, for messages. */
   readonly noun: string;
-  /** Of the session. */
+  /** The session TTL. */
   readonly ttlMs: number;
 }
 
 /**
- * Runs a command under a hold, with our stdout and stderr, and if not told otherwise with our stdin. When the hold
- * is lost it is stopped before, as far as clocks go, the store can give it to somebody else. When somebody asks for what
- * is held it gets SIGTERM, once, and decides.
+ * Runs a command under a hold. The command inherits stdout and stderr, and stdin unless `input` is set. If
+ * the hold is lost, the command is stopped before etcd can grant the resource to another client, within the
+ * accuracy of the clocks. If a release is requested, the command receives one SIGTERM and decides when to
+ * exit.
  *
- * Where there is no terminal, all of that is also for what the command has started, and is waited for; and if this process is
- * killed, so are they.
+ * Without a terminal, the command's descendants are also signaled and awaited, and they are killed if this
+ * process is killed.
  *
- * Not guaranteed: on a terminal processes that the command starts get no signal from us, and if this process itself is killed
- * (SIGKILL), the command goes on alone. So it does anywhere while this process is stopped. What it writes has to be fenced with the
- * token.
+ * Not guaranteed: on a terminal, descendants receive no signals from this process, and the command keeps
+ * running if this process is killed with SIGKILL. With or without a terminal, the command keeps running while
+ * this process is stopped. Its writes must therefore be fenced with the token.
  *
- * @returns its exit status
- * @throws Failure if it cannot be started
+ * @returns the exit status of the command
+ * @throws Failure if the command cannot be started
  */
 export async function runChild(
   hold: Hold,
@@ -54,14 +55,14 @@ export async function runChild(
     },
   });
   const { child } = processes;
-  child.stdin?.on('error', () => {}); // it need not read what it is given
+  child.stdin?.on('error', () => {}); // the command does not have to read its input
   child.stdin?.end(input);
   signals?.handTo((name) => {
     if (!processes.isOnTerminal || !comesFromTerminal(name)) processes.kill(name);
   });
   let killer: NodeJS.Timeout | undefined;
   const onLost = (): void => {
-    // What the job of a queue is asked for by is told by its signal, too.
+    // For a job, a release request also aborts `signal`. That case is not a loss.
     if (hold.releaseRequested.aborted && hold.signal.reason === hold.releaseRequested.reason) return;
     const patienceMs = isKnownGone(hold.signal.reason) ? 0 : Math.max(ttlMs / 5, 500);
     const how = patienceMs > 0 ? `SIGTERM, and SIGKILL in ${patienceMs} ms` : 'SIGKILL';
@@ -86,22 +87,23 @@ export async function runChild(
   }
 }
 
-/** Asks it to end, and no longer than `patienceMs`. */
+/** Sends SIGTERM, then SIGKILL after `graceMs`. Sends SIGKILL immediately if `graceMs` is 0. */
 function stop(processes: CommandProcesses, patienceMs: number): NodeJS.Timeout | undefined {
   processes.kill(patienceMs > 0 ? 'SIGTERM' : 'SIGKILL');
   return patienceMs > 0 ? setTimeout(() => processes.kill('SIGKILL'), patienceMs) : undefined;
 }
 
 /**
- * Whether somebody else may hold it already. Not so when the deadline has just passed unanswered: it lies one margin
- * before the lease's end. After a stall nobody knows how long ago that was.
+ * Returns whether another client may already hold the resource. This is false if the renewal deadline has
+ * just passed without a response, because that deadline is one safety margin before the lease expires. After
+ * a stall, the time since the deadline is unknown.
  */
 function isKnownGone(reason: unknown): boolean {
   const cause = reason instanceof Error ? reason.cause : undefined;
   return !(cause instanceof SessionLostError && cause.reason === 'expired');
 }
 
-/** Its ticket was deleted, while the session lives. */
+/** Returns whether the ticket was deleted while its session was still alive. */
 function wasTakenAway(reason: unknown): boolean {
   return !(reason instanceof Error && reason.cause instanceof SessionLostError);
 }

@@ -3,22 +3,29 @@ import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { warn } from '../io/printing.js';
 
-/** What ends a program. The others mean something to the program that was started, and may end what it has started. */
+/**
+ * The signals that go to the whole process group. Other signals have a meaning only for the command itself,
+ * and could terminate its descendants.
+ */
 const ending: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGKILL'];
 
-/** How long `conclave release` has to say that it has taken the lock away under which it runs itself. */
+/**
+ * The time that `conclave release` gets to print its result when it force-releases the lock that it runs
+ * under.
+ */
 const lastWordsMs = 100;
-/** How often those are counted that are to end. */
+/** The interval for checking whether the process group has exited. */
 const lookEveryMs = 50;
 
 /**
- * A command, and what it starts: the shell of `sh -c 'a; b'` ends by a signal, and `a` would work on.
+ * A command and its descendants. Signaling only the command is not enough: the shell in `sh -c 'a; b'` would
+ * exit while `a` kept running.
  *
- * They have a process group of their own, unless there is a terminal: such a group could not read from it, and neither Ctrl-C nor
- * Ctrl-Z would reach it. There only the command itself gets signals.
+ * The processes get their own process group, except on a terminal, where such a group could not read input or
+ * receive Ctrl-C and Ctrl-Z. On a terminal, only the command itself is signaled.
  */
 export class CommandProcesses implements Disposable {
-  /** The command itself. */
+  /** The process of the command itself. */
   readonly child: ChildProcess;
   readonly #group: number | undefined;
   readonly #guard: ChildProcess | undefined;
@@ -26,7 +33,7 @@ export class CommandProcesses implements Disposable {
 
   constructor(program: string, args: readonly string[], options: SpawnOptions) {
     const detached = process.platform !== 'win32' && !hasTerminal();
-    // The guard first: starting it takes milliseconds, in which the command would be at work without one.
+    // Start the guard first. That takes a few milliseconds, during which the command would run unguarded.
     this.#guard = detached ? startGuard() : undefined;
     try {
       this.child = spawn(program, args, { ...options, detached });
@@ -39,7 +46,7 @@ export class CommandProcesses implements Disposable {
     this.#guard?.stdin?.write(`${this.#group}\n`);
   }
 
-  /** Whether what is typed on a terminal reaches them. */
+  /** Whether the processes receive the signals that a terminal generates. */
   get isOnTerminal(): boolean {
     return this.#group === undefined;
   }
@@ -50,7 +57,10 @@ export class CommandProcesses implements Disposable {
     send(-this.#group, name);
   }
 
-  /** Somebody has taken the lock away, who may be what the command has started: that is killed a moment later. */
+  /**
+   * Kills the command after a force-release. Descendants are killed slightly later, because one of them may
+   * have issued the force-release.
+   */
   killAfterTakeover(): void {
     this.#sendToCommand('SIGKILL');
     if (this.#group === undefined) return;
@@ -58,7 +68,7 @@ export class CommandProcesses implements Disposable {
     setTimeout(() => this.kill('SIGKILL'), lastWordsMs);
   }
 
-  /** Asks the command alone to end. It decides: what it has started may be what asks. */
+  /** Sends SIGTERM to the command only, because one of its descendants may have requested the release. */
   ask(): void {
     this.#sendToCommand('SIGTERM');
   }
@@ -69,8 +79,9 @@ export class CommandProcesses implements Disposable {
   }
 
   /**
-   * Once the command has ended: waits for the others, if they were told to end. If a signal from elsewhere has ended the command,
-   * they are told so. What a command leaves behind that has ended by itself, such as a server, goes on.
+   * After the command exits, waits for its descendants if they were signaled to terminate. If an external
+   * signal killed the command, sends them SIGTERM first. If the command exited normally, processes that it
+   * left behind, such as a server, keep running.
    */
   async untilAllHaveEnded(): Promise<void> {
     if (this.#group === undefined) return;
@@ -83,7 +94,7 @@ export class CommandProcesses implements Disposable {
   }
 }
 
-/** A program that is in no session of a terminal has none to open. */
+/** Returns whether this process has a controlling terminal. Without one, `/dev/tty` cannot be opened. */
 function hasTerminal(): boolean {
   try {
     closeSync(openSync('/dev/tty', 'r'));
@@ -94,8 +105,9 @@ function hasTerminal(): boolean {
 }
 
 /**
- * Kills the group whose number is written to it, as soon as this process is gone. Whoever kills our group to be rid of all that we
- * have started does not reach that one, and it would work on without what it held.
+ * Starts a shell that reads a process group ID from stdin and kills that group when this process exits. A
+ * supervisor that kills our process group does not reach the command's group, which would otherwise keep
+ * running without its hold.
  */
 function startGuard(): ChildProcess {
   const script = 'read -r group || exit; read -r _; kill -s KILL -- "-$group"';
@@ -103,13 +115,13 @@ function startGuard(): ChildProcess {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,
   });
-  shell.on('error', () => {}); // an image without a shell: then nobody guards
+  shell.on('error', () => {}); // on an image without a shell, run without a guard
   shell.stdin.on('error', () => {});
   shell.unref();
   return shell;
 }
 
-/** @param target a process, or a group with a minus */
+/** @param target a process ID, or a negated process group ID */
 function send(target: number, name: NodeJS.Signals): void {
   try {
     process.kill(target, name);
@@ -119,7 +131,9 @@ function send(target: number, name: NodeJS.Signals): void {
   }
 }
 
-/** Who has ended stays in the group where nobody takes note of it, as in many containers. */
+/**
+ * Returns whether the group has a live process. Zombies are ignored, because many containers never reap them.
+ */
 function isRunning(group: number): boolean {
   try {
     process.kill(-group, 0);
@@ -136,6 +150,6 @@ function runsIn(group: number, pid: string): boolean {
     const [state = '', , processGroup] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     return Number(processGroup) === group && !'ZX'.includes(state);
   } catch {
-    return false; // gone meanwhile
+    return false; // the process exited in the meantime
   }
 }

@@ -7,7 +7,7 @@ import { parseDuration, parseTimeout, unexpected } from '../args/option-values.j
 import { describeHolder } from '../io/printing.js';
 import { onReleaseRequest } from './release-request.js';
 
-/** Of every command that runs another while it holds something. */
+/** The options of every command that runs a child command under a hold. */
 export const holdOptions: {
   readonly ttl: ValueOption<number> & { readonly default: string };
   readonly timeout: ValueOption<number>;
@@ -28,7 +28,7 @@ export const holdOptions: {
   try: { description: 'do not wait: take it if it is free', excludes: ['timeout'] },
 };
 
-/** For every command that runs another while it holds something. */
+/** Help text for every command that runs a child command under a hold. */
 export const childHelp = `Without CMD, conclave prints the key and the fencing token, and holds on until SIGINT or SIGTERM.
 
 CMD finds the key in CONCLAVE_KEY and the fencing token in CONCLAVE_FENCING_TOKEN. It gets the signals that are sent
@@ -36,33 +36,37 @@ to conclave. When somebody asks for what is held (conclave release), it gets SIG
 is held is lost, it gets SIGTERM, and SIGKILL as soon as somebody else may hold it. If it was paused, it may still
 write after that. Without a terminal, what CMD has started is ended together with it.`;
 
-/** Where one at a time can hold. */
+/** Fencing help for resources that have one holder at a time. */
 export const tokenHelp = `Only the place that CMD writes to can refuse late writes: let it keep the highest token it has seen, and refuse
 smaller ones.`;
 
-/** Where several can hold at a time. */
+/** Fencing help for resources that can have several holders. */
 export const sharedTokenHelp = `Several tokens are valid at a time, so they do not tell a late write. In etcd, write under the condition that the
 create revision of CONCLAVE_KEY is CONCLAVE_FENCING_TOKEN.`;
 
-/** What is to be held: all that differs between the commands that hold something. */
+/**
+ * The resource to acquire. This captures everything that differs between the commands that hold something.
+ */
 export interface Resource {
-  /** As the user has named it. */
+  /** The name as the user typed it. */
   readonly name: string;
-  /** What its holder has, for messages. */
+  /** The noun for the held resource, for messages. */
   readonly noun: 'lock' | 'permit' | 'leadership';
-  /** With `timeoutMs: 0` it takes what is free, or rejects with `WaitTimeoutError`. */
+  /**
+   * Acquires the resource. With `timeoutMs: 0`, rejects with `WaitTimeoutError` unless the resource is free.
+   */
   readonly acquire: (options: WaitOptions) => Promise<Hold>;
-  /** Those who hold it now. */
+  /** Returns the current holders. */
   readonly holders: () => Promise<readonly TicketInfo[]>;
 }
 
 export interface HoldArguments {
   readonly options: OptionValues<typeof holdOptions>;
-  /** The command to run; empty if it is held until a signal comes. */
+  /** The command to run, or an empty array to hold the resource until a signal arrives. */
   readonly child: readonly string[];
 }
 
-/** What the definitions of commands that hold something have in common, besides `holdOptions`. */
+/** The parts of the definition, besides `holdOptions`, that all commands that hold something share. */
 export const holding: {
   readonly child: 'optional';
   readonly statuses: Readonly<Record<string, string>>;
@@ -79,7 +83,7 @@ export const holding: {
   sessionTtlMs: ({ options }) => options.ttl,
 };
 
-/** @throws Failure unless it is whole seconds, 2 or more */
+/** @throws Failure unless the duration is a whole number of seconds, at least 2 */
 function parseSessionTtl(text: string, option: string): number {
   const ttlMs = parseDuration(text, option);
   if (ttlMs >= 2_000 && ttlMs % 1_000 === 0) return ttlMs;
@@ -87,9 +91,10 @@ function parseSessionTtl(text: string, option: string): number {
 }
 
 /**
- * Holds something while a command runs, or until a signal comes or somebody asks for it, and gives it back.
+ * Acquires a resource, holds it while the child command runs, and releases it. Without a child command, holds
+ * it until a signal or a release request arrives.
  *
- * @returns the command's exit status, or ours
+ * @returns the exit status of the child command, or 0 if there is none
  */
 export async function runHolding(
   resource: Resource,
@@ -110,7 +115,7 @@ export async function runHolding(
     return exitStatus.ok;
   };
   const status = await run().finally(() => signals.exitAtOnce());
-  await hold.release(); // that it was lost matters more than how the command ended
+  await hold.release(); // throws if the hold was lost, which takes precedence over the command's status
   return status;
 }
 
@@ -129,7 +134,7 @@ async function acquire(resource: Resource, wait: WaitOptions): Promise<Hold> {
 
 async function whyTaken({ name, holders }: Resource): Promise<string> {
   const [first, ...others] = await holders();
-  // Gone since, perhaps.
+  // The holder may have released the resource in the meantime.
   const who = first ? ` by ${describeHolder(first.holder)}${first.since ? ` since ${first.since}` : ''}` : '';
   const more = others.length > 0 ? `, and by ${others.length} more` : '';
   return `${JSON.stringify(name)} is taken${who}${more}`;

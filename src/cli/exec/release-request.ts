@@ -3,10 +3,10 @@ import { oneLine } from '../failure.js';
 import { warn } from '../io/printing.js';
 
 /**
- * When somebody asks for what is held, tells on stderr who it is, why, and what happens now. Then does that.
+ * Handles a release request: prints the requester, the reason and the reaction to stderr, then calls `react`.
  *
- * @param reaction what is done, in a word or two
- * @returns what ends it
+ * @param reaction a few words that describe what `react` does
+ * @returns a function that removes the listener
  */
 export function onReleaseRequest(
   { releaseRequested }: Hold,

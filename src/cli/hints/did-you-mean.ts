@@ -1,4 +1,6 @@
-/** @returns the next sentence of a message; nothing if no name is near: two letters wrong, missing or too many */
+/**
+ * Returns a suggestion to append to a message, or an empty string if no name is within two edits of `typed`.
+ */
 export function didYouMean(typed: string, names: readonly string[]): string {
   const near = names
     .map((name) => ({ name, typos: typosBetween(typed, name) }))
@@ -7,7 +9,7 @@ export function didYouMean(typed: string, names: readonly string[]): string {
   return near ? `. Did you mean ${near.name}?` : '';
 }
 
-/** How many letters differ, are missing or too many; two that have changed places count as one. */
+/** Returns the edit distance between two strings. Swapping two adjacent letters counts as one edit. */
 function typosBetween(a: string, b: string): number {
   let beforeLast: readonly number[] = [];
   let last = Array.from({ length: b.length + 1 }, (_, i) => i);

@@ -2,10 +2,13 @@ import type { Conclave } from '../../index.js';
 import type { Things } from '../../overview/discover.js';
 import { exitStatus, Failure } from '../failure.js';
 
-/** More namespaces are counted, not named. */
+/** The maximum number of namespaces to list by name. The rest are only counted. */
 const mostNamed = 3;
 
-/** Folders of a namespace, with a word for one of their things, and one for several. The others are not worth a word. */
+/**
+ * The singular and plural nouns for the key prefixes of a namespace. Other prefixes are not mentioned in
+ * hints.
+ */
 const nouns: Readonly<Record<string, readonly [string, string]>> = {
   lock: ['lock', 'locks'],
   rw: ['read/write lock', 'read/write locks'],
@@ -17,9 +20,10 @@ const nouns: Readonly<Record<string, readonly [string, string]>> = {
 };
 
 /**
- * Where nothing was found, and which namespaces have something: most often a program has given another one to `connect`.
+ * Describes where a command searched and which other namespaces have data. An empty result usually means that
+ * the application passes a different namespace to `connect`.
  *
- * Never rejects: who may not look elsewhere is told no more than where this one has looked.
+ * Never rejects. If the user may not read other namespaces, the hint names only the current one.
  */
 export async function whereabouts({ namespace, store }: Conclave): Promise<string> {
   const here = `in the namespace ${namespace} on ${store.endpoints.join(', ')}`;
@@ -32,7 +36,10 @@ export async function whereabouts({ namespace, store }: Conclave): Promise<strin
   return `${here}; there is something in ${named.join(', ')}${more}: choose by --namespace`;
 }
 
-/** For a command that was told to use one thing. @param nothing says that it is not there */
+/**
+ * Creates the failure for a specific item that does not exist. @param nothing the "not found" part of the
+ * message
+ */
 export async function missing(conclave: Conclave, nothing: string): Promise<Failure> {
   return new Failure(exitStatus.missing, `${nothing} ${await whereabouts(conclave)}`);
 }

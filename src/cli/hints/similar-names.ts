@@ -2,9 +2,10 @@ import type { Conclave } from '../../index.js';
 import { warn } from '../io/printing.js';
 
 /**
- * Names that look the same and are different locks: an `é` is one character, or an `e` and an accent, as macOS writes the names of files.
+ * Finds names that look identical but refer to different locks. For example, `é` can be one character, or an
+ * `e` plus a combining accent, as in macOS file names.
  *
- * @returns what to say about each set of them
+ * @returns one message for each set of such names
  */
 export function lookAlikes(names: Iterable<string>): readonly string[] {
   const sets = new Map<string, Set<string>>();
@@ -17,14 +18,14 @@ export function lookAlikes(names: Iterable<string>): readonly string[] {
     .map((set) => `${[...set].map(spelled).join(' and ')} look alike, and are different names`);
 }
 
-/** On stderr. */
+/** Prints a warning to stderr for each set of names that look identical. */
 export function tellLookAlikes(names: Iterable<string>): void {
   for (const text of lookAlikes(names)) warn(text);
 }
 
 export const lookAlikesAdvice = 'let all programs call normalize() on names that they read';
 
-/** Whether something in use has a name that looks like this one. */
+/** Returns warnings if a resource in use has a different name that looks identical to `name`. */
 export async function lookAlikesOf(conclave: Conclave, name: string): Promise<readonly string[]> {
   if (/^[\x20-\x7e]*$/.test(name)) return [];
   const names = [name];
@@ -33,7 +34,7 @@ export async function lookAlikesOf(conclave: Conclave, name: string): Promise<re
   return lookAlikes(names);
 }
 
-/** As JSON and most languages write it, so that the difference shows. */
+/** Quotes a name with `\u` escapes, as in JSON and most languages, to make the difference visible. */
 function spelled(name: string): string {
   return JSON.stringify(name).replace(
     /[^\x20-\x7e]/g,

@@ -1,18 +1,18 @@
 import { exitStatus, Failure, oneLine } from '../failure.js';
 
-/** Texts, numbers and spaces of what is JSON. */
+/** Matches the strings, numbers and whitespace in valid JSON. */
 const parts = /"(?:[^"\\]+|\\.)*"|-?\d[\d.e+-]*|\s+/gi;
 
 /**
- * Reads JSON that somebody has typed or saved.
+ * Parses JSON from the command line or stdin.
  *
- * @param what for messages: `VALUE` if it was typed, else `stdin` or `line 7`
- * @throws Failure with this status; also for a number that JavaScript would make another one of
+ * @param what the source, for error messages: `VALUE` for an argument, otherwise `stdin` or `line 7`
+ * @throws Failure with `status` if the JSON is invalid, or has a number that JavaScript cannot represent
  */
 export function parseJson(text: string, what: string, status: number = exitStatus.usage): unknown {
   let value: unknown;
   try {
-    value = JSON.parse(text.trim()); // drops a byte order mark, too
+    value = JSON.parse(text.trim()); // also removes a byte order mark
   } catch (error) {
     throw new Failure(status, `${what} is not JSON: ${whyNot(text, what) ?? oneLine(error)}`, {
       cause: error,
@@ -27,21 +27,21 @@ export function parseJson(text: string, what: string, status: number = exitStatu
   );
 }
 
-/** Digits behind the point may be more than are kept. */
+/** Returns whether a number survives parsing. Losing precision after the decimal point is accepted. */
 function isKept(number: string): boolean {
   const value = Number(number);
   const isWhole = /^-?\d+$/.test(number);
   return Number.isSafeInteger(value) || (isWhole ? String(value) === number : Number.isFinite(value));
 }
 
-/** What people get wrong, and the message of Node does not say. */
+/** Explains common mistakes that Node's error message does not. */
 function whyNot(text: string, what: string): string | undefined {
   if (what.startsWith('line ') && /^[\s[{]+$/.test(text))
     return "each line is a value of its own. jq -c '.[]' makes lines of an array";
   return what === 'stdin' || what.startsWith('line ') ? undefined : aboutQuotes(text);
 }
 
-/** Shells take quotes away, or leave them. */
+/** Explains mistakes caused by a shell removing or preserving quotes. */
 function aboutQuotes(text: string): string | undefined {
   if (/^\s*'/.test(text))
     return `it begins with a single quote, which this shell has left there. Write "{\\"to\\":\\"ada\\"}"`;
@@ -51,7 +51,7 @@ function aboutQuotes(text: string): string | undefined {
   return `a text needs double quotes, which a shell leaves only within single ones: '"Hello"'`;
 }
 
-/** The same JSON in one line, its numbers as they stand there. */
+/** Compacts JSON to one line, preserving its numbers exactly as written. */
 export function compactJson(json: string): string {
   return json.replace(parts, (part) => {
     if (part.startsWith('"')) return JSON.stringify(JSON.parse(part));

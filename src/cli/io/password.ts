@@ -2,17 +2,17 @@ import { openSync } from 'node:fs';
 import { ReadStream } from 'node:tty';
 import { exitStatus, Failure } from '../failure.js';
 
-/** What a terminal can do that matters here. */
+/** The terminal features that the password prompt needs. */
 export interface Terminal extends NodeJS.ReadableStream {
   setRawMode(isRaw: boolean): unknown;
   destroy(): unknown;
 }
 
 /**
- * Asks without showing what is typed. On the controlling terminal, not on stdin, which belongs to the command that will be
- * run and may be a pipe.
+ * Prompts for a password without echoing it. Reads from the controlling terminal, because stdin belongs to
+ * the child command and may be a pipe.
  *
- * @throws Failure if nobody is there to be asked
+ * @throws Failure if there is no terminal
  */
 export async function askPassword(question: string): Promise<string> {
   const terminal = process.stderr.isTTY ? openTerminal() : undefined;
@@ -33,7 +33,7 @@ function openTerminal(): Terminal | undefined {
   }
 }
 
-/** Reads a line in raw mode, and gives the terminal back in any case. @throws Failure on Ctrl-C or Ctrl-D */
+/** Reads a line in raw mode, and always restores the terminal. @throws Failure on Ctrl-C or Ctrl-D */
 export async function readHidden(
   terminal: Terminal,
   question: string,
@@ -52,7 +52,7 @@ export async function readHidden(
   }
 }
 
-/** In raw mode nobody but us understands backspace. */
+/** A minimal line editor, because the terminal does not handle backspace in raw mode. */
 class TypedLine {
   text = '';
 

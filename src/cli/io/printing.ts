@@ -1,12 +1,12 @@
 import type { Candidate, Holder, Place, TicketInfo } from '../../index.js';
 import { oneLine } from '../failure.js';
 
-/** One line. */
+/** Prints a value as one line of JSON. */
 export function printJson(value: unknown): void {
   process.stdout.write(`${jsonOf(value)}\n`);
 }
 
-/** JSON has no exact place for large whole numbers: they are strings. */
+/** Serializes a value to JSON. Bigints become strings, because JSON numbers cannot carry them exactly. */
 export function jsonOf(value: unknown): string {
   return JSON.stringify(value, (_key, part: unknown) => (typeof part === 'bigint' ? String(part) : part));
 }
@@ -15,7 +15,7 @@ export function printLine(text: string): void {
   process.stdout.write(`${escapeControls(text)}\n`);
 }
 
-/** On stderr, for people. */
+/** Prints a human-readable message to stderr. */
 export function warn(message: unknown): void {
   process.stderr.write(`conclave: ${escapeControls(oneLine(message))}\n`);
 }
@@ -24,7 +24,10 @@ export function printTable(...table: Parameters<typeof tableOf>): void {
   for (const line of tableOf(...table)) process.stdout.write(`${line}\n`);
 }
 
-/** Columns as wide as what stands in them. The `optional` ones are left out if nobody has anything for them. */
+/**
+ * Formats a table whose columns fit their contents. An `optional` column is omitted if all its cells are
+ * empty.
+ */
 export function tableOf(
   header: readonly string[],
   rows: readonly (readonly string[])[],
@@ -42,10 +45,10 @@ export function tableOf(
   });
 }
 
-/** What tickets of some kinds have. */
+/** The columns that apply only to some kinds of tickets. */
 export const optionalColumns: readonly string[] = ['MODE', 'PERMITS', 'VALUE', 'PRIORITY'];
 
-/** Of a ticket: who, SINCE, TOKEN, and the optional columns. */
+/** Returns the cells for a ticket: the holder, SINCE, TOKEN and the optional columns. */
 export function ticketCells(ticket: TicketInfo | Candidate): readonly string[] {
   const { holder, since = '', fencingToken, mode = '', permits = '' } = ticket;
   const { value = '', priority = '' } = 'value' in ticket ? ticket : {};
@@ -68,7 +71,10 @@ const units = [
   ['s', 1],
 ] as const;
 
-/** How long ago that was, by two of the units: `3 m 12 s`. Clocks of other machines may be ahead of ours. */
+/**
+ * Formats an age with up to two units, such as `3 m 12 s`. A time in the future, caused by clock skew, yields
+ * `0 s`.
+ */
 export function ageOf(since: string | undefined, now: number = Date.now()): string {
   if (since === undefined) return '';
   const seconds = Math.max(0, Math.floor((now - Date.parse(since)) / 1_000));
@@ -83,10 +89,13 @@ export function ageOf(since: string | undefined, now: number = Date.now()): stri
   return parts.join(' ');
 }
 
-/** For people only: scripts go by the columns that there are without them. */
+/** The columns that appear only on a terminal, so that the columns that scripts parse stay the same. */
 export const ageColumns: readonly string[] = ['HELD FOR', 'IN LINE FOR'];
 
-/** How long a ticket is held, or if it does not say that, for how long it stands in line. */
+/**
+ * Returns how long the ticket has been held or, if that is not recorded, how long it has been in the wait
+ * queue.
+ */
 export function ageCells({ since, heldSince }: TicketInfo): readonly string[] {
   if (!process.stdout.isTTY) return ['', ''];
   return heldSince === undefined ? ['', ageOf(since)] : [ageOf(heldSince), ''];
@@ -98,12 +107,12 @@ export function describeHolder(holder: Holder | undefined): string {
   return holder.name === process ? process : `${holder.name} (${process})`;
 }
 
-/** As the user has named it. */
+/** Returns the name or path as the user typed it. */
 export function nameOf(place: Place): string {
   return typeof place === 'string' ? place : place.path;
 }
 
-/** Names come from others. Control characters in them would speak to the terminal. */
+/** Escapes control characters. Names come from other clients and must not be able to control the terminal. */
 export function escapeControls(text: string): string {
   return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) => {
     const code = character.codePointAt(0) ?? 0;

@@ -1,11 +1,11 @@
-/** A terminal. */
+/** The terminal features that a `Screen` needs. */
 export interface Display {
   readonly columns: number;
   readonly rows: number;
   write(text: string): unknown;
 }
 
-/** Lines on a terminal that are written again and again, one over the other. What does not fit is left out. */
+/** A block of lines that is redrawn in place on a terminal. Content that does not fit is cut off. */
 export class Screen {
   readonly #display: Display;
   #height = 0;
@@ -15,10 +15,10 @@ export class Screen {
   }
 
   show(lines: readonly string[]): void {
-    // Some terminals do not know their size, and say 0.
+    // Some terminals do not know their size and report 0.
     const { columns, rows } = this.#display;
     const width = columns > 0 ? columns : 80;
-    const room = Math.max(1, (rows > 0 ? rows : 24) - 2); // the cursor stands on a line of its own
+    const room = Math.max(1, (rows > 0 ? rows : 24) - 2); // the cursor needs a line of its own
     const left = lines.length - room;
     const shown = left > 0 ? [...lines.slice(0, room), `... and ${left} more`] : lines;
     const back = this.#height > 0 ? `\x1b[${this.#height}F` : '';
@@ -27,7 +27,7 @@ export class Screen {
     this.#height = shown.length;
   }
 
-  /** Others have written below: what is shown next stands there. */
+  /** Makes the next `show` draw below the current content. Call this after other output has been written. */
   keep(): void {
     this.#height = 0;
   }

@@ -6,10 +6,10 @@ export interface Terminal {
 }
 
 /**
- * A line at the bottom of a terminal that is written again and again. Nothing at all where no terminal is attached: a log
- * has no use for it.
+ * A line at the bottom of a terminal that is redrawn in place. Writes nothing if the stream is not a
+ * terminal, to keep logs clean.
  *
- * What others print meanwhile goes over it, from the first column on.
+ * Other output overwrites the line, starting at the first column.
  */
 export class StatusLine implements Disposable {
   readonly #terminal: Terminal;
@@ -28,7 +28,7 @@ export class StatusLine implements Disposable {
     this.#terminal.write(`\r${line}\x1b[K\r`);
   }
 
-  /** What is printed next stands in its place. */
+  /** Erases the line, so that the next output replaces it. */
   clear(): void {
     if (this.#shown === '') return;
     this.#shown = '';
@@ -42,7 +42,10 @@ export class StatusLine implements Disposable {
 
 const width = 24;
 
-/** `[########                ]  33 %  4 of 12 jobs`; without a total just `4 jobs`. */
+/**
+ * Formats a bar such as `[########                ]  33 %  4 of 12 jobs`, or just `4 jobs` if there is no
+ * total.
+ */
 export function progressBar(done: number, total: number | undefined, noun: string): string {
   if (total === undefined) return `${done} ${noun}`;
   const share = total === 0 ? 1 : Math.min(1, done / total);

@@ -2,27 +2,27 @@ import { isUtf8 } from 'node:buffer';
 import { TextDecoder } from 'node:util';
 import { exitStatus, Failure } from '../failure.js';
 
-/** Reads text as people save it, piece by piece: UTF-8 with or without a byte order mark, and UTF-16 with one. */
+/** Decodes text incrementally. Accepts UTF-8 with or without a byte order mark, and UTF-16 with one. */
 export class TextReader {
   readonly #source: string;
-  /** Two bytes show which encoding it is. */
+  /** The first bytes, buffered until there are two, which is enough to detect the encoding. */
   #begin: Uint8Array = new Uint8Array();
   #decoder: TextDecoder | undefined;
   #line = 1;
 
-  /** @param source for messages: where the text comes from */
+  /** @param source where the text comes from, for error messages */
   constructor(source: string) {
     this.#source = source;
   }
 
-  /** @throws Failure for another encoding: its characters would be stored as others */
+  /** Decodes the next chunk. @throws Failure for any other encoding, which would corrupt the stored text */
   read(bytes: Uint8Array): string {
     if (this.#decoder) return this.#decode(this.#decoder, bytes, { stream: true });
     this.#begin = Buffer.concat([this.#begin, bytes]);
     return this.#begin.length < 2 ? '' : this.#decode(this.#start(), this.#begin, { stream: true });
   }
 
-  /** What is left when nothing more comes. @throws as `read` */
+  /** Returns the remaining text at the end of the input. @throws Failure like `read` */
   end(): string {
     return this.#decoder
       ? this.#decode(this.#decoder, new Uint8Array())
@@ -52,7 +52,7 @@ export class TextReader {
   }
 }
 
-/** All of a text. @throws Failure for another encoding */
+/** Decodes a complete text. @throws Failure if the encoding is not supported */
 export function readText(bytes: Uint8Array, source: string): string {
   const reader = new TextReader(source);
   return reader.read(bytes) + reader.end();

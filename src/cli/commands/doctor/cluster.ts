@@ -2,13 +2,13 @@ import type { ClusterMember } from '../../../index.js';
 import { oneLine } from '../../failure.js';
 import { type Answered, type CheckContext, type Finding, note, ok, problem, warning } from './finding.js';
 
-/** What etcd is limited to unless it was told otherwise (`--quota-backend-bytes`). */
+/** The default storage quota of etcd (`--quota-backend-bytes`). */
 const defaultQuotaBytes = 2 * 2 ** 30;
 
-/** What came of asking at an address. */
+/** The result of a status request to one endpoint. */
 export type EndpointAnswer = Answered | { readonly endpoint: string; readonly error: unknown };
 
-/** Whether somebody is behind every address, and whether they belong together. */
+/** Checks that every endpoint is reachable and that all endpoints belong to the same cluster. */
 export function judgeEndpoints(answers: readonly EndpointAnswer[]): readonly Finding[] {
   const silent = answers.flatMap((each) => ('error' in each ? [each] : []));
   const answered = answers.flatMap((each) => ('status' in each ? [each] : []));
@@ -46,7 +46,7 @@ function describe(answered: readonly Answered[]): string {
   return answered.length === 1 ? 'it answers' : `all ${answered.length} answer, and belong to one cluster`;
 }
 
-/** Whether there is a leader, and whether the cluster outlives the loss of a member. */
+/** Checks that the cluster has a leader and can tolerate the loss of a member. */
 export function judgeMembers(
   members: readonly ClusterMember[],
   answered: readonly Answered[],
@@ -82,7 +82,7 @@ export function judgeMembers(
   return [ok('members', `${voters.length} with a vote${also}: they survive the loss of ${tolerated}`)];
 }
 
-/** Alarms, and how near the next one is. */
+/** Checks for active alarms and for a database that is close to the quota. */
 export function judgeSpace(answered: readonly Answered[]): readonly Finding[] {
   const errors = [...new Set(answered.flatMap(({ status }) => status.errors))];
   const raised = errors.map((error) =>

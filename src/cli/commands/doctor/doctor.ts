@@ -8,10 +8,10 @@ import { aboutClocks, checkDelays, checkHistory, checkPermissions, checkTtl } fr
 import { checkNames } from './names.js';
 import { judgeVersions } from './versions.js';
 
-/** The only member of `conclave dev` has this name. */
+/** The name of the only member that `conclave dev` reports. */
 const devMember = 'conclave-dev';
 
-/** How long a member has to say how it is. */
+/** The timeout of a status request. */
 const statusMs = 3_000;
 
 type Check = (context: CheckContext) => readonly Finding[] | Promise<readonly Finding[]>;
@@ -28,7 +28,7 @@ const checks: Readonly<Record<string, Check>> = {
   clocks: () => [aboutClocks()],
 };
 
-/** What matters of an etcd that is to last. */
+/** The checks that apply only to a real etcd cluster, and are skipped for `conclave dev`. */
 const checksOfEtcd: readonly string[] = ['versions', 'members', 'space', 'history'];
 
 export const doctor: Command = command({
@@ -82,7 +82,7 @@ async function isDevServer({ store }: Conclave): Promise<boolean> {
     const { members } = await store.cluster.list({ timeoutMs: statusMs });
     return members.some(({ name }) => name === devMember);
   } catch (error) {
-    if (isConclaveError(error)) return false; // another check will say what is wrong
+    if (isConclaveError(error)) return false; // another check will report the error
     throw error;
   }
 }
@@ -94,13 +94,13 @@ function aboutDevServer(): Finding {
   };
 }
 
-/** Nobody has answered: the first reason will do. */
+/** Returns the error to report when no endpoint responded: the error of the first endpoint. */
 function reasonOf(answers: readonly EndpointAnswer[]): unknown {
   const [first] = answers;
   return first && 'error' in first ? first.error : new UnavailableError('no endpoint was named');
 }
 
-/** One check that cannot be carried out does not keep the others from it. */
+/** Runs a check and turns a library error into a finding, so that the remaining checks still run. */
 async function examine(name: string, check: Check, context: CheckContext): Promise<readonly Finding[]> {
   try {
     return await check(context);

@@ -1,36 +1,38 @@
 import type { Conclave, MemberStatus } from '../../../index.js';
 
 /**
- * - `ok`: as it should be
- * - `note`: could not be looked at, or is worth knowing
- * - `warning`: goes well until something else goes wrong
- * - `problem`: does not work, or will stop working
+ * The severity of a finding.
+ *
+ * - `ok`: the check passed
+ * - `note`: the check was skipped, or the finding is informational
+ * - `warning`: the setup works, but may not survive a failure
+ * - `problem`: the setup does not work, or will stop working
  */
 export type Verdict = 'ok' | 'note' | 'warning' | 'problem';
 
-/** What a check has to say, in a line. */
+/** One result of a check, printed as one line. */
 export interface Finding {
   readonly check: string;
   readonly verdict: Verdict;
-  /** What was found, and what it means. */
+  /** What the check found, and its consequences. */
   readonly text: string;
-  /** What to do. */
+  /** The recommended action. */
   readonly advice?: string;
 }
 
-/** A member that has answered, at the address that was named. */
+/** A member that responded, and the configured endpoint at which it was reached. */
 export interface Answered {
   readonly endpoint: string;
   readonly status: MemberStatus;
 }
 
-/** What is checked. */
+/** The inputs that all checks share. */
 export interface CheckContext {
   readonly conclave: Conclave;
   readonly answered: readonly Answered[];
-  /** Whether somebody comes with a name and a password. */
+  /** Whether the client authenticates with a user name and password. */
   readonly hasLogin: boolean;
-  /** TTL of the sessions that programs are to open here. */
+  /** The session TTL that applications will use with this cluster. */
   readonly sessionTtlMs: number;
 }
 

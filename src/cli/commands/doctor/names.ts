@@ -1,7 +1,9 @@
 import { lookAlikes, lookAlikesAdvice } from '../../hints/similar-names.js';
 import { type CheckContext, type Finding, ok, warning } from './finding.js';
 
-/** Whether two programs that mean the same lock have two, because they spell its name in two ways. */
+/**
+ * Checks for lock names that look identical but differ in Unicode normalization, and so are separate locks.
+ */
 export async function checkNames({ conclave }: CheckContext): Promise<readonly Finding[]> {
   const names: string[] = [];
   for await (const { name } of conclave.list()) names.push(name);

@@ -8,21 +8,21 @@ import {
 import { type CheckContext, type Finding, note, ok, problem, warning } from './finding.js';
 
 const rounds = 20;
-/** More revisions than that, and nobody compacts. */
+/** A history with more revisions than this suggests that compaction is not configured. */
 const longHistory = 1_000_000n;
-/** A member that is told to grant less raises it to its minimum: at least one and a half election timeouts. */
+/** etcd raises a TTL this short to its minimum, which is at least 1.5 election timeouts. */
 const tinyTtlSeconds = 1;
 const probeTtlSeconds = 30;
-/** What a watch may take to tell what it is opened for. */
+/** How long to wait for the expected notification from a watch. */
 const watchMs = 5_000;
 
-/** Milliseconds each. */
+/** Latency samples, in milliseconds. */
 export interface Delays {
   readonly reads: readonly number[];
   readonly writes: readonly number[];
 }
 
-/** What this user may do to the keys of the namespace, tried on a key that goes away with its lease. */
+/** Checks the user's permissions in the namespace, using a probe key that is attached to a lease. */
 export async function checkPermissions(context: CheckContext): Promise<readonly Finding[]> {
   const { conclave, hasLogin } = context;
   const { store, namespace } = conclave;
@@ -61,7 +61,7 @@ export async function checkPermissions(context: CheckContext): Promise<readonly 
   return [ok('permissions', `put, get, watch and delete below ${namespace}/ work${also}`)];
 }
 
-/** How long reads and writes take from here, against the time in which a session has to be renewed. */
+/** Measures read and write latency, and compares it with the time available for a lease renewal. */
 export async function checkDelays(context: CheckContext): Promise<readonly Finding[]> {
   const { store } = context.conclave;
   const key = probeKey(context.conclave);
@@ -74,7 +74,7 @@ export async function checkDelays(context: CheckContext): Promise<readonly Findi
       reads.push(await timed(() => store.get(key)));
     }
   } finally {
-    await store.lease.revoke(id).catch(() => {}); // or it runs out
+    await store.lease.revoke(id).catch(() => {}); // the lease expires anyway
   }
   return judgeDelays({ reads, writes }, context.sessionTtlMs);
 }
@@ -102,7 +102,10 @@ export function judgeDelays({ reads, writes }: Delays, sessionTtlMs: number): re
   return [ok('delays', text)];
 }
 
-/** Whether sessions outlive an election of the servers. Their timeout shows in the shortest lease they grant. */
+/**
+ * Checks that sessions survive an etcd leader election. The election timeout is inferred from the minimum
+ * lease TTL.
+ */
 export async function checkTtl({ conclave, sessionTtlMs }: CheckContext): Promise<readonly Finding[]> {
   const { store } = conclave;
   const delayMs = await timed(() => store.get(probeKey(conclave)));
@@ -111,7 +114,7 @@ export async function checkTtl({ conclave, sessionTtlMs }: CheckContext): Promis
   return judgeTtl(sessionTtlMs, ttlSeconds, delayMs);
 }
 
-/** @param shortestTtlSeconds that the server grants: one and a half election timeouts, rounded up */
+/** @param shortestTtlSeconds the minimum TTL that etcd grants: 1.5 election timeouts, rounded up */
 export function judgeTtl(
   sessionTtlMs: number,
   shortestTtlSeconds: number,
@@ -139,7 +142,10 @@ export function judgeTtl(
   return [ok('ttl', `${text}: they outlive a change of the leader`)];
 }
 
-/** How much history is kept. Whether etcd compacts by itself cannot be asked; what it has compacted shows in a watch. */
+/**
+ * Checks how much history etcd retains. The auto-compaction setting cannot be queried, but a watch reveals
+ * the compact revision.
+ */
 export async function checkHistory({ conclave }: CheckContext): Promise<readonly Finding[]> {
   const { store } = conclave;
   const key = probeKey(conclave);
@@ -147,7 +153,10 @@ export async function checkHistory({ conclave }: CheckContext): Promise<readonly
   return judgeHistory(header.revision, await compactRevisionOf(conclave, key));
 }
 
-/** A read says only that something was compacted; a watch from the beginning says, a moment after it was created, what. */
+/**
+ * Returns the compact revision. A read only reveals that a compaction happened. A watch from revision 1
+ * reports the revision shortly after it is created.
+ */
 async function compactRevisionOf(conclave: Conclave, key: string): Promise<bigint> {
   try {
     await conclave.store.get(key, { revision: 1n });
@@ -164,7 +173,7 @@ async function compactRevisionOf(conclave: Conclave, key: string): Promise<bigin
   return 0n;
 }
 
-/** @param compactRevision the oldest that is kept; 0n if nothing was ever compacted */
+/** @param compactRevision the oldest retained revision, or 0n if the history was never compacted */
 export function judgeHistory(revision: bigint, compactRevision: bigint): readonly Finding[] {
   const kept = revision - compactRevision;
   const advice = 'set --auto-compaction-retention (it is off by default), or compact from time to time';
@@ -175,7 +184,7 @@ export function judgeHistory(revision: bigint, compactRevision: bigint): readonl
   return [ok('history', `${kept} revisions are kept, those before ${compactRevision} were compacted`)];
 }
 
-/** What nobody can measure is said rather than guessed. */
+/** Reports that clocks were not checked, because they cannot be measured through etcd. */
 export function aboutClocks(): Finding {
   return note(
     'clocks',
@@ -187,7 +196,11 @@ function probeKey({ namespace }: Conclave): string {
   return `${namespace}/doctor/probe-${process.pid}`;
 }
 
-/** Resolves once a watch tells that. @throws UnavailableError if it does not: a watch on its own waits as long as it takes */
+/**
+ * Resolves when a watch delivers a notice that satisfies `isEnough`.
+ *
+ * @throws UnavailableError if that takes longer than `watchMs`, because a watch has no timeout of its own
+ */
 async function watchUntil(
   { store }: Conclave,
   key: string,
@@ -219,7 +232,7 @@ async function timed(work: () => Promise<unknown>): Promise<number> {
   return performance.now() - start;
 }
 
-/** `3 ms (at worst 12)` */
+/** Formats the median and the maximum, such as `3 ms (max 12)`. */
 function spread(delays: readonly number[]): string {
   const sorted = [...delays].sort((a, b) => a - b);
   const median = sorted[Math.floor(sorted.length / 2)] ?? 0;

@@ -1,20 +1,20 @@
 import { type Finding, ok, problem, type Answered, warning } from './finding.js';
 
-/** A version as its three numbers. */
+/** A parsed version number. */
 type Version = readonly [major: number, minor: number, patch: number];
 
-/** A bug that concerns whoever coordinates on etcd. */
+/** A known etcd bug that affects coordination. */
 interface Bug {
   readonly what: string;
-  /** The first release of each line without it; a line that is not listed never had it. */
+  /** The first fixed release of each release series. Series that are not listed never had the bug. */
   readonly fixedIn: readonly Version[];
-  /** The first release of a line that has it, where that is not the first of all. */
+  /** The first affected release, if earlier releases did not have the bug. */
   readonly since?: Version;
-  /** A matter of permissions: without users there is nothing to get around. */
+  /** Whether the bug bypasses permissions, and so matters only if authentication is enabled. */
   readonly onlyWithLogin?: boolean;
 }
 
-/** From etcd's changelogs, up to 3.4.45, 3.5.33 and 3.6.14. */
+/** Known bugs, taken from etcd's changelogs up to 3.4.45, 3.5.33 and 3.6.14. */
 const bugs: readonly Bug[] = [
   {
     what: 'a watch can miss events while the history is compacted: waiters learn late that it is their turn (etcd #17610, #18089, #19179)',
@@ -93,7 +93,7 @@ const bugs: readonly Bug[] = [
 
 const oldest: Version = [3, 4, 0];
 
-/** The server of each member, against what is known to be wrong with it. A line for each bug. */
+/** Checks the version of each member against the known bugs. Returns one finding per bug. */
 export function judgeVersions(answered: readonly Answered[], hasLogin: boolean): readonly Finding[] {
   const versions = [...new Set(answered.map(({ status }) => status.version))].sort();
   const differing =

@@ -25,7 +25,11 @@ const operators: readonly CompareResult[] = ['=', '!=', '<', '>'];
 const numberTargets = ['version', 'createRevision', 'modRevision', 'lease'] as const;
 const rangeFields = ['prefix', 'end'];
 
-/** @throws Failure naming the place of what cannot be understood: `then[1]` */
+/**
+ * Parses the JSON argument of `kv txn`.
+ *
+ * @throws Failure with the location of the invalid part, such as `then[1]`
+ */
 export function parseTxn(text: string): ParsedTxn {
   const parts = fieldsOf(parseJson(text, 'the transaction'), 'the transaction');
   checkFields(parts, ['if', 'then', 'else'], 'the transaction');
@@ -51,7 +55,7 @@ function readCondition(json: unknown, where: string): Compare {
   return compare[name](keys, operator, readNumber(operand, `${where}.${target}`));
 }
 
-/** `{ "<": 5 }`, or what it has to equal. */
+/** Reads either a comparison such as `{ "<": 5 }` or a plain value, which means equality. */
 function readOperator(json: unknown, where: string): readonly [CompareResult, unknown] {
   if (typeof json !== 'object' || json === null || 'base64' in json) return ['=', json];
   const [entry, ...others] = Object.entries(json);
@@ -124,7 +128,7 @@ function checkFields(fields: Fields, known: readonly string[], where: string): v
     throw wrong(where, `does not know ${JSON.stringify(unknown)}, only ${known.join(', ')}`);
 }
 
-/** What the library says of an argument does not say where it stands. */
+/** Adds the location in the JSON to the library's argument errors. */
 function explained<T>(where: string, read: (where: string) => T): T {
   try {
     return read(where);

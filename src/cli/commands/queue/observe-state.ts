@@ -1,19 +1,20 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { isConclaveError, type Queue, type QueueState } from '../../../index.js';
 
-/** A queue, and how many of its jobs have ended since somebody began to look. */
+/** The state of a queue, and the number of jobs that have finished since observation started. */
 export interface QueueView {
   readonly state: QueueState;
   readonly ended: number;
 }
 
-/** No more often, however much happens. */
+/** The minimum interval between reads, however many events arrive. */
 const leastMs = 100;
-/** What moves on by itself, like a job whose time has come, is not told by any event. */
+/** The maximum interval between reads. Some changes, such as a delayed job becoming due, emit no event. */
 const mostMs = 2_000;
 
 /**
- * A queue as it is, and again when something has happened. Goes on while the store is away, and ends with the signal.
+ * Yields the state of a queue, initially and after each change. Keeps running while etcd is unavailable, and
+ * stops when the signal aborts.
  *
  * @throws AuthError
  */
@@ -46,7 +47,7 @@ export async function* observeQueue(
   }
 }
 
-/** Never rejects. */
+/** Counts finished jobs and wakes the observer on each event. Never rejects. */
 async function readEvents(
   queue: Queue,
   told: { ended: number; wake: () => void; error: unknown },
@@ -63,7 +64,7 @@ async function readEvents(
   }
 }
 
-/** How many jobs have not ended. */
+/** Returns the number of unfinished jobs. */
 export function remaining({ ready, delayed, grouped, held, running }: QueueState): number {
   return ready + delayed + grouped + held + running.length;
 }

@@ -63,7 +63,7 @@ are, or with --json the id of each. If it fails, stderr says how many are stored
     };
     return {
       name,
-      /** undefined: the lines of stdin. */
+      /** The job value, or `undefined` to read one job from each line of stdin. */
       value: text === '-' ? undefined : read(text, 'VALUE'),
       jobFor: { read, options: defined({ ...others, delayMs: delay }) },
     };
@@ -100,10 +100,13 @@ interface JobReader {
   readonly options: EnqueueOptions;
 }
 
-/** As many as one transaction can carry: then what is told of a failure is exact. */
+/**
+ * The number of jobs that fit in one transaction. Batches of this size keep the count reported after a
+ * failure exact.
+ */
 const perTransaction = 40;
 
-/** As they come: what has been read goes into the queue, also while nothing more comes. */
+/** Enqueues the lines of stdin as they arrive, without waiting for more input. */
 async function pushLines(
   queue: Queue,
   { read, options }: JobReader,
@@ -130,7 +133,7 @@ async function pushLines(
   try {
     let rest = '';
     for await (const text of stdinText()) {
-      const lines = (rest + text).split(/\r\n|\n|\r(?!$)/); // behind a \r there may come a \n
+      const lines = (rest + text).split(/\r\n|\n|\r(?!$)/); // a trailing \r may be followed by \n in the next chunk
       rest = lines.pop() ?? '';
       await push(lines);
       interruption.throwIfAborted();
@@ -138,7 +141,7 @@ async function pushLines(
     await push([rest.replace(/\r$/, '')]);
   } catch (error) {
     status.clear();
-    // Of the last request the outcome may be unknown.
+    // The outcome of the last request may be unknown.
     warn(`${count} ${isConclaveError(error) ? 'surely ' : ''}put before it ended`);
     throw error;
   } finally {

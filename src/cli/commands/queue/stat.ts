@@ -35,7 +35,7 @@ async function watch(name: string, queue: Queue, { isJson, print, signals }: Con
     let last = '';
     for await (const view of observeQueue(queue, signal)) {
       const text = summary(name, view.state);
-      // Other programs' writes are no change.
+      // A revision that advanced because of unrelated writes is not a change.
       const seen = isJson ? JSON.stringify({ ...view.state, revision: 0 }) : text;
       if (seen !== last) {
         status.clear();
@@ -47,13 +47,13 @@ async function watch(name: string, queue: Queue, { isJson, print, signals }: Con
   });
 }
 
-/** Done of all that were there since somebody began to look. */
+/** Returns a progress bar of finished jobs out of all jobs seen since observation started. */
 export function barOf({ state, ended }: QueueView): string {
   const bar = progressBar(ended, ended + remaining(state), 'jobs');
   return `${bar}, ${state.running.length} running${state.dead > 0 ? `, ${state.dead} dead` : ''}`;
 }
 
-/** In one line. */
+/** Returns a one-line summary of a queue. */
 export function summary(name: string, state: QueueState): string {
   const { ready, delayed, grouped, held, running, dead, workers, isPaused } = state;
   const counts = [

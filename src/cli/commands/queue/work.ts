@@ -67,22 +67,22 @@ The third ends conclave at once.`,
 });
 
 interface WorkOptions {
-  /** A program and its arguments. */
+  /** The executable and its arguments. */
   readonly command: readonly string[];
   readonly concurrency: number;
   readonly ttlMs: number;
   readonly isUntilEmpty: boolean;
 }
 
-/** One run of the command `work`. */
+/** One invocation of `conclave queue work`. */
 class Work {
   readonly #queue: Queue;
   readonly #options: WorkOptions;
-  /** Aborts when no more jobs are to be taken. */
+  /** Aborts when the workers should stop claiming jobs. */
   readonly #enough = new AbortController();
-  /** Aborts when the commands are to stop. */
+  /** Aborts when the running commands should be terminated. */
   readonly #stop = new AbortController();
-  /** Told first. */
+  /** The first signal received. */
   #signal: NodeJS.Signals | undefined;
   #failure: Failure | undefined;
 
@@ -94,7 +94,7 @@ class Work {
   async run(signals: Signals): Promise<void> {
     signals.handTo((name) => this.#onSignal(name));
     const workers = Array.from({ length: this.#options.concurrency }, () => this.#workInTurn());
-    // One that fails ends the others, but they are waited for.
+    // If one worker fails, the others stop claiming jobs. All of them are still awaited.
     for (const worker of workers) worker.catch(() => this.#enough.abort());
     if (this.#options.isUntilEmpty) await this.#untilEmpty();
     const ends = await Promise.allSettled(workers);
@@ -141,15 +141,16 @@ class Work {
     }
   }
 
-  /** Never rejects: what becomes of one job is no reason to stop. */
+  /** Runs and settles one job. Never rejects, because the failure of one job must not stop the worker. */
   async #workOn(delivery: Delivery): Promise<void> {
     try {
       await this.#settle(delivery, await this.#runFor(delivery));
     } catch (error) {
-      // What cannot be run for this job only, its id cannot stand in a variable for example, has failed.
+      // An error specific to this job, such as an ID that is invalid in an environment variable, fails the
+      // attempt.
       if (!isConclaveError(error) && !(error instanceof Failure))
         await delivery.retry({ error }).catch(() => {});
-      await delivery[Symbol.asyncDispose](); // unless it is settled already
+      await delivery[Symbol.asyncDispose](); // does nothing if the delivery is already settled
       if (error instanceof Failure) {
         this.#failure = error;
         this.#enough.abort();
@@ -157,7 +158,11 @@ class Work {
     }
   }
 
-  /** @returns the status of the command @throws Failure if there is no such command; HoldLostError */
+  /**
+   * Runs the command for one job and resolves to its exit status.
+   *
+   * @throws Failure if the command cannot be started; HoldLostError
+   */
   #runFor(delivery: Delivery): Promise<number> {
     const { command, ttlMs } = this.#options;
     const { id, value, attempt } = delivery;

@@ -4,19 +4,21 @@ import { numberText, type Table, tablesOf } from './tables.js';
 
 export type Home = Extract<View, { readonly view: 'home' }>;
 
-/** In characters and lines; Infinity where there is no screen. */
+/** The available space in characters and lines, or Infinity if the output is not a terminal. */
 export interface Room {
   readonly width: number;
   readonly height: number;
 }
 
-/** Cells are not cut shorter: `23 h 59 m` fits. */
+/** The minimum width of a truncated cell, which fits `23 h 59 m`. */
 const narrowestCell = 10;
 
 /**
- * The lines of `conclave status`, free of control characters. What there is no room for is counted.
+ * Returns the lines of `conclave status`, with control characters escaped. Items that do not fit are shown as
+ * counts.
  *
- * @param now wall clock. While etcd is away ages stand still: nobody knows whether a lock is still held
+ * @param now the wall-clock time. Ages are frozen while etcd is unavailable, because a lock may have been
+ *   released since.
  */
 export function reportOf(home: Home, now: number, { width, height }: Room): readonly string[] {
   const { summary } = home;
@@ -35,10 +37,13 @@ export function reportOf(home: Home, now: number, { width, height }: Room): read
   return lines;
 }
 
-/** How many problems are shown, how many of them with their advice, and how many rows of each table. */
+/** How much to show: the number of problems, of problems with advice, and of rows per table. */
 type Extent = Readonly<Record<'problems' | 'advised' | 'rows', number>>;
 
-/** From all to the least. Rows give way first, then advice, then the tables, then the least urgent problems. */
+/**
+ * Yields successively smaller layouts. Rows are dropped first, then advice, then the tables, then the least
+ * urgent problems.
+ */
 function* shrinking(problems: number, longest: number): Generator<Extent, void, undefined> {
   for (let rows = longest; rows > 1; rows--) yield { problems, advised: problems, rows };
   for (const rows of [Math.min(1, longest), 0])
@@ -71,7 +76,7 @@ function problemLines(
   return ['', ...problems.slice(0, most).flatMap(linesOf), ...more(problemCount - most)];
 }
 
-/** The longest cells are cut until it fits. */
+/** Formats a table, truncating the longest cells until it fits. */
 function tableLines({ header, rows, count }: Table, most: number, width: number): readonly string[] {
   const shown = rows.slice(0, most).map((row) => row.map(escapeControls));
   const cutTo = (cell: number): readonly string[] =>
@@ -85,7 +90,7 @@ function tableLines({ header, rows, count }: Table, most: number, width: number)
   return ['', ...cutTo(cell).map((line) => cut(line, width)), ...more(count - shown.length)];
 }
 
-/** In place of the tables. */
+/** Returns the totals that replace the tables when no rows are shown. */
 function totals({ summary }: Home, tables: readonly Table[], width: number): readonly string[] {
   if (tables.length === 0)
     return summary.problemCount > 0 ? [] : ['No lock, queue, election, group or gate is in use.'];
@@ -97,7 +102,7 @@ function more(count: number): readonly string[] {
   return count > 0 ? [`... and ${numberText(count)} more`] : [];
 }
 
-/** In the middle: names often differ only in their ends. */
+/** Truncates text in the middle, because names often differ only at the end. */
 function cut(text: string, width: number): string {
   if (text.length <= width) return text;
   const end = Math.floor((width - 1) / 2);

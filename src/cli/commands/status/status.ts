@@ -35,12 +35,12 @@ async function printOnce(overview: Overview, { print }: Context): Promise<number
   return problems.some(({ severity }) => severity === 'critical') ? exitStatus.problemFound : exitStatus.ok;
 }
 
-/** On a terminal one report, drawn again and again; elsewhere another one for each change. */
+/** Redraws the report in place on a terminal. Otherwise prints a new report for each change. */
 async function watch(overview: Overview, { isJson, print, signals }: Context): Promise<number> {
   const screen = process.stdout.isTTY && !isJson ? new Screen(process.stdout) : undefined;
   let home: Home | undefined;
   const draw = (): void => home && screen?.show(reportOf(home, Date.now(), room()));
-  // Ages go on between changes. And while etcd is away nothing else keeps the process alive.
+  // Ages advance between changes. The timer also keeps the process alive while etcd is unavailable.
   const ticker = setInterval(draw, 1_000);
   try {
     await signals.untilStopped(async (signal) => {
@@ -61,7 +61,7 @@ function homeIn(view: View): Home {
   return view;
 }
 
-/** As much as a `Screen` shows. Some terminals do not know their size, and say 0. */
+/** Returns the space that a `Screen` can use. Some terminals do not know their size and report 0. */
 function room(): Room {
   const { isTTY, columns, rows } = process.stdout;
   if (!isTTY) return { width: Infinity, height: Infinity };

@@ -2,20 +2,20 @@ import type { FirstOfAll, LineView, Page, Summary, Thing } from '../../../overvi
 import { wordFor } from '../kinds.js';
 import { ageOf } from '../../io/printing.js';
 
-/** The first rows of a list. A column whose cells are all empty is not worth showing. */
+/** The first rows of a list. Columns whose cells are all empty are hidden. */
 export interface Table {
-  /** What a row is. */
+  /** The singular noun for a row, such as `lock`. */
   readonly noun: string;
   readonly header: readonly string[];
   readonly rows: readonly (readonly string[])[];
-  /** Of the whole list. */
+  /** The total number of rows in the list. */
   readonly count: number;
 }
 
-/** By their titles. */
+/** Cell formatters, keyed by column heading. */
 type Columns<Row> = Readonly<Record<string, (row: Row) => string>>;
 
-/** One for each list that has something. @param now wall clock, from which ages are reckoned */
+/** Returns a table for each non-empty list. @param now the wall-clock time from which ages are computed */
 export function tablesOf(
   { summary, first }: { readonly summary: Summary; readonly first: FirstOfAll },
   now: number,
@@ -78,7 +78,9 @@ function holdersOf({ holders: [first], holderCount }: LineView): string {
   return holderCount > 1 ? `${name} +${numberText(holderCount - 1)}` : name;
 }
 
-/** A ticket says only after some seconds since when it is held. Until then its time in the line is the most that can be. */
+/**
+ * A holder records `heldSince` only after a few seconds. Until then, the age of its ticket is an upper bound.
+ */
 function heldFor({ holders: [first] }: LineView, now: number): string {
   if (first?.heldSince !== undefined) return ageOf(first.heldSince, now);
   return first?.since === undefined ? '' : `≤ ${ageOf(first.since, now)}`;
