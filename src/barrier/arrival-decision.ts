@@ -8,43 +8,46 @@ import { type BarrierState, isSame, type TicketId } from './barrier-state.js';
 import type { Decision, Proposal } from './decision.js';
 import { encodeOutcome, type Party, partyOf } from './outcome-value.js';
 
-/** The outcome of a round that has tripped, for one of its parties. */
+/** The outcome of a tripped round, as seen by one of its parties. */
 export interface TrippedRound {
   readonly kind: 'tripped';
   readonly round: bigint;
-  /** In the order in which they arrived. */
+  /** The parties, in arrival order. */
   readonly parties: readonly Party[];
-  /** The position of this party among them, from 0. */
+  /** The zero-based position of this party in `parties`. */
   readonly index: number;
 }
 
-/** What became of a party after its arrival. */
+/** The result of one party's arrival. */
 export type ArrivalResult =
   | TrippedRound
   | { readonly kind: 'broken'; readonly by: Party }
-  /** The party cannot take part. Its ticket still exists, unless it was withdrawn. */
+  /** The party cannot take part. Its ticket still exists unless it was withdrawn. */
   | { readonly kind: 'refused'; readonly why: string; readonly isWithdrawn?: true }
-  /** Somebody else removed the ticket. */
+  /** Another client deleted the ticket. */
   | { readonly kind: 'gone' };
 
 export interface BarrierRules {
   readonly keys: BarrierKeys;
   readonly parties: number;
-  /** Parties beyond the expected number are refused, and so are all that arrive while a round is inside. */
+  /**
+   * Whether to reject parties beyond the expected number, and parties that arrive while a round is inside.
+   */
   readonly isExclusive: boolean;
 }
 
 /**
- * Decides what becomes of a round, as one of its parties sees it.
+ * Decides the outcome of a round from the point of view of one party.
  *
- * A round trips when a party that has seen all of them at one revision writes that down, before another outcome is written and
- * before a party withdraws. It is broken when a party that has seen another one vanish without withdrawing writes that down.
+ * A round trips when a party that saw all parties at one revision records that outcome, provided that no
+ * other outcome was written and no party withdrew in between. A round breaks when a party records that
+ * another party vanished without withdrawing.
  */
 export class ArrivalDecision implements Decision<ArrivalResult> {
   readonly #rules: BarrierRules;
   readonly #mine: TicketId;
   #last: BarrierState | undefined;
-  /** Tickets of the current round that have vanished without being withdrawn. */
+  /** Tickets of the current round that vanished without being withdrawn. */
   #died: readonly KeyValue[] = [];
 
   constructor(rules: BarrierRules, ticket: TicketId) {
@@ -95,7 +98,7 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
     if (isExclusive && barrier.inside().length > 0) {
       return `the previous round is still inside: ${barrier.inside().length} have not left yet`;
     }
-    // The rest is checked once: no party can get in front of this one later.
+    // The remaining conditions are checked only once, because no party can get ahead of this one later.
     if (!isFirst) return undefined;
     const [oldest] = barrier.undecided();
     const wanted = oldest && contentOf(oldest)?.parties;
@@ -114,7 +117,8 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
     const vanished = now
       .vanishedSince(before)
       .filter((ticket) => isUndecided(ticket) && contentOf(ticket)?.parties === this.#rules.parties);
-    // Several revisions may lie between the two states. If more tickets vanished than were withdrawn, a party has died.
+    // The two states may be several revisions apart. If more tickets vanished than were withdrawn, a party
+    // died.
     if (vanished.length > withdrawalsBetween(before, now)) {
       const withdrawn = now.withdrawal && toText(now.withdrawal.value);
       const died = vanished.filter(({ key }) => ticketNameIn(toText(key)) !== withdrawn);
@@ -123,7 +127,7 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
     this.#died = this.#died.filter(isUndecided);
   }
 
-  /** @param first the ticket of the party that proposes the outcome at once */
+  /** @param first the ticket of the party that proposes the outcome without delay */
   #propose(
     { revision, withdrawal }: BarrierState,
     outcome: Proposal['then'],
@@ -132,9 +136,9 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
     const { keys } = this.#rules;
     return {
       if: [
-        // No outcome was written since.
+        // No outcome was written since this state.
         compare.modRevision(keys.outcomes(), '<', revision + 1n),
-        // No party has withdrawn since. One may have died since, but nobody has seen that.
+        // No party withdrew since this state. A party may have died, but no other party has recorded that.
         compare.modRevision(keys.withdrawal, '=', withdrawal?.modRevision ?? 0n),
       ],
       then: outcome,
@@ -143,7 +147,7 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
   }
 }
 
-/** What was decided about a ticket; undefined until then. */
+/** Returns the result for a ticket, or undefined if no outcome covers it yet. */
 export function arrivalResultIn(barrier: BarrierState, ticket: TicketId): ArrivalResult | undefined {
   const outcome = barrier.outcomeOf(ticket);
   if (outcome === undefined) return undefined;

@@ -24,7 +24,7 @@ import type { Party } from './outcome-value.js';
 import { removeAllIf } from './unneeded-keys.js';
 import { withdraw } from './withdrawal.js';
 
-/** How many parties of a round have arrived, at one revision of the store. */
+/** The number of parties that have arrived for a round, at one etcd revision. */
 export interface BarrierProgress {
   readonly arrived: number;
   readonly parties: number;
@@ -37,13 +37,16 @@ export interface TrippedArrival {
   readonly result: TrippedRound;
 }
 
-/** Takes a party into a barrier, from the call until the round has tripped. A failed attempt leaves nothing behind. */
+/**
+ * Handles a party's arrival at a barrier, from the call until the round trips. A failed attempt leaves no
+ * keys behind.
+ */
 export class Arrival {
   readonly connection: Connection;
   readonly keys: BarrierKeys;
   readonly rules: BarrierRules;
 
-  /** @throws TypeError, RangeError for a bad name or path */
+  /** @throws TypeError, RangeError for an invalid name or path */
   constructor(
     connection: Connection,
     place: Place,
@@ -55,12 +58,13 @@ export class Arrival {
   }
 
   /**
-   * Arrives, and waits for the other parties.
+   * Arrives and waits for the other parties.
    *
-   * A party that gives up first asks the store whether the round has tripped; if it has, this resolves all the same. Only if
-   * the store does not answer within the time of one request, this rejects without knowing.
+   * A party that gives up first checks with etcd whether the round has tripped. If it has, the call still
+   * resolves. The call rejects without knowing the outcome only if etcd does not respond within one request
+   * timeout.
    *
-   * @param use called with the ticket as soon as the round is known to have tripped, in the same turn of the event loop
+   * @param use called with the ticket in the same event loop turn in which the round is seen to have tripped
    */
   async enter<T>(options: WaitOptions, use: (entered: TrippedArrival) => T): Promise<T> {
     const { title, prefix } = this.keys;
@@ -71,7 +75,7 @@ export class Arrival {
         try {
           if (result.kind === 'gone') return await ticket.explainGone(wait.signal);
           session.assertAlive();
-          // `close` has already told all parties that are inside to stop, and would miss this one.
+          // `close` has already signaled the parties inside to stop, and would miss this one.
           this.connection.closing.throwIfAborted();
           if (result.kind === 'tripped') return use({ ticket, result });
           if (result.kind === 'broken') throw this.broken(result.by);
@@ -84,7 +88,7 @@ export class Arrival {
     });
   }
 
-  /** The number of parties that have arrived: the current one, then each new one. */
+  /** Yields the current number of arrived parties, and then every change. */
   async *progress(options: ObserveOptions): AsyncGenerator<BarrierProgress, void, undefined> {
     const { keys, rules } = this;
     const { parties } = rules;
@@ -98,7 +102,11 @@ export class Arrival {
     }
   }
 
-  /** The error for a broken round. @param when for the message */
+  /**
+   * Creates the error for a broken round.
+   *
+   * @param when a phrase to include in the message
+   */
   broken({ ticket, holder }: Party, when = ''): BrokenBarrierError {
     const key = this.keys.arrivals + ticket;
     const message = `${this.keys.title}: the round is broken${when}: ${holder} (${key}) is gone`;
@@ -122,7 +130,7 @@ export class Arrival {
       const ticket = await wait.race(taking);
       const result = await line.untilDecided(ticket, new ArrivalDecision(rules, ticket), wait);
       if (result.kind !== 'refused') return { ticket, result };
-      // An outcome for this party may have been written meanwhile.
+      // An outcome that covers this party may have been written in the meantime.
       const late = await wait.race(withdraw(keys, ticket));
       return { ticket, result: late ?? { ...result, isWithdrawn: true } };
     } catch (error) {
@@ -135,9 +143,10 @@ export class Arrival {
   }
 
   /**
-   * Withdraws the ticket, in the background if the store is slow.
+   * Withdraws the ticket. If etcd is slow, the withdrawal continues in the background.
    *
-   * @returns what was decided before the ticket could be withdrawn; undefined if nothing was, or if it is not known yet
+   * @returns the result that was decided before the ticket could be withdrawn; undefined if there is none or
+   *   it is not known yet
    */
   async #giveUp(
     session: Session,

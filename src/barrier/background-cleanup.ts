@@ -1,14 +1,14 @@
 import type { Session } from '../session/session.js';
 
-/** Collects the work that a call leaves behind. */
+/** Collects cleanup work that continues after a call returns. */
 export interface BackgroundCleanup {
-  /** Rejections are ignored. */
+  /** Adds cleanup work. Rejections are ignored. */
   add(work: Promise<unknown>): void;
 }
 
 /**
- * Settles as `work` does. `close` waits for `work` and for the cleanup that it adds. It does so from the beginning, since
- * `work` may add its cleanup only at its end.
+ * Runs `work` and returns its result. `close` waits for `work` and for any cleanup that it adds. The call is
+ * tracked from the start, because `work` may add its cleanup only when it finishes.
  */
 export async function withBackgroundCleanup<T>(
   session: Session,

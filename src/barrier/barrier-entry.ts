@@ -16,17 +16,21 @@ import { BarrierLine } from './barrier-line.js';
 import { DepartureDecision } from './departure-decision.js';
 import { removeAllIf } from './unneeded-keys.js';
 
-/** A party's stay inside a double barrier, together with all other parties of the round. */
+/** A handle for a party that is inside a double barrier with the other parties of its round. */
 export class BarrierEntry implements AsyncDisposable {
-  /** The key of the ticket. */
+  /** The key of this party's ticket. */
   readonly key: string;
-  /** The number of the round, a revision of the store: the same for all its parties, and larger than in every earlier round. */
+  /**
+   * The round number, which is an etcd revision. It is the same for all parties of the round, and greater
+   * than in every earlier round.
+   */
   readonly round: bigint;
-  /** The position of this party in the order of arrival, from 0. */
+  /** The zero-based position of this party in arrival order. */
   readonly index: number;
   /**
-   * Aborts when this party has lost, or may have lost, its place inside (`SessionLostError`, or `ConflictError` if somebody
-   * removed its ticket), and with `ClosedError` when the program is asked to stop. Does not abort by leaving.
+   * Aborts when this party has lost, or may have lost, its place in the barrier. The reason is
+   * `SessionLostError`, or `ConflictError` if another client deleted the ticket. Also aborts with
+   * `ClosedError` when the Conclave is closing. Leaving does not abort it.
    */
   readonly signal: AbortSignal;
 
@@ -38,7 +42,7 @@ export class BarrierEntry implements AsyncDisposable {
   #leaving: Promise<void> | undefined;
   #body: Promise<unknown> | undefined;
 
-  /** @internal Entries come from the barrier. */
+  /** @internal Entries are created by the barrier. */
   constructor(arrival: Arrival, { ticket, result }: TrippedArrival) {
     this.#arrival = arrival;
     this.#ticket = ticket;
@@ -47,7 +51,7 @@ export class BarrierEntry implements AsyncDisposable {
     this.round = result.round;
     this.index = result.index;
     this.signal = this.#controller.signal;
-    setMaxListeners(0, this.signal); // all work that can be interrupted listens: many are no leak
+    setMaxListeners(0, this.signal); // every cancelable operation adds a listener, so many listeners are not a leak
     this.#dependent = ticket.session.remember({
       key: ticket.key,
       createRevision: ticket.createRevision,
@@ -59,28 +63,34 @@ export class BarrierEntry implements AsyncDisposable {
   }
 
   /**
-   * Leaves, and waits until all others have left. One round trip and a watch; for the last party, two round trips and no watch.
-   * Idempotent: the options of the first call count.
+   * Leaves the barrier and waits until all other parties have left. Costs one round trip and a watch, or two
+   * round trips and no watch for the last party. Idempotent: only the options of the first call apply.
    *
-   * Whether this resolves or rejects, the party has left. If it gives up waiting (timeout, signal, close), the others get
-   * `BrokenBarrierError`, since it has gone without them; unless all had left before that reached the store.
+   * The party has left whether the call resolves or rejects. If it stops waiting (timeout, signal or close),
+   * it has gone on without the other parties, so they get `BrokenBarrierError`, unless all of them left
+   * before etcd learned of it.
    *
-   * @throws BrokenBarrierError if another party died inside, or gave up waiting for the others to leave
-   * @throws SessionLostError if the session was lost before; ConflictError if somebody removed the ticket; WaitTimeoutError; the
-   * signal's reason; ClosedError; AuthError
-   * @throws TypeError, RangeError for bad options, before anything is sent: then the party is still inside
+   * @throws BrokenBarrierError if another party died inside the barrier, or stopped waiting for the others to
+   *   leave
+   * @throws SessionLostError if the session was already lost; ConflictError if another client deleted the
+   *   ticket; WaitTimeoutError; the signal's reason; ClosedError; AuthError
+   * @throws TypeError, RangeError for invalid options, before any request is sent; the party is then still
+   *   inside
    */
   async leave(options: WaitOptions = {}): Promise<void> {
     this.#leaving ??= this.#leave(this.#startWait(options));
     return this.#leaving;
   }
 
-  /** Leaves as `leave` does, but never rejects, so that it cannot hide an error of the block that it ends. */
+  /** Leaves like `leave`, but never rejects, so it cannot mask an error thrown in the `await using` block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.leave().catch(() => {});
   }
 
-  /** @internal Runs `work` inside, then leaves. @param signal ends the wait for the others */
+  /**
+   * @internal Runs `work` inside the barrier, then leaves.
+   * @param signal aborts the wait for the other parties
+   */
   during<T>(work: (entry: BarrierEntry) => T | Promise<T>, signal: AbortSignal | undefined): Promise<T> {
     const body = this.#run(work, signal);
     this.#body = body;
@@ -92,7 +102,7 @@ export class BarrierEntry implements AsyncDisposable {
     try {
       result = await work(this);
     } catch (error) {
-      await this.leave({ signal }).catch(() => {}); // The body's error is the one to report.
+      await this.leave({ signal }).catch(() => {}); // Report the callback's error instead.
       throw error;
     }
     await this.leave({ signal });
@@ -104,7 +114,7 @@ export class BarrierEntry implements AsyncDisposable {
     const { keys, connection } = this.#arrival;
     const { runtime, store, closing } = connection;
     const { signal } = options;
-    // If the signal has aborted, the party still leaves, but does not wait for the others.
+    // If the signal has already aborted, the party still leaves, but does not wait for the others.
     const hasAborted = signal?.aborted === true;
     const patient = hasAborted ? { ...options, signal: undefined } : options;
     const wait = Wait.start(runtime, patient, `${keys.title}: leave`, store.timeoutMs);
@@ -129,7 +139,7 @@ export class BarrierEntry implements AsyncDisposable {
     const { keys } = this.#arrival;
     const { session } = this.#ticket;
     const line = this.#departures();
-    // Goes on when the wait ends: a party that is gone must not stay inside.
+    // Continues after the wait is aborted, because a party that has gone must not remain inside.
     const taking = takeTicketIf(line.request(session, { entered: ticketNameIn(this.key) }, wait), {
       signal: session.signal,
       isPatient: true,
@@ -158,7 +168,7 @@ export class BarrierEntry implements AsyncDisposable {
     return new BarrierLine(connection, keys, {
       ticketPrefix: keys.departures(round),
       opsToLeave: (ticketKey, line, barrier) => {
-        // Once no party of the round is inside, nobody will ask for this outcome any more.
+        // Once no party of the round is inside, this outcome is never read again.
         const isLeft = barrier?.tickets.every(({ createRevision }) => createRevision > round) ?? false;
         const outcome = txn({ if: line.isOnly(ticketKey), then: [remove(keys.departureOutcome(round))] });
         return [...(isLeft ? [outcome] : []), removeAllIf(keys, [isNobodyInside])];
@@ -168,7 +178,7 @@ export class BarrierEntry implements AsyncDisposable {
 
   async #clean(taking: Promise<Ticket | NotTaken>): Promise<void> {
     const taken = await taking.catch(() => undefined);
-    // The party could not leave in order. Its ticket is removed, and to the others it has died.
+    // The party could not leave cleanly. Its ticket is deleted, so the other parties see it as dead.
     if (taken === undefined) return leaveLine(this.#ticket);
     this.#ticket.session.messages.end(this.key);
     if (taken instanceof Ticket) await leaveLine(taken);
@@ -176,7 +186,7 @@ export class BarrierEntry implements AsyncDisposable {
 
   async #stop(reason: Error): Promise<void> {
     this.#controller.abort(reason);
-    // A callback is waited for, and leaves by itself. Without one there is nothing to wait for.
+    // If there is a callback, wait for it. It leaves the barrier when it finishes.
     if (this.#body) await this.#body.catch(() => {});
     await this[Symbol.asyncDispose]();
   }

@@ -9,19 +9,19 @@ const folders: Readonly<Record<BarrierKind, LineFolder>> = {
   'cyclic barrier': 'cyclic-barrier',
 };
 
-/** The keys of a barrier. A round is named by the create revision of its last ticket. */
+/** The key layout of a barrier. A round is identified by the create revision of its last ticket. */
 export class BarrierKeys {
   readonly prefix: string;
-  /** For messages: `double barrier "nightly"`. */
+  /** The name used in messages, such as `double barrier "nightly"`. */
   readonly title: string;
-  /** The prefix of the tickets of parties that have arrived. */
+  /** The key prefix for the tickets of parties that have arrived. */
   readonly arrivals: string;
-  /** Written whenever a party withdraws. It can do so until its round is decided. */
+  /** The key that is written whenever a party withdraws. A party can withdraw until its round is decided. */
   readonly withdrawal: string;
   readonly #outcomes: string;
   readonly #departures: string;
 
-  /** @throws TypeError, RangeError for a bad name or path */
+  /** @throws TypeError, RangeError for an invalid name or path */
   constructor(namespace: string, kind: BarrierKind, place: Place) {
     this.prefix = linePrefix(namespace, folders[kind], place);
     this.title = `${kind} ${placeText(place)}`;
@@ -31,7 +31,10 @@ export class BarrierKeys {
     this.#departures = `${this.prefix}leave/`;
   }
 
-  /** The outcome of a round: it covers all tickets up to this create revision that no earlier outcome covers. */
+  /**
+   * Returns the key of a round's outcome. The outcome covers all tickets up to this create revision that no
+   * earlier outcome covers.
+   */
   outcome(round: bigint): string {
     return this.#outcomes + hex(round);
   }
@@ -40,22 +43,25 @@ export class BarrierKeys {
     return prefix(this.#outcomes);
   }
 
-  /** The outcomes that may cover a ticket of this create revision. */
+  /** Returns the range of outcomes that may cover a ticket with this create revision. */
   outcomesFrom(createRevision: bigint): KeyRange {
     return range(this.outcome(createRevision), prefixEnd(toBytes(this.#outcomes)));
   }
 
-  /** The prefix of the tickets of parties that have left a round and wait for the others to leave. */
+  /**
+   * Returns the key prefix for the tickets of parties that have left a round and are waiting for the others
+   * to leave.
+   */
   departures(round: bigint): string {
     return `${this.#departures}${hex(round)}/in/`;
   }
 
-  /** Whether all parties left the round, or one was missing. */
+  /** Returns the key that records whether all parties left the round or one was missing. */
   departureOutcome(round: bigint): string {
     return `${this.#departures}${hex(round)}/out`;
   }
 
-  /** What a key of this barrier stores; undefined for any other key. */
+  /** Parses a key of this barrier. Returns undefined for any other key. */
   read(key: string): BarrierKey | undefined {
     if (key.startsWith(this.arrivals)) return { kind: 'arrival', ticket: ticketNameIn(key) };
     if (key === this.withdrawal) return { kind: 'withdrawal' };
@@ -74,7 +80,7 @@ export type BarrierKey =
   | { readonly kind: 'withdrawal' }
   | { readonly kind: 'outcome' | 'departure' | 'departure outcome'; readonly round: bigint };
 
-/** Padded to the length of the largest revision, so that keys sort by revision. */
+/** Formats a revision as fixed-width hex, so that keys sort by revision. */
 function hex(revision: bigint): string {
   return revision.toString(16).padStart(16, '0');
 }

@@ -13,19 +13,27 @@ import { type Decision, untilDecided } from './decision.js';
 import { unneededKeys } from './unneeded-keys.js';
 
 export interface BarrierLineSpec {
-  /** The prefix of its tickets. */
+  /** The key prefix of the tickets in this wait queue. */
   readonly ticketPrefix: string;
-  /** Operations that go with the removal of a ticket. @param barrier as it was seen last */
+  /**
+   * Returns the operations to commit together with the deletion of a ticket.
+   *
+   * @param barrier the last observed state
+   */
   readonly opsToLeave: (ticketKey: string, line: Line, barrier: BarrierState | undefined) => readonly Op[];
 }
 
 /**
- * By connection and barrier: the party that reads the barrier as it comes. Those who come while it waits are shown what its view
- * shows. Rejected: each reads for itself. A thousand parties of one process would read a thousand tickets each.
+ * The party that reads the whole barrier on arrival, by connection and barrier. Parties that arrive while it
+ * waits get the state from its view. If each party read for itself, 1,000 parties in one process would read
+ * 1,000 tickets each.
  */
 const readers = new WeakMap<Connection, Map<string, BarrierLine>>();
 
-/** A line of a barrier, used for one ticket. All parties arrive in one line; those of each round leave in another. */
+/**
+ * A barrier's wait queue, as used by one ticket. All parties arrive through one wait queue, and each round
+ * has a separate one for leaving.
+ */
 export class BarrierLine {
   readonly #connection: Connection;
   readonly #keys: BarrierKeys;
@@ -46,17 +54,21 @@ export class BarrierLine {
     });
   }
 
-  /** `end` has to follow. @param fields the content of the ticket */
+  /**
+   * Builds the ticket request. The caller must call `end` afterward.
+   *
+   * @param fields the content of the ticket
+   */
   request(session: Session, fields: TicketFields, { immediate }: Wait): TicketRequest {
     const { title, prefix } = this.#keys;
-    // The rule has no effect: what becomes of a ticket is decided by the outcome that is written.
+    // The rule has no effect here, because the written outcome decides what happens to a ticket.
     const spec = ticketSpec(noOlderTicket, fields);
     if (!immediate && !this.#readers.has(prefix)) this.#readers.set(prefix, this);
     const reads = immediate || this.#isReader ? 'line' : 'place';
     return { lines: [this.#line], title, session, spec, views: this.#connection.views, reads };
   }
 
-  /** See `untilDecided`. */
+  /** Waits for the decision. See `untilDecided` in decision.ts. */
   untilDecided<Result>(ticket: Ticket, decision: Decision<Result>, wait: Wait): Promise<Result> {
     return untilDecided(ticket, decision, wait, {
       stateOf: (state) => (this.#seen = barrierStateOf(this.#keys, state)),
@@ -64,7 +76,7 @@ export class BarrierLine {
     });
   }
 
-  /** It waits no more. Idempotent. */
+  /** Marks this party as having stopped waiting. Idempotent. */
   end(): void {
     if (this.#isReader) this.#readers.delete(this.#keys.prefix);
   }

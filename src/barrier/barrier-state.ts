@@ -5,33 +5,36 @@ import type { KeyValue } from '../store/model/results.js';
 import type { BarrierKey, BarrierKeys } from './barrier-keys.js';
 import { type Outcome, type Party, readOutcome } from './outcome-value.js';
 
-/** The outcome of a round: see `BarrierKeys.outcome`. */
+/** The outcome of a round. See `BarrierKeys.outcome`. */
 export type RoundOutcome = Outcome & { readonly round: bigint; readonly writtenAt: bigint };
 
-/** How far the parties of a round have left it. */
+/** The progress of a round's parties in leaving the barrier. */
 export interface Departure {
-  /** The tickets of parties that have left and wait for the others, oldest first. */
+  /** The tickets of parties that have left and are waiting for the others, oldest first. */
   readonly tickets: readonly KeyValue[];
   readonly outcome: Outcome | undefined;
 }
 
-/** What identifies a ticket. */
+/** The identity of a ticket. */
 export interface TicketId {
   readonly key: string;
   readonly createRevision: bigint;
 }
 
-/** A barrier as it was at one revision. Shared by all parties of a process: what they all ask for is found out once. */
+/**
+ * The state of a barrier at one revision. All parties in a process share it, so derived values are computed
+ * only once.
+ */
 export class BarrierState {
   readonly revision: bigint;
   /** The tickets of all parties that have arrived and not left, oldest first. */
   readonly tickets: readonly KeyValue[];
-  /** Oldest first. */
+  /** The round outcomes, oldest first. */
   readonly outcomes: readonly RoundOutcome[];
-  /** The last withdrawal. Its value is the name of the withdrawn ticket. */
+  /** The latest withdrawal. Its value is the name of the withdrawn ticket. */
   readonly withdrawal: KeyValue | undefined;
   readonly departures: ReadonlyMap<bigint, Departure>;
-  /** Of `tickets`, each at the same place. */
+  /** The ticket names, in the same order as `tickets`. */
   readonly #names: string[] = [];
   readonly #parties = new Map<number, readonly KeyValue[]>();
   readonly #missing = new Map<bigint, Party | undefined>();
@@ -66,18 +69,21 @@ export class BarrierState {
     this.departures = departures;
   }
 
-  /** Tickets with a larger create revision are undecided. */
+  /** The latest decided round. Tickets with a greater create revision are undecided. */
   get decidedUpTo(): bigint {
     return this.outcomes.at(-1)?.round ?? 0n;
   }
 
-  /** The tickets that no outcome covers yet, oldest first. */
+  /** Returns the tickets that no outcome covers yet, oldest first. */
   undecided(): readonly KeyValue[] {
     this.#undecided ??= this.tickets.filter(({ createRevision }) => createRevision > this.decidedUpTo);
     return this.#undecided;
   }
 
-  /** The undecided tickets that ask for this number of parties. There may be more of them than that. */
+  /**
+   * Returns the undecided tickets that specify this number of parties. There may be more than `count` of
+   * them.
+   */
   partiesOf(count: number): readonly KeyValue[] {
     const known = this.#parties.get(count);
     if (known) return known;
@@ -86,7 +92,7 @@ export class BarrierState {
     return parties;
   }
 
-  /** The tickets that were undecided `before` and do not stand any more, oldest first. */
+  /** Returns the tickets that were undecided in `before` and have since been deleted, oldest first. */
   vanishedSince(before: BarrierState): readonly KeyValue[] {
     const known = this.#vanished.get(before);
     if (known) return known;
@@ -97,12 +103,12 @@ export class BarrierState {
     return vanished;
   }
 
-  /** The first outcome that covers the ticket: that one counts. */
+  /** Returns the first outcome that covers the ticket, which is the one that applies. */
   outcomeOf({ createRevision }: TicketId): RoundOutcome | undefined {
     return this.outcomes.find(({ round }) => round >= createRevision);
   }
 
-  /** The tickets of parties whose round has tripped and who have not left. */
+  /** Returns the tickets of parties whose round has tripped and that have not left. */
   inside(): readonly KeyValue[] {
     if (this.#inside) return this.#inside;
     const entered = this.outcomes.flatMap((outcome) => (outcome.kind === 'tripped' ? outcome.parties : []));
@@ -119,7 +125,7 @@ export class BarrierState {
     return this.departures.get(round) ?? { tickets: [], outcome: undefined };
   }
 
-  /** The first of the parties of a round that is neither inside nor leaving. */
+  /** Returns the first party of a round that is neither inside nor leaving. */
   missingIn({
     round,
     parties,
@@ -135,7 +141,12 @@ export class BarrierState {
     return missing;
   }
 
-  /** @param tickets neighbours once, in order. Nobody can have come in between: if the ends are as far apart as then, all stand */
+  /**
+   * Checks whether all of these tickets still exist. No ticket can be inserted between them, so they all
+   * exist if the first and the last are still the same distance apart.
+   *
+   * @param tickets tickets that were adjacent in an earlier state, in order
+   */
   #haveAll(tickets: readonly KeyValue[]): boolean {
     const [oldest, youngest] = [tickets[0], tickets.at(-1)];
     if (!oldest || !youngest) return true;
@@ -148,10 +159,10 @@ export class BarrierState {
   }
 }
 
-/** Shared by all parties that are shown the same state of a line. */
+/** Caches the barrier state for all parties that receive the same wait queue state. */
 const states = new WeakMap<LineState, BarrierState>();
 
-/** @param line the state of any line of the barrier */
+/** @param line the state of any of the barrier's wait queues */
 export function barrierStateOf(keys: BarrierKeys, line: LineState): BarrierState {
   const { revision, tickets, settings } = line;
   const barrier = states.get(line) ?? new BarrierState(keys, revision, [...tickets, ...settings]);
@@ -159,7 +170,7 @@ export function barrierStateOf(keys: BarrierKeys, line: LineState): BarrierState
   return barrier;
 }
 
-/** Each key is read once, however many states it is part of. */
+/** Caches parsed keys, because one key appears in many states. */
 const keysRead = new WeakMap<KeyValue, BarrierKey | undefined>();
 
 function read(keys: BarrierKeys, kv: KeyValue): BarrierKey | undefined {

@@ -5,10 +5,10 @@ import type { Compare, Op } from '../store/model/operations.js';
 import { retry } from '../store/request/retry.js';
 
 /**
- * Sends a transaction until it is answered. Only for transactions that do no harm if they are applied twice or late.
+ * Retries a transaction until etcd responds. Use only for transactions that are safe to apply twice or late.
  *
- * @throws OutcomeUnknownError if `wait` ends after the transaction was sent, since it may have been applied; the error with
- * which the store refuses it
+ * @throws OutcomeUnknownError if `wait` aborts after the transaction was sent, because it may have been
+ *   applied; the error from etcd if etcd rejects it
  */
 export async function commitIdempotent(
   { runtime, store }: Connection,
@@ -16,7 +16,7 @@ export async function commitIdempotent(
   { signal }: Wait,
 ): Promise<void> {
   let unknown: OutcomeUnknownError | undefined;
-  // Leaves time for other members of the cluster if one does not answer.
+  // Leaves time to try other cluster members if one does not respond.
   const timeoutMs = Math.ceil(store.timeoutMs / 3);
   try {
     await retry(runtime, () => store.txn(parts, { timeoutMs }), {

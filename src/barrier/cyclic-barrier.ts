@@ -5,32 +5,40 @@ import { leaveLine } from '../line/remove-ticket.js';
 import { type BarrierProgress, Arrival } from './arrival.js';
 import { type BarrierOptions, checkParties } from './options.js';
 
-/** A round that has tripped, for one of its parties. */
+/** A tripped round, as seen by one of its parties. */
 export interface BarrierRound {
-  /** The number of the round, a revision of the store: the same for all its parties, and larger than in every earlier round. */
+  /**
+   * The round number, which is an etcd revision. It is the same for all parties of the round, and greater
+   * than in every earlier round.
+   */
   readonly round: bigint;
-  /** The position of this party in the order of arrival, from 0. */
+  /** The zero-based position of this party in arrival order. */
   readonly index: number;
 }
 
 /**
- * A meeting point for all processes that use the same name: each waits until `parties` have arrived. Then all of them go on,
- * and the next arrivals form another round.
+ * A reusable barrier shared by all processes that use the same name. Each party waits until `parties` have
+ * arrived. Then the round trips: all its parties continue, and later arrivals form the next round.
  *
  * Guarantees:
- * - No party passes before all parties of its round were waiting at one revision of the store.
- * - The outcome of a round is written once: it is the same for all its parties, also for those who hear of it late.
- * - If a party dies while it waits and another one sees that, all parties of the round get `BrokenBarrierError`. A party that
- *   gives up (timeout, signal, close) breaks nothing: another may take its place.
- * - More than `parties` may arrive: the first ones, in the order of their tickets, pass; the others belong to the next round.
+ * - No party passes until all parties of its round were waiting at the same etcd revision.
+ * - The outcome of a round is written once, so it is the same for all its parties, including those that learn
+ *   of it late.
+ * - If a party dies while waiting and another party detects that, all parties of the round get
+ *   `BrokenBarrierError`. A party that gives up (timeout, signal or close) does not break the round, and
+ *   another party can take its place.
+ * - If more than `parties` arrive, the first ones in ticket order pass and the rest belong to the next round.
  *
- * Several parties may be in one process. If no other party sees a death, because all were cut off at that moment, it breaks
- * nothing, and the round waits for one more party.
+ * One process can contain several parties. If no party detects a death because all of them were disconnected
+ * at the time, the round does not break and waits for one more party.
  */
 export class CyclicBarrier {
   readonly #arrival: Arrival;
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name or number of parties */
+  /**
+   * @internal Performs no I/O.
+   * @throws TypeError, RangeError for an invalid name or number of parties
+   */
   constructor(connection: Connection, place: Place, options: BarrierOptions) {
     this.#arrival = new Arrival(connection, place, {
       kind: 'cyclic barrier',
@@ -39,14 +47,17 @@ export class CyclicBarrier {
   }
 
   /**
-   * Waits until all parties have arrived. One round trip and a watch; for the last party, two round trips and no watch.
+   * Waits until all parties have arrived. Costs one round trip and a watch, or two round trips and no watch
+   * for the last party.
    *
-   * A party that gives up does not count. If the round trips before that reaches the store, this resolves all the same. Only if
-   * the store does not answer within the time of one request, this rejects without knowing.
+   * A party that gives up is not counted. If the round trips before the withdrawal reaches etcd, the call
+   * still resolves. The call rejects without knowing the outcome only if etcd does not respond within one
+   * request timeout.
    *
-   * @throws BrokenBarrierError if a party has died; ConflictError if others name another number of parties
-   * @throws WaitTimeoutError; the signal's reason; SessionLostError; ClosedError; AuthError; TypeError, RangeError for bad
-   * options, before anything is sent
+   * @throws BrokenBarrierError if a party died; ConflictError if other parties specify a different number of
+   *   parties
+   * @throws WaitTimeoutError; the signal's reason; SessionLostError; ClosedError; AuthError; TypeError,
+   *   RangeError for invalid options, before any request is sent
    */
   async wait(options: WaitOptions = {}): Promise<BarrierRound> {
     return this.#arrival.enter(options, ({ ticket, result: { round, index } }) => {
@@ -56,8 +67,8 @@ export class CyclicBarrier {
   }
 
   /**
-   * The number of parties that have arrived: the current one, then each new one, in order. Starts at 0 again when a round has
-   * tripped or is broken. Never the same number twice in a row.
+   * Yields the current number of arrived parties, and then every change in order. The count restarts at 0
+   * when a round trips or breaks. Never yields the same number twice in a row.
    *
    * @throws the signal's reason; ClosedError; AuthError
    */

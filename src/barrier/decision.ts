@@ -8,47 +8,63 @@ import { kvsOf } from '../store/model/results.js';
 import { backOffMs } from '../store/request/retry.js';
 import type { BarrierState } from './barrier-state.js';
 
-/** An outcome that a party has seen to be true and wants to write. */
+/** An outcome that a party has observed and wants to write. */
 export interface Proposal {
-  /** These hold for as long as the outcome is still true. */
+  /** Comparisons that succeed as long as the outcome is still valid. */
   readonly if: readonly Compare[];
-  /** Called by whoever sends it: an outcome may name a thousand parties, and each of them has this proposal. */
+  /**
+   * Builds the write. It is lazy because an outcome can list 1,000 parties, each of which has this proposal.
+   */
   readonly then: () => PutOp;
-  /** Whether this party is the one that proposes it at once. The others do so only if that fails. */
+  /**
+   * Whether this party proposes the outcome without delay. The other parties propose it only if that fails.
+   */
   readonly isMine: boolean;
 }
 
-/** A decision that the parties of a barrier make together, as one of them sees it. The first outcome written counts. */
+/**
+ * A decision that the parties of a barrier make together, as seen by one of them. The first outcome written
+ * wins.
+ */
 export interface Decision<Result> {
-  /** Called with each new state. @returns the result; undefined until it is decided */
+  /**
+   * Called with each new state.
+   *
+   * @returns the result, or undefined if there is none yet
+   */
   resultIn(barrier: BarrierState): Result | undefined;
-  /** What can be decided now. Called with the state that `resultIn` was given last. */
+  /** Returns the outcome that can be proposed, if any. Called with the state last passed to `resultIn`. */
   proposalFor(barrier: BarrierState): Proposal | undefined;
-  /** For the message of a timeout: `2 of 3 have come`. */
+  /** Describes the progress for a timeout message, such as `2 of 3 have arrived`. */
   progressIn(barrier: BarrierState): string;
 }
 
-/** How long the others leave a proposal to the party that should make it: each waits for this to twice this time. */
+/**
+ * How long the other parties defer to the designated proposer. Each waits between one and two times this
+ * delay.
+ */
 const proposalDelayMs = 100;
 
-/** When a party of this process has last proposed what a state shows. */
+/** When a party in this process last sent the proposal for a given state. */
 const proposedAt = new WeakMap<BarrierState, number>();
 
-/** The barrier, for the party that waits. */
+/** Connects a waiting party to its barrier. */
 export interface Onlooker {
-  /** @param line the state of the ticket's line */
+  /** @param line the state of the ticket's wait queue */
   readonly stateOf: (line: LineState) => BarrierState;
-  /** Called in the turn in which the decision is seen. */
+  /** Called in the event loop turn in which the decision is observed. */
   readonly onDecided: () => void;
 }
 
 /**
- * Waits for a decision, and proposes an outcome when there is one to propose.
+ * Waits for a decision, and proposes an outcome whenever there is one to propose.
  *
- * A proposal may be sent again and again. It compares the proposer's own ticket, so a late copy has no effect once that ticket
- * is gone. While the ticket exists, the other conditions say whether the proposal is still right.
+ * A proposal may be sent many times. It compares the proposer's own ticket, so a delayed duplicate has no
+ * effect once that ticket is deleted. While the ticket exists, the other comparisons check that the proposal
+ * is still valid.
  *
- * @throws the reason for which `wait` ended; its timeout, at once, if it allows no waiting; AuthError
+ * @throws the abort reason of `wait`; its timeout error, immediately, if `wait` does not allow waiting;
+ *   AuthError
  */
 export async function untilDecided<Result>(
   ticket: Ticket,
@@ -64,7 +80,7 @@ class DecisionProcess<Result> {
   readonly #decision: Decision<Result>;
   readonly #wait: Wait;
   readonly #onlooker: Onlooker;
-  /** As it was seen last. */
+  /** The last observed state. */
   #barrier: BarrierState | undefined;
   #proposal: Proposal | undefined;
   #result: { readonly is: Result } | undefined;
@@ -82,7 +98,7 @@ class DecisionProcess<Result> {
     const { line, taken } = this.#spot;
     return withOwnSignal(this.#wait.signal, async (over) => {
       if (this.#look(taken)) return this.#outcome();
-      // The last party to arrive needs no watch.
+      // The last party to arrive does not need a watch.
       if (this.#proposal?.isMine && (await this.#tryProposing(over))) return this.#outcome();
       if (this.#wait.immediate) throw this.#wait.timeout();
       session.options.runtime.probe('barrier.waiting');
@@ -110,10 +126,15 @@ class DecisionProcess<Result> {
     return this.#result.is;
   }
 
-  /** Takes note of a new state. @returns whether the decision is made */
+  /**
+   * Processes a new state.
+   *
+   * @returns whether the decision has been made
+   */
   #look(line: LineState): boolean {
     if (this.#result) return true;
-    // A state from before this ticket says nothing about it. An older state may come late, since answers overtake events.
+    // Skip states that predate this ticket. Also skip stale states, which occur because responses can
+    // overtake watch events.
     if (line.revision < this.#ticket.createRevision || line.revision <= (this.#barrier?.revision ?? 0n))
       return false;
     const barrier = this.#onlooker.stateOf(line);
@@ -128,7 +149,11 @@ class DecisionProcess<Result> {
     return this.#result !== undefined;
   }
 
-  /** Proposes until the decision is made, or there is nothing left to propose. @returns whether it is made */
+  /**
+   * Retries the proposal until the decision is made or there is nothing left to propose.
+   *
+   * @returns whether the decision has been made
+   */
   async #propose(over: AbortSignal): Promise<boolean> {
     const { runtime } = this.#ticket.session.options;
     this.#isProposing = true;
@@ -136,7 +161,7 @@ class DecisionProcess<Result> {
       for (let failures = 0; this.#proposal; failures++) {
         if (!this.#proposal.isMine) await this.#leaveToOthers(over);
         if (await this.#tryProposing(over)) break;
-        // The proposal was refused, or got no answer.
+        // The proposal's comparison failed, or there was no response.
         await sleep(runtime, runtime.random() * backOffMs(failures, 20, 500), { signal: over });
       }
     } finally {
@@ -145,7 +170,10 @@ class DecisionProcess<Result> {
     return this.#result !== undefined;
   }
 
-  /** Also to those of its own process, one after the other: a thousand would all send the same. */
+  /**
+   * Waits to let another party propose first. Parties in one process also take turns, or 1,000 of them would
+   * send the same proposal.
+   */
   async #leaveToOthers(over: AbortSignal): Promise<void> {
     const { runtime } = this.#ticket.session.options;
     const hasJustBeenProposed = (): boolean => {
@@ -156,7 +184,7 @@ class DecisionProcess<Result> {
     while (hasJustBeenProposed());
   }
 
-  /** @returns whether the decision is made */
+  /** @returns whether the decision has been made */
   async #tryProposing(over: AbortSignal): Promise<boolean> {
     const proposal = this.#proposal;
     if (!proposal || !this.#barrier) return this.#result !== undefined;

@@ -7,16 +7,19 @@ import type { Decision, Proposal } from './decision.js';
 import { encodeOutcome, type Outcome, type WrittenOutcome } from './outcome-value.js';
 
 /**
- * Decides whether all parties of a round have left it, as one of them sees it. Each party is either inside or waits for the
- * others to leave, and goes from one to the other in one transaction. So if there are fewer than have entered, a party has
- * died or given up, even if nobody saw that happen.
+ * Decides whether all parties of a round have left, from the point of view of one party. Each party is either
+ * inside or waiting for the others to leave, and moves between those states in one transaction. If fewer
+ * parties remain than entered, one of them died or gave up, even if no party saw it happen.
  */
 export class DepartureDecision implements Decision<Outcome | 'gone'> {
   readonly #keys: BarrierKeys;
   readonly #entered: TrippedRound;
   readonly #mine: TicketId;
 
-  /** @param entered the round @param ticket this party's ticket in the line of those who leave */
+  /**
+   * @param entered the round
+   * @param ticket this party's ticket in the wait queue for leaving
+   */
   constructor(keys: BarrierKeys, entered: TrippedRound, ticket: TicketId) {
     this.#keys = keys;
     this.#entered = entered;
@@ -43,7 +46,7 @@ export class DepartureDecision implements Decision<Outcome | 'gone'> {
     return `${barrier.departure(round).tickets.length} of ${parties.length} have left`;
   }
 
-  /** @param first the ticket of the party that proposes the outcome at once */
+  /** @param first the ticket of the party that proposes the outcome without delay */
   #propose(outcome: WrittenOutcome, first: KeyValue | undefined): Proposal {
     const key = this.#keys.departureOutcome(this.#entered.round);
     return {

@@ -19,26 +19,32 @@ import { commitIdempotent } from './commit-idempotent.js';
 
 export interface CloseGateOptions {
   /**
-   * Whether the gate opens by itself when the session of this process ends, for example by a crash, so that nobody waits
-   * forever for a process that is gone. Otherwise it stays closed until somebody opens it. @default false
+   * Whether the gate opens automatically when this process's session ends, for example after a crash. This
+   * keeps waiters from blocking forever on a dead process. If false, the gate stays closed until it is opened
+   * explicitly.
+   *
+   * @default false
    */
   readonly whileAlive?: boolean;
 }
 
 /**
- * A gate for all processes that use the same name: while it is closed, they wait; when it opens, all of them pass. It is open
- * until somebody closes it. Anybody may open it.
+ * A gate shared by all processes that use the same name. Processes wait while it is closed, and all of them
+ * pass when it opens. A gate is initially open, and any process can open a closed gate.
  *
  * Guarantees:
- * - A waiting process passes if the gate was open at any revision of the store since its call, even if it is closed again.
- * - If several close the gate at the same time, one succeeds and the others get an error.
- * - A request to open the gate that arrives late does not open a gate that was closed since.
+ * - A waiter passes if the gate was open at any etcd revision since its call, even if the gate has closed
+ *   again.
+ * - If several processes close the gate concurrently, one succeeds and the others get an error.
+ * - A delayed request to open the gate has no effect if the gate was closed again in the meantime.
  *
- * With `{ path }` the path is the key, as with Go's `recipes.Barrier`: both close, open and wait for the same gate. That
- * includes Go clients before 3.6, which wait for a put followed by a delete.
+ * With `{ path }`, the path is used as the key, as in Go's `recipes.Barrier`, so both libraries can close,
+ * open and wait for the same gate. This includes Go clients before 3.6, which wait for a put followed by a
+ * delete.
  *
- * Not guaranteed: that the gate is still open when a process has passed. With `whileAlive`, the gate also opens if the process
- * that closed it only seems dead: it was cut off, or paused for longer than its TTL.
+ * Not guaranteed: that the gate is still open after a process has passed. With `whileAlive`, the gate also
+ * opens if the process that closed it only appears dead, because it was disconnected or paused for longer
+ * than its TTL.
  */
 export class Gate {
   readonly #connection: Connection;
@@ -46,7 +52,10 @@ export class Gate {
   readonly #isShared: boolean;
   readonly #line: Line;
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name or path */
+  /**
+   * @internal Performs no I/O.
+   * @throws TypeError, RangeError for an invalid name or path
+   */
   constructor(connection: Connection, place: Place) {
     this.#connection = connection;
     this.#key = gateKey(connection.namespace, place);
@@ -55,11 +64,12 @@ export class Gate {
   }
 
   /**
-   * Closes the gate. One round trip.
+   * Closes the gate. Costs one round trip.
    *
-   * @throws AlreadyExistsError if it is closed already: whoever closed it may open it at any time, so do not rely on it
-   * @throws UnavailableError, SessionLostError: nothing was done; OutcomeUnknownError: the gate may have been
-   * closed, or not; AuthError
+   * @throws AlreadyExistsError if the gate is already closed. Do not rely on it staying closed, because the
+   *   process that closed it can open it at any time
+   * @throws UnavailableError, SessionLostError (nothing was changed); OutcomeUnknownError (the gate may or
+   *   may not have been closed); AuthError
    */
   async close(options: CloseGateOptions = {}): Promise<void> {
     const what = `${this.#line.title}: close`;
@@ -73,9 +83,11 @@ export class Gate {
   }
 
   /**
-   * Opens the gate, whoever closed it. If it is open, nothing happens. Two round trips, three with `{ path }`.
+   * Opens the gate, regardless of which process closed it. Does nothing if it is already open. Costs two
+   * round trips, or three with `{ path }`.
    *
-   * @throws UnavailableError: nothing was done; OutcomeUnknownError: the gate may have been opened, or not; AuthError
+   * @throws UnavailableError (nothing was changed); OutcomeUnknownError (the gate may or may not have been
+   *   opened); AuthError
    */
   async open(): Promise<void> {
     const what = `${this.#line.title}: open`;
@@ -86,11 +98,11 @@ export class Gate {
   }
 
   /**
-   * Resolves when the gate is open. Sends one read and, if the gate is closed, one watch. Needs no session, and leaves nothing
-   * behind. Goes on while the store is unreachable.
+   * Resolves when the gate is open. Costs one read, plus one watch if the gate is closed. Needs no session
+   * and writes no keys. Keeps waiting while etcd is unreachable.
    *
-   * @throws WaitTimeoutError naming the process that closed the gate; the signal's reason; ClosedError; AuthError; TypeError,
-   * RangeError for bad options, before anything is sent
+   * @throws WaitTimeoutError, which identifies the process that closed the gate; the signal's reason;
+   *   ClosedError; AuthError; TypeError, RangeError for invalid options, before any request is sent
    */
   async wait(options: WaitOptions = {}): Promise<void> {
     let closure: KeyValue | undefined;
@@ -98,7 +110,7 @@ export class Gate {
       untilLine(this.#connection, this.#line, wait, ({ settings: [kv] }) => {
         if (kv) wait.obstacle = `; closed by ${describeTicket(kv)}`;
         closure ??= kv;
-        // If this closure is not the one seen first, the gate was open in between.
+        // If the key was re-created since it was first seen, the gate was open in between.
         return kv === undefined || kv.createRevision !== closure?.createRevision;
       }),
     );
@@ -118,11 +130,14 @@ export class Gate {
     return commitExactlyOnce(session, closing(session.leaseId), wait.signal);
   }
 
-  /** Each step compares the closure that it opens, so a late copy has no effect. */
+  /**
+   * Opens the gate. Each step compares the key's create revision, so a delayed duplicate request has no
+   * effect.
+   */
   async #openThe({ createRevision }: KeyValue, wait: Wait): Promise<void> {
     const isThis = compare.createRevision(this.#key, '=', createRevision);
     if (this.#isShared) {
-      // Go clients before 3.6 have to see a put and then a delete.
+      // Go clients before 3.6 must see a put followed by a delete.
       const touch = put(this.#key, '', { ignoreValue: true, ignoreLease: true });
       await commitIdempotent(this.#connection, { if: [isThis], then: [touch] }, wait).catch(
         (error: unknown) => {

@@ -16,39 +16,49 @@ import type { KeyValue } from '../store/model/results.js';
 import { commitIdempotent } from './commit-idempotent.js';
 
 export interface LatchOptions {
-  /** How many must arrive. All who use the latch must name the same number; with another one they get a `ConflictError`. */
+  /**
+   * The number of arrivals that opens the latch. All clients must specify the same number, or they get a
+   * `ConflictError`.
+   */
   readonly count: number;
 }
 
-/** How many have arrived at a latch, at one revision of the store. */
+/** The number of arrivals at a latch, at one etcd revision. */
 export interface LatchProgress {
   readonly arrived: number;
   readonly count: number;
   readonly revision: bigint;
 }
 
-/** What `conclave.latch()` gives. */
+/** The type returned by `conclave.latch()`. */
 export type Latch = CountDownLatch;
 
 /**
- * A latch for all processes that use the same name: it opens when `count` have arrived, and stays open.
+ * A countdown latch shared by all processes that use the same name. It opens after `count` arrivals and stays
+ * open.
  *
  * Guarantees:
- * - Each id counts once, however often it arrives and from wherever, even if a request or its process is lost.
- * - Once the latch is open, it is open for all until `reset`. An arrival at one latch never counts for the next of its name; an
- *   `arrive` that is under way during a `reset` may count for the old latch or for the next.
+ * - Each id is counted once, regardless of how often or from which process it arrives, even if a request is
+ *   lost or a process crashes.
+ * - Once open, the latch is open for all processes until `reset`. An arrival at one latch never counts toward
+ *   the next latch with the same name. An `arrive` that is in flight during a `reset` may count toward either
+ *   the old latch or the new one.
  *
- * Arrivals have no lease: a worker may end after it has arrived. The latch stays in the store until `reset`.
+ * Arrivals are not attached to a lease, so a worker can exit after it arrives. The latch stays in etcd until
+ * `reset`.
  */
 export class CountDownLatch {
   readonly #connection: Connection;
   readonly #count: number;
   readonly #line: Line;
   readonly #countKey: string;
-  /** The create revision of the latch as last seen. Arrivals compare it. */
+  /** The last observed create revision of the latch. Each arrival compares it. */
   #generation = 0n;
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name or count */
+  /**
+   * @internal Performs no I/O.
+   * @throws TypeError, RangeError for an invalid name or count
+   */
   constructor(connection: Connection, place: Place, options: LatchOptions) {
     const start = linePrefix(connection.namespace, 'latch', place);
     const title = `latch ${placeText(place)}`;
@@ -60,12 +70,16 @@ export class CountDownLatch {
   }
 
   /**
-   * Counts an arrival. One round trip, and one more for the first arrival of this object. Does not wait for others.
+   * Records an arrival without waiting for the others. Costs one round trip, plus one for the first arrival
+   * through this object.
    *
-   * @param id counts once, however often it arrives: give one to a job that may be retried. @default a new one each time
-   * @returns false if this id had arrived before
-   * @throws ConflictError if the latch was made for another count; UnavailableError: nothing was done; AuthError
-   * @throws OutcomeUnknownError: the arrival may have counted, or not. Arriving again with the same id is safe
+   * @param id identifies the arrival, so that it is counted only once. Pass an id from any job that may be
+   *   retried. @default a new id for each call
+   * @returns false if this id has already arrived
+   * @throws ConflictError if the latch was created with a different count; UnavailableError (nothing was
+   *   changed); AuthError
+   * @throws OutcomeUnknownError if the arrival may or may not have been counted. It is safe to retry with the
+   *   same id
    */
   async arrive(id?: string): Promise<boolean> {
     const what = `${this.#line.title}: arrive`;
@@ -75,17 +89,18 @@ export class CountDownLatch {
       while (true) {
         const hasCounted = await this.#arriveAt(this.#generation, this.#line.keyOf(name), signal);
         if (hasCounted !== undefined) return hasCounted;
-        this.#generation = await this.#begin(signal); // reset since
+        this.#generation = await this.#begin(signal); // the latch was reset in the meantime
       }
     });
   }
 
   /**
-   * Resolves when `count` have arrived. Sends one read and, if some are missing, one watch. Needs no session, and leaves nothing
-   * behind. Goes on while the store is unreachable.
+   * Resolves when there have been `count` arrivals. Costs one read, plus one watch if arrivals are missing.
+   * Needs no session and writes no keys. Keeps waiting while etcd is unreachable.
    *
-   * @throws ConflictError if the latch was made for another count, or was reset while this waited; WaitTimeoutError; the
-   * signal's reason; ClosedError; AuthError; TypeError, RangeError for bad options, before anything is sent
+   * @throws ConflictError if the latch was created with a different count, or was reset during the wait;
+   *   WaitTimeoutError; the signal's reason; ClosedError; AuthError; TypeError, RangeError for invalid
+   *   options, before any request is sent
    */
   async wait(options: WaitOptions = {}): Promise<void> {
     let generation = 0n;
@@ -103,7 +118,11 @@ export class CountDownLatch {
     if (refusal) throw refusal;
   }
 
-  /** How many are still missing. One read. @throws ConflictError if the latch was made for another count */
+  /**
+   * Returns the number of arrivals that are still missing. Costs one read.
+   *
+   * @throws ConflictError if the latch was created with a different count
+   */
   async remaining(): Promise<number> {
     this.#connection.closing.throwIfAborted();
     const arrivals = get(prefix(this.#line.keyOf('')), { countOnly: true });
@@ -116,10 +135,11 @@ export class CountDownLatch {
   }
 
   /**
-   * The number of arrivals: the current one, then each new one, in order. Never the same number twice in a row. After a reset
-   * it goes on with the next latch of this name.
+   * Yields the current number of arrivals, and then every change in order. Never yields the same number twice
+   * in a row. After a reset, it continues with the next latch of this name.
    *
-   * @throws the signal's reason; ConflictError if the latch was made for another count; ClosedError; AuthError
+   * @throws the signal's reason; ConflictError if the latch was created with a different count; ClosedError;
+   *   AuthError
    */
   async *observe(
     options: { readonly signal?: AbortSignal | undefined } = {},
@@ -138,22 +158,29 @@ export class CountDownLatch {
   }
 
   /**
-   * Removes the latch with all its arrivals. The next arrival begins a new one. Calls that wait for the old latch reject.
+   * Deletes the latch and all its arrivals. The next arrival creates a new latch. Calls that are waiting for
+   * the old latch reject.
    *
-   * @throws UnavailableError: nothing was done; OutcomeUnknownError: the latch may have been removed, or not; AuthError
+   * @throws UnavailableError (nothing was changed); OutcomeUnknownError (the latch may or may not have been
+   *   deleted); AuthError
    */
   async reset(): Promise<void> {
     const { store } = this.#connection;
     return withStoreTimeout(this.#connection, `${this.#line.title}: reset`, async (wait) => {
       const [latch] = (await store.get(this.#countKey, { signal: wait.signal })).kvs;
       if (!latch) return;
-      // A late copy must not remove a later latch.
+      // A delayed duplicate request must not delete a newer latch.
       const isThis = compare.createRevision(this.#countKey, '=', latch.createRevision);
       await commitIdempotent(this.#connection, { if: [isThis], then: [remove(this.#line.range)] }, wait);
     });
   }
 
-  /** Creates the latch if there is none. @returns its create revision @throws ConflictError */
+  /**
+   * Creates the latch if it does not exist.
+   *
+   * @returns its create revision
+   * @throws ConflictError
+   */
   async #begin(signal: AbortSignal): Promise<bigint> {
     const result = await commitExactlyOnceAcrossSessions(
       this.#connection,
@@ -171,7 +198,9 @@ export class CountDownLatch {
     return latch?.createRevision ?? 0n;
   }
 
-  /** @returns whether this call counted the arrival; undefined if that latch is gone */
+  /**
+   * @returns whether this call counted the arrival, or undefined if that generation of the latch was deleted
+   */
   async #arriveAt(generation: bigint, key: string, signal: AbortSignal): Promise<boolean | undefined> {
     const { holder, runtime } = this.#connection.options;
     const result = await commitExactlyOnceAcrossSessions(

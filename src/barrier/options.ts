@@ -2,11 +2,11 @@ import { checkOptions } from '../base/wait.js';
 import { checkWholeNumber } from '../base/numbers.js';
 
 export interface BarrierOptions {
-  /** How many must arrive, from 1 to 1000. All who use the barrier must name the same number. */
+  /** The number of parties that must arrive, from 1 to 1000. All clients must specify the same number. */
   readonly parties: number;
 }
 
-/** Limited, since each waiting party is told of each arrival. */
+/** The number of parties is limited because every waiting party is notified of every arrival. */
 const maxParties = 1_000;
 
 /** @throws TypeError, RangeError */

@@ -4,25 +4,25 @@ import { contentOf } from '../line/ticket-value.js';
 import type { Holder } from '../session/holder.js';
 import type { KeyValue } from '../store/model/results.js';
 
-/** A party of a barrier, as an outcome names it. */
+/** A party of a barrier, as recorded in an outcome. */
 export interface Party {
-  /** The name of the ticket: the last part of its key. */
+  /** The ticket name, which is the last segment of its key. */
   readonly ticket: string;
-  /** The holder of the ticket, for people to read. */
+  /** The human-readable name of the ticket's holder. */
   readonly holder: string;
 }
 
-/** The outcome of a round. Written once. */
+/** The outcome of a round. It is written only once. */
 export type Outcome =
-  /** `parties`: in the order in which they arrived. */
+  /** `parties` is in arrival order. */
   | { readonly kind: 'tripped'; readonly parties: readonly Party[] }
-  /** `by`: the party that is gone. */
+  /** `by` is the party that vanished. */
   | { readonly kind: 'broken'; readonly by: Party }
-  /** Written by another program or a newer version. */
+  /** The value was written by another application or a newer version of Conclave. */
   | { readonly kind: 'unreadable' };
 
 const version = 1;
-/** Names are cut to this length, since an outcome names every party. */
+/** Holder names are truncated to this length, because an outcome lists every party. */
 const maxHolderLength = 128;
 
 export type WrittenOutcome = Exclude<Outcome, { kind: 'unreadable' }>;
@@ -31,7 +31,7 @@ export function encodeOutcome(outcome: WrittenOutcome): string {
   return JSON.stringify({ v: version, ...outcome });
 }
 
-/** An outcome is read again with each change while parties leave. */
+/** Caches parsed outcomes, because an outcome is read again on every change while parties leave. */
 const outcomes = new WeakMap<KeyValue, Outcome>();
 
 export function readOutcome(kv: KeyValue): Outcome {
@@ -47,7 +47,7 @@ function parse(value: Uint8Array): Outcome {
     if (kind === 'tripped' && Array.isArray(parties) && parties.every(isParty)) return { kind, parties };
     if (kind === 'broken' && isParty(by)) return { kind, by };
   } catch {
-    // Not JSON: unreadable.
+    // Invalid JSON is treated as unreadable.
   }
   return { kind: 'unreadable' };
 }

@@ -3,20 +3,23 @@ import { type Compare, type Op, remove, txn } from '../store/model/operations.js
 import type { BarrierKeys } from './barrier-keys.js';
 import type { BarrierState } from './barrier-state.js';
 
-/** How many of these keys one transaction removes: the server's limit is 128 operations. */
+/**
+ * The maximum number of these keys that one transaction deletes. etcd allows 128 operations per transaction.
+ */
 const maxRemovals = 50;
 
 /**
- * Removes the outcomes that nobody needs any more. Goes with the removal of a ticket that has had its turn. `seen` may be old:
- * tickets that are gone do not come back, and younger ones never ask for these outcomes.
+ * Returns operations that delete the outcomes that no party still needs. They are committed together with the
+ * deletion of a finished ticket. `seen` may be stale, because deleted tickets never come back and newer
+ * tickets never read these outcomes.
  *
- * @param mine the key of the ticket that is removed: it does not count
+ * @param mine the key of the ticket being deleted, which is ignored
  */
 export function unneededKeys(keys: BarrierKeys, seen: BarrierState, mine: string): readonly Op[] {
   const oldest = seen.tickets.find(({ key }) => toText(key) !== mine);
   const areOthersYounger = (revision: bigint): boolean => !oldest || oldest.createRevision > revision;
-  // A party that arrived before an outcome was written may not have read it yet. Without the outcome, the tickets that it
-  // covers would seem to have vanished.
+  // A party that arrived before an outcome was written may not have read it yet. Without the outcome, the
+  // tickets that it covers would appear to have vanished.
   const outcomes = seen.outcomes.filter(({ writtenAt }) => areOthersYounger(writtenAt));
   const departures = [...seen.departures].filter(
     ([round, { tickets }]) => tickets.every(({ key }) => toText(key) === mine) && areOthersYounger(round),
@@ -28,7 +31,10 @@ export function unneededKeys(keys: BarrierKeys, seen: BarrierState, mine: string
   return unneeded.slice(0, maxRemovals).map((key) => remove(key));
 }
 
-/** Removes all other keys of a barrier if it is empty. The store has to check that: a party may just have arrived. */
+/**
+ * Returns an operation that deletes the remaining keys of a barrier if it is empty. etcd must check that,
+ * because a party may have just arrived.
+ */
 export function removeAllIf(keys: BarrierKeys, isEmpty: readonly Compare[]): Op {
   return txn({ if: isEmpty, then: [remove(keys.withdrawal), remove(keys.outcomes())] });
 }

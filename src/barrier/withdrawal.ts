@@ -10,10 +10,11 @@ import { BarrierState } from './barrier-state.js';
 import { removeAllIf } from './unneeded-keys.js';
 
 /**
- * Removes the ticket of a party that gives up, unless an outcome covers it already. Compares the create revision of the ticket,
- * so a late copy does nothing. Tries again until the store answers or the session is over.
+ * Deletes the ticket of a party that gives up, unless an outcome already covers it. Compares the ticket's
+ * create revision, so a delayed duplicate request has no effect. Retries until etcd responds or the session
+ * ends.
  *
- * @returns what was decided, if the ticket still exists; undefined if it is gone
+ * @returns the decided result if the ticket still exists, or undefined if it was deleted
  * @throws AuthError
  */
 export async function withdraw(keys: BarrierKeys, ticket: Ticket): Promise<ArrivalResult | undefined> {
@@ -32,8 +33,8 @@ async function withdrawOnce(keys: BarrierKeys, ticket: Ticket): Promise<ArrivalR
   const line = spots[0]?.line;
   if (!line) return undefined;
   const isUndecided = compare.createRevision(keys.outcomesFrom(ticket.createRevision), '=', 0n);
-  // The others see at the same revision that the ticket is gone and that it was withdrawn. If there are no others, nobody needs
-  // to see that, and nothing may be left behind.
+  // The other parties see the deletion and the withdrawal at the same revision. If there are no other
+  // parties, no withdrawal is recorded, so that no keys are left behind.
   const withdrawal = txn({
     if: line.isOnly(key),
     then: [remove(key), removeAllIf(keys, [])],
@@ -47,6 +48,6 @@ async function withdrawOnce(keys: BarrierKeys, ticket: Ticket): Promise<ArrivalR
   session.options.runtime.probe('barrier.withdrawn');
   if (succeeded) return undefined;
   const barrier = new BarrierState(keys, header.revision, kvsOf(responses));
-  // If an earlier copy of this request removed the ticket, a later outcome does not concern it.
+  // If an earlier attempt of this request deleted the ticket, a later outcome does not apply to it.
   return barrier.stands(ticket) ? arrivalResultIn(barrier, ticket) : undefined;
 }
