@@ -5,28 +5,28 @@ import { checkJson } from '../base/json.js';
 import { type StandardSchema, validate, validateAtOnce } from '../base/schema.js';
 import type { KeyValue } from '../store/model/results.js';
 
-/** A valid value. */
+/** A value that passed validation. */
 export interface GoodValue<T> {
-  /** The output of the schema. Frozen. */
+  /** The frozen output of the schema. */
   readonly value: T;
-  /** The value as it is stored. */
+  /** The value in its stored form. */
   readonly json: unknown;
-  /** The revision at which it was stored; 0n for a fallback. */
+  /** The revision at which the value was stored, or 0n for a fallback. */
   readonly revision: bigint;
 }
 
-/** Converts stored values, which are plain JSON, to the values that programs use, and back. */
+/** Converts between stored values, which are plain JSON, and the values that the application uses. */
 export class Codec<T> {
   readonly #schema: StandardSchema | undefined;
   readonly #title: string;
 
-  /** @param title for messages */
+  /** @param title the name used in messages */
   constructor(schema: StandardSchema | undefined, title: string) {
     this.#schema = schema;
     this.#title = title;
   }
 
-  /** @throws InvalidValueError if the value is not JSON, or the schema refuses it */
+  /** @throws InvalidValueError if the value is not JSON or the schema rejects it */
   async read(kv: KeyValue): Promise<GoodValue<T>> {
     const storedAt = { key: toText(kv.key), revision: kv.modRevision };
     const what = `${this.#title} (${storedAt.key}, revision ${storedAt.revision})`;
@@ -38,15 +38,22 @@ export class Codec<T> {
     }
   }
 
-  /** @returns the text to store @throws InvalidValueError; TypeError, RangeError if JSON cannot represent the value */
+  /**
+   * @returns the string to store
+   * @throws InvalidValueError; TypeError, RangeError if JSON cannot represent the value
+   */
   async encode(value: unknown): Promise<string> {
     const text = textOf(value);
-    // The value is checked as others will read it: a Date, for example, is text by then.
+    // Validate the value as readers will see it. For example, a Date is a string by then.
     await this.#check(JSON.parse(text), `the value for ${this.#title}`);
     return text;
   }
 
-  /** Checks a fallback. Returns a promise only if the schema does. @throws as `encode`, or rejects */
+  /**
+   * Validates a fallback. Returns a promise only if the schema does.
+   *
+   * @throws the same errors as `encode`, synchronously or as a rejection
+   */
   fallback(value: unknown): GoodValue<T> | Promise<GoodValue<T>> {
     const json = JSON.parse(textOf(value)) as unknown;
     const good = (output: unknown): GoodValue<T> => ({ ...frozen<T>(output, json), revision: 0n });
@@ -56,16 +63,16 @@ export class Codec<T> {
   }
 
   async #check(json: unknown, what: string): Promise<Omit<GoodValue<T>, 'revision'>> {
-    // The schema gets a copy: it may change its input, and the JSON is compared later.
+    // Pass a copy, because the schema may mutate its input and the JSON is compared later.
     const value = this.#schema ? await validate(this.#schema, structuredClone(json), what) : json;
     return frozen(value, json);
   }
 }
 
-/** Deeper values could exhaust the stack when they are frozen and compared. */
+/** More deeply nested values could overflow the stack when they are frozen or compared. */
 const maxLevels = 500;
 
-/** Whether both are the same JSON, whatever its spacing and the order of its keys. */
+/** Checks whether two values have the same JSON, ignoring whitespace and key order. */
 export function isSame(one: GoodValue<unknown>, other: GoodValue<unknown>): boolean {
   return one === other || isDeepStrictEqual(one.json, other.json);
 }
@@ -74,13 +81,13 @@ function textOf(value: unknown): string {
   return JSON.stringify(checkJson(value));
 }
 
-const decoder = new TextDecoder('utf-8', { fatal: true }); // also drops a byte order mark, which some editors write
+const decoder = new TextDecoder('utf-8', { fatal: true }); // also strips a byte order mark, which some editors write
 
 function parse(bytes: Uint8Array, what: string): unknown {
   try {
     return JSON.parse(decoder.decode(bytes)) as unknown;
   } catch (error) {
-    // Only the position: the whole message quotes the value, which may be secret.
+    // Keep only the position. The full message quotes the value, which may be secret.
     const [where = ''] = / at position \d+/.exec(String(error)) ?? [];
     const issue = { message: `not JSON${where}` };
     throw new InvalidValueError(`${what} is not valid: ${issue.message}`, [issue]);
@@ -102,7 +109,7 @@ function frozen<T>(value: unknown, json: unknown): Omit<GoodValue<T>, 'revision'
   return { value: freeze(value) as T, json: freeze(json) };
 }
 
-/** Freezes plain objects and arrays, since all readers share them. Instances of classes are left as they are. */
+/** Freezes plain objects and arrays, because all readers share them. Class instances are not frozen. */
 function freeze(value: unknown, levels = maxLevels): unknown {
   if (levels === 0) throw new RangeError(`it is nested more than ${maxLevels} levels deep`);
   if (typeof value !== 'object' || value === null || Object.isFrozen(value)) return value;

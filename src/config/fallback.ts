@@ -1,11 +1,14 @@
 import type { Codec, GoodValue } from './codec.js';
 
-/** The value that counts while none is stored. The schema checks it, too. */
+/** The value that applies while none is stored. It is also validated by the schema. */
 export class Fallback<T> {
   #state: { readonly good?: GoodValue<T> | undefined; readonly refusal?: unknown } = {};
   #checking: Promise<unknown> | undefined;
 
-  /** @param value undefined: there is no fallback @throws TypeError, RangeError if JSON cannot represent it */
+  /**
+   * @param value the fallback, or undefined if there is none
+   * @throws TypeError, RangeError if JSON cannot represent the value
+   */
   constructor(codec: Codec<T>, value: unknown) {
     if (value === undefined) return;
     const good = codec.fallback(value);
@@ -19,13 +22,21 @@ export class Fallback<T> {
     );
   }
 
-  /** undefined if there is no fallback, or while it is being checked. @throws InvalidValueError if the schema refused it */
+  /**
+   * The validated fallback, or undefined if there is none or validation is still running.
+   *
+   * @throws InvalidValueError if the schema rejected it
+   */
   get now(): GoodValue<T> | undefined {
     if (this.#state.refusal) throw this.#state.refusal;
     return this.#state.good;
   }
 
-  /** Waits for the check. undefined if there is no fallback. @throws InvalidValueError if the schema refused it */
+  /**
+   * Waits for validation and returns the fallback, or undefined if there is none.
+   *
+   * @throws InvalidValueError if the schema rejected it
+   */
   async settled(): Promise<GoodValue<T> | undefined> {
     await this.#checking;
     return this.now;

@@ -13,74 +13,82 @@ import type { RangeLike } from '../store/model/operations.js';
 import { Broadcast } from './broadcast.js';
 import { checkReadOptions, type ReadOptions } from './options.js';
 
-/** How long to wait after a failure, such as a missing permission, before the next try. */
+/** The delay before retrying after a failure, such as a missing permission. */
 const retryDelayMs = 5_000;
 
-/** A state that was processed. */
+/** A state that has been processed. */
 interface Seen {
   readonly revision: bigint;
 }
 
 export interface FollowerSpec {
-  /** The key or range to follow. */
+  /** The key or range to watch. */
   readonly target: RangeLike;
-  /** The key, or the prefix of the keys: for diagnostics. */
+  /** The key or key prefix, for diagnostics. */
   readonly key: string;
-  /** For messages. */
+  /** The name used in messages. */
   readonly title: string;
-  /** Awaited before anything is read. If it rejects, nothing is followed. */
+  /** Awaited before the first read. If it rejects, the watch does not start. */
   readonly prepare?: () => Promise<unknown>;
   /** Called with each change, one at a time. Must not reject. */
   readonly take: (change: RangeChange) => Promise<void>;
-  /** Their readers get the error when the store cannot be read, and the reason when this ends. */
+  /**
+   * The broadcasts whose readers get the error when etcd cannot be read, and the reason when the watcher
+   * closes.
+   */
   readonly broadcasts: readonly Broadcast<object>[];
 }
 
-/** Follows a key or range from the first `ready` or `read` until `close`, with one watch for all readers. */
+/** Watches a key or range from the first `ready` or `read` until `close`. All readers share one watch. */
 export class Follower {
-  /** Aborts when this has ended. */
+  /** Aborts when the watcher closes. */
   readonly signal: AbortSignal;
   readonly #connection: Connection;
   readonly #spec: FollowerSpec;
-  /** Each state, after `take` has processed it. */
+  /** Broadcasts each state after `onChange` has processed it. */
   readonly #states = new Broadcast<Seen>(1);
   readonly #over = new AbortController();
   #running: Promise<void> | undefined;
   #seen: Seen | undefined;
-  /** The mod revisions of all keys, as seen. */
+  /** The last observed mod revision of each key. */
   #modRevisions = new Map<KeyText, bigint>();
-  /** Of the store that has shown it. */
+  /** The `store.generation` in which the last state was observed. */
   #generation = 0;
   #confirmedAt = -Infinity;
 
-  /** No I/O. */
+  /** Performs no I/O. */
   constructor(connection: Connection, spec: FollowerSpec) {
     this.#connection = connection;
     this.#spec = spec;
     this.signal = this.#over.signal;
-    setMaxListeners(0, this.signal); // all readers listen: many are no leak
+    setMaxListeners(0, this.signal); // every reader adds a listener, so many listeners are not a leak
   }
 
-  /** The state that `take` processed last. */
+  /** The state that `onChange` processed last. */
   get seen(): Seen | undefined {
     return this.#seen;
   }
 
-  /** The mod revision that the key had then; 0n if it did not exist, or nothing was seen. */
+  /**
+   * Returns the key's mod revision in the last processed state, or 0n if the key did not exist or there is no
+   * state yet.
+   */
   seenAt(key: string): bigint {
     return (this.#seen && this.#modRevisions.get(keyText(toBytes(key)))) ?? 0n;
   }
 
-  /** For how many milliseconds, at most, `seen` has been out of date; Infinity before the first state. */
+  /**
+   * An upper bound on how long `seen` has been out of date, in milliseconds. Infinity before the first state.
+   */
   get staleMs(): number {
     return this.#connection.runtime.now() - this.#confirmedAt;
   }
 
   /**
-   * Starts following if necessary, and resolves once a state has been processed.
+   * Starts the watch if necessary, and resolves once a state has been processed.
    *
-   * @throws the error of `prepare`, the error that prevents reading, WaitTimeoutError, the signal's reason, ClosedError;
-   * TypeError, RangeError
+   * @throws the error thrown by `prepare`; the error that prevents reading; WaitTimeoutError; the signal's
+   *   reason; ClosedError; TypeError, RangeError
    */
   async ready(options: WaitOptions): Promise<void> {
     await withWait(this.#connection, options, `${this.#spec.title}: ready`, async (wait) => {
@@ -91,7 +99,12 @@ export class Follower {
     });
   }
 
-  /** Starts following if necessary, and yields what the broadcast sends. @param verb for messages @throws as `ready` */
+  /**
+   * Starts the watch if necessary, and yields the items of the broadcast.
+   *
+   * @param verb the operation name used in messages
+   * @throws the same errors as `ready`
+   */
   async *read<T extends object>(
     broadcast: Broadcast<T>,
     options: ReadOptions,
@@ -103,17 +116,17 @@ export class Follower {
     yield* broadcast.read(signal);
   }
 
-  /** Resolves once the state of this revision has been processed, or if that takes too long. Never rejects. */
+  /** Resolves once the state at this revision has been processed, or after a timeout. Never rejects. */
   async until(revision: bigint): Promise<void> {
     if (!this.#running || this.signal.aborted) return;
     const options = { timeoutMs: this.#connection.store.timeoutMs };
     const taken = withWait(this.#connection, options, this.#spec.title, async ({ signal }) => {
       for await (const state of this.#states.read(signal)) if (state.revision >= revision) return;
     });
-    await taken.catch(() => {}); // The write has succeeded, whether it is seen here or not.
+    await taken.catch(() => {}); // The write succeeded even if the watch has not reported it.
   }
 
-  /** Idempotent; never rejects. */
+  /** Stops the watch. Idempotent, and never rejects. */
   async close(): Promise<void> {
     this.#end(new ClosedError(`${this.#spec.title} has been closed`));
     await this.#running;
@@ -121,7 +134,7 @@ export class Follower {
 
   async #begin(): Promise<void> {
     const { closing } = this.#connection;
-    const prepared = this.#spec.prepare?.(); // a schema may never settle
+    const prepared = this.#spec.prepare?.(); // async validation may never settle
     if (prepared) await raceSignal(raceSignal(prepared, this.signal), closing);
     closing.throwIfAborted();
     this.signal.throwIfAborted();
@@ -150,12 +163,13 @@ export class Follower {
     const { store } = this.#connection;
     const states = follow(store, this.#spec.target, { signal: this.signal, onConfirmed });
     for await (const state of states) {
-      // Another store is first seen by a read. What is stored there may have the revisions of what was seen before.
+      // A new store generation is always observed first by a read. Its data may reuse revisions that were
+      // seen before.
       if (state.readAt !== undefined && this.#generation !== store.generation) {
         this.#seen = undefined;
         this.#generation = store.generation;
       }
-      await raceSignal(this.#spec.take(state), this.signal); // a schema may never settle
+      await raceSignal(this.#spec.take(state), this.signal); // async validation may never settle
       this.#see(state);
       if (state.readAt !== undefined) onConfirmed(state.readAt);
       this.#states.send({ revision: state.revision });

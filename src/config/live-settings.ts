@@ -15,17 +15,17 @@ import { checkConfigOptions, type ReadOptions, type SettingsOptions } from './op
 import { Snapshot } from './snapshot.js';
 import { type SetOptions, Writer } from './writer.js';
 
-/** A change that `LiveSettings.changes` reports. */
+/** A change reported by `LiveSettings.changes`. */
 export interface SettingsChange<Value> {
-  /** All settings at that revision. */
+  /** All settings at this revision. */
   readonly settings: ReadonlyMap<string, Value>;
-  /** The names of settings that are new, or have another value than in the last change that this reader got. */
+  /** The names of settings that were added or changed since the previous change that this reader received. */
   readonly changed: readonly string[];
   readonly removed: readonly string[];
   readonly revision: bigint;
 }
 
-/** The names of settings that are new or have another value, and of those that are gone, sorted. */
+/** The sorted names of settings that were added or changed, and of settings that were removed. */
 interface Difference {
   readonly changed: readonly string[];
   readonly removed: readonly string[];
@@ -37,7 +37,7 @@ type GoodValues<Value> = Snapshot<GoodValue<Value>>;
 class TreeState<Value> implements Difference {
   readonly revision: bigint;
   readonly good: GoodValues<Value>;
-  /** Since the state with the number before. */
+  /** The names that changed since the previous state (`number - 1`). */
   readonly changed: readonly string[];
   readonly removed: readonly string[];
   readonly number: number;
@@ -55,7 +55,10 @@ class TreeState<Value> implements Difference {
     this.number = from ? from.after.number + 1 : 0;
   }
 
-  /** Made when somebody looks: for thousands of settings that costs more than the change of one. */
+  /**
+   * The settings as a map. It is built lazily, because with thousands of settings that costs more than
+   * applying one change.
+   */
   get settings(): ReadonlyMap<string, Value> {
     this.#settings ??= this.good.toMap(({ value }) => value);
     return this.#settings;
@@ -70,26 +73,28 @@ interface Entry<Value> {
   readonly problem: InvalidValueError | undefined;
 }
 
-/** The key of a setting as it is; undefined if it is gone. */
+/** A setting's name and current key-value pair. The pair is undefined if the key was deleted. */
 type Touched = readonly [name: string, kv: KeyValue | undefined];
 type Found<Value> = readonly [name: string, entry: Entry<Value> | undefined];
 
-/** How many changes may wait for one reader. */
+/** The maximum number of changes buffered per reader. */
 const maxWaiting = 64;
 
-/** What `conclave.settings()` gives: `limits: Settings<number>`, or `Settings<typeof schema>`. */
+/** The type returned by `conclave.settings()`. Use it as `Settings<number>` or `Settings<typeof schema>`. */
 export type Settings<T = unknown> = LiveSettings<OutputOf<T>, InputOf<T>>;
 
 /**
- * A tree of settings, each stored under a key of its own. One watch keeps this object up to date for all its readers.
+ * A tree of settings, each stored under its own key. One watch keeps this object up to date for all its
+ * readers.
  *
- * Guarantees, besides those of `LiveValue`:
- * - `current` and each change show the settings at one revision: what one transaction wrote is seen together.
- * - Each setting is checked separately. An invalid one is reported and keeps its last good value until its key is deleted.
- *   It does not hold up the others.
+ * Guarantees, in addition to those of `LiveValue`:
+ * - `current` and each change show the settings at a single revision, so the writes of one transaction appear
+ *   together.
+ * - Each setting is validated separately. An invalid setting is reported and keeps its last valid value until
+ *   its key is deleted. It does not block the other settings.
  */
 export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
-  /** The key of a setting is this prefix, followed by its unchanged name. */
+  /** The key prefix. The key of a setting is this prefix followed by the unescaped name. */
   readonly prefix: string;
   readonly #title: string;
   readonly #codec: Codec<Value>;
@@ -101,7 +106,10 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   #invalid = new Snapshot<InvalidValueError>();
   #state = new TreeState<Value>(0n, new Snapshot());
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name, path or option */
+  /**
+   * @internal Performs no I/O.
+   * @throws TypeError, RangeError for an invalid name, path or option
+   */
   constructor(connection: Connection, place: Place, options: SettingsOptions = {}) {
     this.#title = `settings ${placeText(place)}`;
     this.prefix = `${configKey(connection.namespace, place)}/`;
@@ -118,33 +126,40 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   }
 
   /**
-   * The settings by name, sorted. Empty before `ready`. The same object until something changes. No I/O. Each is a map of its own:
-   * whoever keeps many of thousands of settings should keep what he needs of them.
+   * The settings, sorted by name. Empty before `ready`. Performs no I/O, and returns the same object until a
+   * setting changes. Each version is a separate map, so with thousands of settings, retain the values you
+   * need instead of many maps.
    */
   get current(): ReadonlyMap<string, Value> {
     return this.#state.settings;
   }
 
-  /** The revision at which `current` last changed; 0n before `ready`. */
+  /** The revision at which `current` last changed, or 0n before `ready`. */
   get revision(): bigint {
     return this.#state.revision;
   }
 
-  /** Like `LiveValue.staleMs`. */
+  /** An upper bound on how long `current` has been out of date, in milliseconds. See `LiveValue.staleMs`. */
   get staleMs(): number {
     return this.#follower.staleMs;
   }
 
   /**
-   * Resolves once the stored settings are known. From then on `current` is kept up to date. Invalid settings do not delay it.
+   * Resolves once the stored settings are loaded. From then on, `current` is kept up to date. Invalid
+   * settings do not delay it.
    *
-   * @throws WaitTimeoutError, the signal's reason, ClosedError, AuthError; TypeError, RangeError for bad options
+   * @throws WaitTimeoutError; the signal's reason; ClosedError; AuthError; TypeError, RangeError for invalid
+   *   options
    */
   async ready(options: WaitOptions = {}): Promise<void> {
     await this.#follower.ready(options);
   }
 
-  /** The current settings, then the changes of each revision. @throws as `LiveValue.changes` */
+  /**
+   * Yields the current settings, and then the changes of each revision.
+   *
+   * @throws the same errors as `LiveValue.changes`
+   */
   async *changes(options: ReadOptions = {}): AsyncGenerator<SettingsChange<Value>, void, undefined> {
     let last: TreeState<Value> | undefined;
     for await (const state of this.#follower.read(this.#changes, options, 'changes')) {
@@ -159,22 +174,26 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
         removed,
         revision,
       };
-      // A slow reader may have missed some changes, and the others may cancel each other out.
+      // A slow reader may have missed changes that cancel each other out.
       if (!last || changed.length + removed.length > 0) yield change;
       last = state;
     }
   }
 
-  /** The error of each invalid setting, now and later. @throws as `changes` */
+  /**
+   * Yields an error for each setting that is invalid or later becomes invalid.
+   *
+   * @throws the same errors as `changes`
+   */
   errors(options: ReadOptions = {}): AsyncGenerator<InvalidValueError, void, undefined> {
     return this.#follower.read(this.#problems, options, 'errors');
   }
 
   /**
-   * Stores a setting, provided that the stored one is still the one that this object last saw or stored.
+   * Stores a setting, provided that it has not changed since this object last read or wrote it.
    *
    * @returns the revision of the new value
-   * @throws as `LiveValue.set`
+   * @throws the same errors as `LiveValue.set`
    */
   async set(name: string, value: Input, options: SetOptions = {}): Promise<bigint> {
     const key = this.#keyOf(name);
@@ -182,11 +201,11 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   }
 
   /**
-   * Reads a setting and replaces it by the result of `change`, as `LiveValue.update` does. `change` gets undefined if there is no
-   * such setting.
+   * Reads a setting and replaces it with the result of `change`, like `LiveValue.update`. `change` receives
+   * undefined if the setting does not exist.
    *
    * @returns the revision of the new value
-   * @throws as `LiveValue.update`
+   * @throws the same errors as `LiveValue.update`
    */
   async update(
     name: string,
@@ -199,12 +218,19 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     });
   }
 
-  /** Deletes a setting, under the same condition as `set`. If there is none, nothing happens. @throws as `set` */
+  /**
+   * Deletes a setting, under the same condition as `set`. Does nothing if the setting does not exist.
+   *
+   * @throws the same errors as `set`
+   */
   async delete(name: string, options: SetOptions = {}): Promise<void> {
     await this.#writer.remove(this.#keyOf(name), options);
   }
 
-  /** Ends the watch, and all readers with `ClosedError`. `current` stays as it is. Idempotent; never rejects. */
+  /**
+   * Stops the watch and fails all readers with `ClosedError`. `current` keeps its value. Idempotent, and
+   * never rejects.
+   */
   async close(): Promise<void> {
     await this.#follower.close();
   }
@@ -222,7 +248,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
 
   async #take(change: RangeChange): Promise<void> {
     const found = await Promise.all(this.#touchedBy(change).map((touched) => this.#look(touched)));
-    if (this.#follower.signal.aborted) return; // closed while the schema was checking
+    if (this.#follower.signal.aborted) return; // closed during validation
     found.sort(([one], [other]) => (one < other ? -1 : 1));
     this.#tellProblems(found);
     this.#adopt(change.revision, found);
@@ -232,7 +258,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     }
   }
 
-  /** The settings that may be different, each once. */
+  /** Returns the settings that may have changed, without duplicates. */
   #touchedBy({ events, kvs }: RangeChange): readonly Touched[] {
     const nameOf = ({ key }: KeyValue): string => toText(key).slice(this.prefix.length);
     if (events) return events.map(({ type, kv }) => [nameOf(kv), type === 'put' ? kv : undefined]);
@@ -246,11 +272,11 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     const { modRevision } = kv;
     const known = this.#entries.get(name);
     if (this.#follower.seen && known?.modRevision === modRevision) return [name, known];
-    // If the key was deleted and created again, the old value does not count.
+    // If the key was deleted and re-created, the old value does not apply.
     const last = known && known.modRevision >= kv.createRevision ? known.good : undefined;
     try {
       const good = await this.#codec.read(kv);
-      // An unchanged value keeps its object.
+      // An unchanged value keeps its object identity.
       const value = last && isSame(last, good) ? last.value : good.value;
       return [name, { modRevision, good: { ...good, value }, problem: undefined }];
     } catch (error) {
@@ -291,7 +317,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   }
 }
 
-/** For a reader that has missed what was between, or has seen nothing. */
+/** Computes the difference for a reader that missed intermediate states or has not seen any state. */
 function differenceBetween<Value>(before: GoodValues<Value> | undefined, now: GoodValues<Value>): Difference {
   const last = before?.toMap((good) => good) ?? new Map<string, GoodValue<Value>>();
   const present = now.toMap((good) => good);

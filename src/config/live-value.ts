@@ -13,36 +13,38 @@ import { Follower } from './follower.js';
 import { checkConfigOptions, type ConfigOptions, type ReadOptions } from './options.js';
 import { type SetOptions, Writer } from './writer.js';
 
-/** What is wrong with the stored value: it is invalid, or it is missing and there is no fallback. */
+/** A problem with the stored value: it is invalid, or it is missing and there is no fallback. */
 export type ConfigProblem = InvalidValueError | NotFoundError;
 
-/** How many changes may wait for one reader. */
+/** The maximum number of changes buffered per reader. */
 const maxWaiting = 64;
 
 /**
- * What `conclave.config()` gives, by the name under which a field can be declared: `flags: Config<Flags>`, or
+ * The type returned by `conclave.config()`. Use it to declare a field, as in `flags: Config<Flags>` or
  * `Config<typeof schema>`.
  */
 export type Config<T = unknown> = LiveValue<OutputOf<T>, InputOf<T>>;
 
 /**
- * A configuration value, stored under one key. One watch keeps this object up to date for all its readers.
+ * A configuration value stored under one key. One watch keeps this object up to date for all its readers.
  *
  * Guarantees:
- * - `current` is the last good value. An invalid one (not JSON, or refused by the schema) is reported and changes nothing. When
- *   the key is deleted, the fallback counts; without a fallback, that is reported, too, and the last good value stays.
- * - Once `ready` has resolved, `current` never throws. It stays as it is while the store is unreachable; `staleMs` tells for how
- *   long that has been.
- * - `changes` reports values in order, none twice, and always the latest. After a compaction, or if a reader is more than 64
- *   values behind, some may be skipped.
- * - `set` never overwrites a change that this object has not seen, unless told to. `set` and `update` write once or not at all,
- *   even if answers are lost.
+ * - `current` is the last valid value. An invalid value (not JSON, or rejected by the schema) is reported and
+ *   ignored. If the key is deleted, the fallback applies. Without a fallback, the deletion is reported and
+ *   the last valid value is kept.
+ * - Once `ready` has resolved, `current` never throws. It keeps its value while etcd is unreachable, and
+ *   `staleMs` reports for how long.
+ * - `changes` yields values in order, without duplicates, and always includes the latest. It may skip values
+ *   after a compaction, or if a reader falls more than 64 values behind.
+ * - By default, `set` never overwrites a change that this object has not seen. `set` and `update` write at
+ *   most once, even if responses are lost.
  *
- * Not guaranteed: that all processes switch to a new value at the same time. Each learns of a change through its own watch.
+ * Not guaranteed: that all processes switch to a new value at the same time. Each process learns of a change
+ * through its own watch.
  *
- * Values are stored as plain JSON, so any program may write them. They are frozen, since all readers share them. Nothing is sent
- * before `ready`, or before the first step of `changes` or `errors`. Then the key is watched until `close`, or until the Conclave
- * closes.
+ * Values are stored as plain JSON, so any application can write them. They are frozen because all readers
+ * share them. The watch starts with `ready` or with the first iteration of `changes` or `errors`. It runs
+ * until `close` is called or the Conclave closes.
  */
 export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   /** The key under which the value is stored. */
@@ -56,7 +58,10 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   readonly #problems = new Broadcast<ConfigProblem>(maxWaiting);
   #good: GoodValue<Value> | undefined;
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name, path or option */
+  /**
+   * @internal Performs no I/O.
+   * @throws TypeError, RangeError for an invalid name, path or option
+   */
   constructor(connection: Connection, place: Place, options: ConfigOptions = {}) {
     this.#title = `config ${placeText(place)}`;
     this.key = configKey(connection.namespace, place);
@@ -75,9 +80,11 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   }
 
   /**
-   * The last good value, or the fallback if there is none yet. No I/O. The same object until the value changes.
+   * The last valid value, or the fallback if there is none yet. Performs no I/O, and returns the same object
+   * until the value changes.
    *
-   * @throws NotFoundError before `ready`, if there is no fallback; InvalidValueError if the schema refuses the fallback
+   * @throws NotFoundError before `ready` if there is no fallback; InvalidValueError if the schema rejects the
+   *   fallback
    */
   get current(): Value {
     const good = this.#good ?? this.#fallback.now;
@@ -85,27 +92,29 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
     throw new NotFoundError(`${this.#title} has no value, and no fallback: await ready() before using it`);
   }
 
-  /** The revision at which `current` was stored; 0n for the fallback. */
+  /** The revision at which `current` was stored, or 0n for the fallback. */
   get revision(): bigint {
     return this.#good?.revision ?? 0n;
   }
 
   /**
-   * For how many milliseconds, at most, `current` has been out of date; Infinity before `ready`. Below half a minute while the
-   * store answers: every 15 s it is asked whether the watch has reported everything.
+   * An upper bound on how long `current` has been out of date, in milliseconds. Infinity before `ready`. It
+   * stays below 30 s while etcd is reachable, because the client checks every 15 s that the watch has
+   * reported all changes.
    */
   get staleMs(): number {
     return this.#follower.staleMs;
   }
 
   /**
-   * Resolves once the stored value is known. From then on `current` is kept up to date. One read and one watch, however often it
-   * is called. Goes on while the store is unreachable.
+   * Resolves once the stored value is loaded. From then on, `current` is kept up to date. Costs one read and
+   * one watch, regardless of how often it is called. Keeps waiting while etcd is unreachable.
    *
-   * @throws without a fallback: NotFoundError if nothing is stored, InvalidValueError if the stored value is invalid. The key is
-   * still watched, so `ready` may be called again
-   * @throws InvalidValueError if the schema refuses the fallback
-   * @throws WaitTimeoutError, the signal's reason, ClosedError, AuthError; TypeError, RangeError for bad options
+   * @throws NotFoundError if nothing is stored, or InvalidValueError if the stored value is invalid, unless
+   *   there is a fallback. The key is still watched, so you can call `ready` again
+   * @throws InvalidValueError if the schema rejects the fallback
+   * @throws WaitTimeoutError; the signal's reason; ClosedError; AuthError; TypeError, RangeError for invalid
+   *   options
    */
   async ready(options: WaitOptions = {}): Promise<void> {
     await this.#follower.ready(options);
@@ -114,51 +123,57 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   }
 
   /**
-   * The current value, as soon as there is one, and then each new one. Storing the same value again is not a change.
+   * Yields the current value as soon as there is one, and then each new value. Storing the same value again
+   * is not a change.
    *
-   * @throws the signal's reason; ClosedError; AuthError if this process may not read the key: `current` stays as it is, reading
-   * is tried again every 5 s, and another call of `changes` goes on from there
+   * @throws the signal's reason; ClosedError; AuthError if this process lacks permission to read the key. In
+   *   that case `current` keeps its value, the read is retried every 5 s, and a new call to `changes` resumes
+   *   from there
    */
   async *changes(options: ReadOptions = {}): AsyncGenerator<Value, void, undefined> {
     let last: GoodValue<Value> | undefined;
     for await (const good of this.#follower.read(this.#changes, options, 'changes')) {
-      // A slow reader may have missed the value between two equal ones.
+      // A slow reader may have missed the value between two equal values.
       if (!last || !isSame(last, good)) yield good.value;
       last = good;
     }
   }
 
   /**
-   * What is wrong with the stored value, now and later. `InvalidValueError`: it is not JSON, or the schema refuses it; the error
-   * says where and why. `NotFoundError`: it is missing, and there is no fallback. The diagnostics channel
-   * `conclave:config-failed` reports the same.
+   * Yields the current problem with the stored value, if any, and then each new one. An `InvalidValueError`
+   * means that the value is not JSON or that the schema rejects it, and includes the location and reason. A
+   * `NotFoundError` means that the value is missing and there is no fallback. The diagnostics channel
+   * `conclave:config-failed` reports the same errors.
    *
-   * @throws as `changes`
+   * @throws the same errors as `changes`
    */
   errors(options: ReadOptions = {}): AsyncGenerator<ConfigProblem, void, undefined> {
     return this.#follower.read(this.#problems, options, 'errors');
   }
 
   /**
-   * Stores a value, provided that the stored one is still the one that this object last saw or stored, valid or not. Before
-   * `ready`, it has seen none: then it stores the value only if there is none yet. Resolves once the value is stored; after
-   * `ready`, once it is `current`.
+   * Stores a value, provided that the stored value (valid or not) has not changed since this object last read
+   * or wrote it. Before `ready`, the object has not read a value, so the write succeeds only if none is
+   * stored. Resolves once the value is stored. After `ready`, it also waits until the value is `current`.
    *
    * @returns the revision of the new value
-   * @throws ConflictError if another value is stored: nothing was done; InvalidValueError, TypeError, RangeError before any I/O;
-   * UnavailableError, AuthError, ResourceExhaustedError: nothing was done; OutcomeUnknownError: the value may be stored, or not
+   * @throws ConflictError if a different value is stored (nothing was changed); InvalidValueError, TypeError,
+   *   RangeError before any I/O; UnavailableError, AuthError, ResourceExhaustedError (nothing was changed);
+   *   OutcomeUnknownError (the value may or may not have been stored)
    */
   async set(value: Input, options: SetOptions = {}): Promise<bigint> {
     return this.#writer.put(this.key, () => this.#codec.encode(value), options);
   }
 
   /**
-   * Reads the stored value and replaces it by the result of `change`. If the value has changed meanwhile, it starts over, so
-   * `change` may be called several times. `change` gets the fallback if nothing is stored. Does not need `ready`.
+   * Reads the stored value and replaces it with the result of `change`. Retries if the value was changed
+   * concurrently, so `change` may be called more than once. `change` receives the fallback if nothing is
+   * stored. Does not require `ready`.
    *
    * @returns the revision of the new value
-   * @throws the error of `change`; InvalidValueError if the stored value or the result of `change` is invalid; NotFoundError if
-   * nothing is stored and there is no fallback; WaitTimeoutError, the signal's reason; otherwise as `set`
+   * @throws the error thrown by `change`; InvalidValueError if the stored value or the result of `change` is
+   *   invalid; NotFoundError if nothing is stored and there is no fallback; WaitTimeoutError; the signal's
+   *   reason; otherwise the same errors as `set`
    */
   async update(change: (value: Value) => Input | Promise<Input>, options: WaitOptions = {}): Promise<bigint> {
     return this.#writer.update(this.key, options, async (kv) => {
@@ -169,16 +184,19 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   }
 
   /**
-   * Deletes the stored value, under the same condition as `set`. Then the fallback counts; without one, processes keep the last
-   * good value that they know. If nothing is stored, nothing happens.
+   * Deletes the stored value, under the same condition as `set`. The fallback then applies. Without a
+   * fallback, each process keeps its last valid value. Does nothing if no value is stored.
    *
-   * @throws as `set`
+   * @throws the same errors as `set`
    */
   async clear(options: SetOptions = {}): Promise<void> {
     await this.#writer.remove(this.key, options);
   }
 
-  /** Ends the watch, and all readers with `ClosedError`. `current` stays as it is. Idempotent; never rejects. */
+  /**
+   * Stops the watch and fails all readers with `ClosedError`. `current` keeps its value. Idempotent, and
+   * never rejects.
+   */
   async close(): Promise<void> {
     await this.#follower.close();
   }
@@ -192,7 +210,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
     // The same value was read again, for example after a compaction.
     if (this.#follower.seen && this.#follower.seenAt(this.key) === (kv?.modRevision ?? 0n)) return;
     const found = await this.#look(kv, revision);
-    if (this.#follower.signal.aborted) return; // closed while the schema was checking
+    if (this.#follower.signal.aborted) return; // closed during validation
     if (found instanceof Error) this.#refuse(found);
     else this.#adopt(found, []);
   }
@@ -209,7 +227,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   #refuse(problem: ConfigProblem): void {
     report('conclave:config-failed', () => ({ key: this.key, error: problem }));
     this.#problems.send(problem);
-    // Without a good value so far, the fallback counts.
+    // If there has been no valid value yet, the fallback applies.
     const fallback = this.#good ? undefined : this.#fallback.now;
     if (fallback) this.#adopt(fallback, [problem]);
   }

@@ -2,19 +2,31 @@ import { checkSchema, type StandardSchema } from '../base/schema.js';
 import { checkOptions } from '../base/wait.js';
 
 export interface ConfigOptions<Schema extends StandardSchema = StandardSchema, Fallback = unknown> {
-  /** Checks each value when it is read and before it is stored. @default any value that JSON can represent */
+  /**
+   * Validates each value when it is read and before it is stored.
+   *
+   * @default any value that JSON can represent
+   */
   readonly schema?: Schema;
-  /** The value that counts until a good one is stored, in its stored form. @default none: then `ready` rejects */
+  /**
+   * The value to use until a valid one is stored. Specify it in its stored form.
+   *
+   * @default none, so `ready` rejects if no valid value is stored
+   */
   readonly fallback?: Fallback;
 }
 
 export interface SettingsOptions<Schema extends StandardSchema = StandardSchema> {
-  /** Checks each setting separately. @default any value that JSON can represent */
+  /**
+   * Validates each setting separately.
+   *
+   * @default any value that JSON can represent
+   */
   readonly schema?: Schema;
 }
 
 export interface ReadOptions {
-  /** Ends the reading, with the signal's own reason. */
+  /** Aborts the iteration with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -24,7 +36,10 @@ export function checkConfigOptions(options: ConfigOptions, known: readonly strin
   if (options.schema !== undefined) checkSchema(options.schema, `${what}: schema`);
 }
 
-/** @returns the signal @throws TypeError; the signal's reason if it has aborted */
+/**
+ * @returns the signal
+ * @throws TypeError; the signal's reason if it has already aborted
+ */
 export function checkReadOptions(options: ReadOptions, what: string): AbortSignal | undefined {
   checkOptions(options, ['signal'], what);
   const { signal } = options;

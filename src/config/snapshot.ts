@@ -1,12 +1,12 @@
-/** How many names a part has, at most: a change copies one part, and the list of them. */
+/** The maximum number of names per part. An update copies one part and the list of parts. */
 const maxPart = 128;
 
 type Item<T> = readonly [name: string, value: T];
 type Part<T> = readonly Item<T>[];
 
-/** Values by name, sorted. Never changes: `with` makes another one, which shares with it all parts that are the same. */
+/** An immutable map, sorted by name. `with` returns a new snapshot that shares all unchanged parts. */
 export class Snapshot<T extends object> {
-  /** None is empty. */
+  /** No part is empty. */
   readonly #parts: readonly Part<T>[];
 
   constructor(parts: readonly Part<T>[] = []) {
@@ -17,7 +17,7 @@ export class Snapshot<T extends object> {
     return this.#parts[this.#placeOf(name)]?.find(([each]) => each === name)?.[1];
   }
 
-  /** @param value undefined: the name goes */
+  /** @param value the new value, or undefined to remove the name */
   with(name: string, value: T | undefined): Snapshot<T> {
     const place = this.#placeOf(name);
     const part = this.#parts[place] ?? [];
@@ -28,14 +28,14 @@ export class Snapshot<T extends object> {
     return new Snapshot(this.#parts.toSpliced(place, 1, ...split(changed)));
   }
 
-  /** All of them, in order. */
+  /** Returns all entries in order. */
   toMap<V>(convert: (value: T) => V): Map<string, V> {
     const all = new Map<string, V>();
     for (const part of this.#parts) for (const [name, value] of part) all.set(name, convert(value));
     return all;
   }
 
-  /** Of the part in which the name stands, or would. */
+  /** Returns the index of the part that contains the name, or would contain it. */
   #placeOf(name: string): number {
     const next = this.#parts.findIndex(([first]) => first !== undefined && first[0] > name);
     return Math.max(0, (next < 0 ? this.#parts.length : next) - 1);

@@ -9,27 +9,37 @@ import type { KeyValue } from '../store/model/results.js';
 import { retry, tryAgain } from '../store/request/retry.js';
 import type { Follower } from './follower.js';
 
-/** Which value may be overwritten. By default only the one that this object saw last, so that no change is lost unnoticed. */
+/**
+ * Controls which value a write may overwrite. By default, it overwrites only the value that this object last
+ * saw, so no change is silently lost.
+ */
 export interface SetOptions {
-  /** Overwrite only the value of this revision; 0n: store only if there is none. */
+  /** Overwrites only the value with this revision. With 0n, stores the value only if none exists. */
   readonly ifRevision?: bigint;
-  /** Overwrite whatever is stored. @default false */
+  /**
+   * Overwrites any stored value.
+   *
+   * @default false
+   */
   readonly force?: boolean;
 }
 
 interface OwnWrite {
   readonly revision: bigint;
   readonly modRevision: bigint;
-  /** Of the store. */
+  /** The `store.generation` at the time of the write. */
   readonly generation: number;
 }
 
-/** Writes configuration. Each write happens once or not at all, and never overwrites a change that this object has not seen. */
+/**
+ * Writes configuration values. Each write is applied at most once and, by default, never overwrites a change
+ * that this object has not seen.
+ */
 export class Writer {
   readonly #connection: Connection;
   readonly #follower: Follower;
   readonly #title: string;
-  /** The writes of this object that its watch has not reported yet, by key. */
+  /** This object's writes that its watch has not reported yet, by key. */
   readonly #own = new Map<string, OwnWrite>();
 
   constructor(connection: Connection, follower: Follower, title: string) {
@@ -39,10 +49,11 @@ export class Writer {
   }
 
   /**
-   * The value that may be overwritten is determined at the time of the call: the caller does not know of changes that come while
-   * `encode` runs.
+   * Stores a value. The expected revision is determined at the time of the call, because the caller cannot
+   * know about changes that arrive while `encode` runs.
    *
-   * @returns the revision @throws ConflictError and others, see `LiveValue.set`; the error of `encode`
+   * @returns the revision of the write
+   * @throws ConflictError and the other errors of `LiveValue.set`; the error thrown by `encode`
    */
   async put(key: string, encode: () => Promise<string>, options: SetOptions): Promise<bigint> {
     const expected = this.#expected(key, options, 'set');
@@ -53,7 +64,11 @@ export class Writer {
     return this.#wrote(key, revision, revision);
   }
 
-  /** A key that is gone already is not a conflict. @throws as `put` */
+  /**
+   * Deletes a key. A key that is already deleted is not a conflict.
+   *
+   * @throws the same errors as `put`
+   */
   async remove(key: string, options: SetOptions): Promise<void> {
     const expected = this.#expected(key, options, 'delete');
     const isMeant = compare.modRevision(key, expected === undefined ? '!=' : '=', expected ?? 0n);
@@ -63,9 +78,9 @@ export class Writer {
   }
 
   /**
-   * Reads the value and replaces it by the result of `next`. Starts over if the value has changed meanwhile.
+   * Reads the value and replaces it with the result of `next`. Retries if the value was changed concurrently.
    *
-   * @throws the error of `next`; as `put`, but no ConflictError
+   * @throws the error thrown by `next`; the same errors as `put`, except ConflictError
    */
   async update(
     key: string,
@@ -116,7 +131,11 @@ export class Writer {
     });
   }
 
-  /** The mod revision that the key must have; undefined: any will do. @throws TypeError */
+  /**
+   * Returns the mod revision that the key must have, or undefined if any revision is acceptable.
+   *
+   * @throws TypeError
+   */
   #expected(key: string, options: SetOptions, verb: string): bigint | undefined {
     const what = `${this.#title}: ${verb}`;
     checkOptions(options, ['ifRevision', 'force'], what);
@@ -128,7 +147,10 @@ export class Writer {
     return force ? undefined : (ifRevision ?? this.#knownRevision(key));
   }
 
-  /** The mod revision of the key when this object last saw or wrote it; 0n if it did not exist, or was never seen. */
+  /**
+   * Returns the key's mod revision when this object last read or wrote it, or 0n if the key did not exist or
+   * was never read.
+   */
   #knownRevision(key: string): bigint {
     const { seen } = this.#follower;
     const own = this.#own.get(key);
@@ -138,7 +160,7 @@ export class Writer {
     return this.#follower.seenAt(key);
   }
 
-  /** Notes a write, and resolves once the watch has reported it. */
+  /** Records a write, and resolves once the watch has reported it. */
   async #wrote(key: string, revision: bigint, modRevision: bigint): Promise<bigint> {
     const { generation } = this.#connection.store;
     this.#own.set(key, { revision, modRevision, generation });
