@@ -1,14 +1,15 @@
-/** The id of the member that owns each shard, by the number of the shard; undefined: nobody yet. */
+/** The id of the member assigned to each shard, indexed by shard number. An unassigned shard is undefined. */
 export type Assignment = readonly (string | undefined)[];
 
 /**
- * Divides shards evenly: no member has two more than another. Moves as few as that takes: members keep their shards, up to
- * their share. The excess, and the shards of members that are gone, go to the members with the fewest. Pure.
+ * Distributes shards evenly, so that the counts of any two members differ by at most one. Moves as few shards
+ * as possible: members keep their shards up to their share, and the excess and the shards of departed members
+ * go to the members with the fewest. This is a pure function.
  *
- * When one member joins or leaves, at most ceil(shards / members) shards of an even division move. Rendezvous hashing does
- * not promise that.
+ * When one member joins or leaves an even distribution, at most ceil(shards / members) shards move.
+ * Rendezvous hashing does not guarantee that.
  *
- * @param members without duplicates; of members with equally few shards, the first gets the next one
+ * @param members the member ids, without duplicates. Ties go to the earlier member
  */
 export function assign(shards: number, before: Assignment, members: readonly string[]): Assignment {
   if (members.length === 0) return Array.from({ length: shards }, () => undefined);
@@ -25,7 +26,10 @@ export function assign(shards: number, before: Assignment, members: readonly str
   return kept.map((owner) => owner ?? receivers.next().value);
 }
 
-/** How many shards each member may keep: an equal share. Those with more keep one more, until the remainder is used up. */
+/**
+ * Returns how many shards each member may keep. All get an equal share, and members that have more keep one
+ * extra until the remainder is used up.
+ */
 function quotasOf(shards: number, before: Assignment, members: readonly string[]): Map<string, number> {
   const share = Math.floor(shards / members.length);
   let left = shards % members.length;
@@ -41,7 +45,7 @@ function quotasOf(shards: number, before: Assignment, members: readonly string[]
   return shares;
 }
 
-/** The member that gets the next shard, and the next, without end: always one of those with the fewest. */
+/** Endlessly yields the member that gets the next shard, which is always a member with the fewest shards. */
 function* fewestFirst(counts: ReadonlyMap<string, number>): Generator<string, never, undefined> {
   const byCount: string[][] = [];
   for (const [member, count] of counts) (byCount[count] ??= []).push(member);

@@ -17,40 +17,52 @@ const maxShards = 100_000;
 
 export interface GroupOptions<Schema extends StandardSchema = StandardSchema> {
   /**
-   * Checks the values of the members, which are then stored as JSON: any Standard Schema (zod, valibot, arktype...).
-   * @default none: values are text
+   * Validates member values, which are then stored as JSON. Accepts any Standard Schema, such as zod, valibot
+   * or arktype.
+   *
+   * @default none, so values are strings
    */
   readonly schema?: Schema;
 }
 
 export interface JoinOptions extends WaitOptions {
-  /** The id of the member. Only one member has it at a time. @default a new, unique one */
+  /**
+   * The member id. Only one member can have an id at a time.
+   *
+   * @default a new unique id
+   */
   readonly id?: string;
 }
 
 /**
- * Group membership: processes join with a value (their address, what they can do), and others read and watch the list of
- * members.
+ * Group membership. Processes join with a value, such as their address or capabilities, and other processes
+ * read and watch the member list.
  *
  * Guarantees:
- * - At any revision of the store, an id belongs to one member at most.
- * - A crashed member is gone once its lease has run out. A live member that loses its session registers again by itself.
- * - `watch` reports every change, in order, one whole revision at a time. After a compaction it may skip changes and go on
- *   with the current members. It never makes one up: the changes always add up to the list of members.
+ * - At any etcd revision, an id belongs to at most one member.
+ * - A crashed member is removed when its lease expires. A live member that loses its session re-registers
+ *   automatically.
+ * - `watch` reports every change in order, one complete revision at a time. After a compaction it may skip
+ *   changes and resume from the current members. It never reports a change that did not happen, and the
+ *   changes always add up to the member list.
  *
- * Not guaranteed: that a listed member is alive at this moment. It may have crashed up to a TTL ago; if etcd has elected a
- * new leader since, up to TTL + election + TTL ago.
+ * Not guaranteed: that a listed member is still alive. It may have crashed up to one TTL ago, or up to TTL +
+ * election time + TTL ago if etcd has elected a new leader since.
  *
- * This is Curator's `GroupMember`, built on tickets: each id has a line, and the oldest ticket in it is the member.
+ * This is the equivalent of Curator's `GroupMember`, built on tickets. Each id has a wait queue, and the
+ * oldest ticket in it is the member.
  *
- * @typeParam T what the values are, as in `Group<Address>`; or the schema that checks them
+ * @typeParam T the value type, as in `Group<Address>`, or the schema that validates the values
  */
 export class Group<T = StandardSchema<string>> {
   readonly #connection: Connection;
   readonly #layout: GroupLayout;
   readonly #values: Values;
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name or option */
+  /**
+   * @internal Performs no I/O.
+   * @throws TypeError, RangeError for an invalid name or option
+   */
   constructor(connection: Connection, name: string, options: GroupOptions) {
     this.#connection = connection;
     this.#layout = new GroupLayout(connection.namespace, name);
@@ -60,12 +72,13 @@ export class Group<T = StandardSchema<string>> {
   }
 
   /**
-   * Becomes a member until it leaves. One round trip. If the id is taken, waits until that member is gone. After a crash and
-   * a restart, that is when the old lease has run out.
+   * Joins the group and remains a member until `leave`. Costs one round trip. If the id is in use, waits
+   * until that member is gone. After a crash and restart, that happens when the old lease expires.
    *
-   * @throws InvalidValueError if the schema refuses the value; TypeError, RangeError for bad arguments: nothing was sent
-   * @throws WaitTimeoutError naming the member that has the id; the signal's reason; SessionLostError; ClosedError; AuthError;
-   * ResourceExhaustedError if the store is over its quota
+   * @throws InvalidValueError if the schema rejects the value; TypeError, RangeError for invalid arguments.
+   *   In these cases no request is sent
+   * @throws WaitTimeoutError, which identifies the member that has the id; the signal's reason;
+   *   SessionLostError; ClosedError; AuthError; ResourceExhaustedError if etcd is over quota
    */
   async join(value: InputOf<T>, options: JoinOptions = {}): Promise<Membership<T>> {
     const { title } = this.#layout;
@@ -75,7 +88,7 @@ export class Group<T = StandardSchema<string>> {
     const line = this.#layout.lineOf(id);
     const checking = Wait.start(connection.runtime, wait, `${line.title}: join`);
     checking.endsWith(connection.closing);
-    // A schema may take long, or never settle.
+    // Async validation may be slow or never settle.
     const text = await checking
       .race(this.#values.write(value, `the value of ${line.title}`))
       .finally(() => checking.end());
@@ -89,7 +102,11 @@ export class Group<T = StandardSchema<string>> {
     return new Membership(parts, await acquire({ ...wait, ...left }));
   }
 
-  /** The current members. One read. @throws ClosedError; UnavailableError; AuthError */
+  /**
+   * Returns the current members. Costs one read.
+   *
+   * @throws ClosedError; UnavailableError; AuthError
+   */
   async members(): Promise<MemberList<OutputOf<T>>> {
     this.#connection.closing.throwIfAborted();
     const line = this.#layout.all();
@@ -98,12 +115,12 @@ export class Group<T = StandardSchema<string>> {
   }
 
   /**
-   * The current members, all of them as `joined`, and then each change. Never goes back and never repeats a change, however
-   * slow the reader is. Sends one read and one watch, nothing per change, and nothing before the first `next()`. `break`
-   * ends it.
+   * Yields the current members, all listed in `joined`, and then each change. It never goes back in time or
+   * repeats a change, however slow the reader is. Costs one read and one watch, which start at the first
+   * `next()`, and no requests per change. Use `break` to stop.
    *
-   * @throws the signal's reason; ClosedError; AuthError if a permission was withdrawn. Nothing else ends it: while the store
-   * is unreachable, it waits.
+   * @throws the signal's reason; ClosedError; AuthError if a permission was revoked. No other error ends the
+   *   iteration, and it keeps waiting while etcd is unreachable
    */
   async *watch(
     options: { readonly signal?: AbortSignal | undefined } = {},
@@ -117,7 +134,7 @@ export class Group<T = StandardSchema<string>> {
     try {
       const { signal } = wait;
       for await (const { revision, kvs } of mirror(this.#connection.store, line.range, { signal })) {
-        const now = await wait.race(reader.read(line.stateOf(revision, kvs))); // a schema may never settle
+        const now = await wait.race(reader.read(line.stateOf(revision, kvs))); // async validation may never settle
         const change = changeOf(last, now);
         const isFirst = last === undefined;
         last = now;
@@ -129,10 +146,11 @@ export class Group<T = StandardSchema<string>> {
   }
 
   /**
-   * Divides work among the members. All that take part must name the same number of shards. No I/O.
+   * Returns a handle for distributing work among the members. All participants must specify the same number
+   * of shards. Performs no I/O.
    *
    * @param count the number of shards, up to 100,000
-   * @throws TypeError, RangeError for a bad number
+   * @throws TypeError, RangeError for an invalid count
    */
   shards(count: number): Shards<Membership<T>> {
     const { title } = this.#layout;

@@ -6,13 +6,16 @@ import type { KeyValue } from '../store/model/results.js';
 import type { GroupLayout } from './group-layout.js';
 import type { Values } from './values.js';
 
-/** A member of a group, as others see it. */
+/** A group member, as seen by other processes. */
 export interface Member<Value = string> extends TicketInfo {
   readonly id: string;
   readonly value: Value;
 }
 
-/** A member whose value cannot be read: the schema refuses it, or another program or a newer version wrote it. */
+/**
+ * A member whose value cannot be read, because the schema rejects it or because another application or a
+ * newer version of Conclave wrote it.
+ */
 export interface UnreadableMember {
   readonly id: string;
   readonly key: string;
@@ -20,21 +23,21 @@ export interface UnreadableMember {
   readonly error: ConclaveError;
 }
 
-/** The members of a group at one revision of the store. */
+/** The members of a group at one etcd revision. */
 export interface MemberList<Value = string> {
   readonly revision: bigint;
-  /** In the order in which they joined. */
+  /** The members, in the order in which they joined. */
   readonly members: readonly Member<Value>[];
-  /** Usually empty. */
+  /** The members whose values cannot be read. Usually empty. */
   readonly unreadable: readonly UnreadableMember[];
 }
 
-/** The list of members, and what has changed since the previous one. */
+/** The member list, and the changes since the previous list. */
 export interface GroupChange<Value = string> extends MemberList<Value> {
   readonly joined: readonly Member<Value>[];
-  /** With their new values. */
+  /** The members whose values changed, with their new values. */
   readonly updated: readonly Member<Value>[];
-  /** With their last values. */
+  /** The members that left, with their last values. */
   readonly left: readonly Member<Value>[];
 }
 
@@ -46,11 +49,11 @@ interface CachedEntry<Value> {
   readonly entry: Promise<Entry<Value>>;
 }
 
-/** Turns the tickets of a group into lists of members. Decodes only the tickets that have changed. */
+/** Converts the tickets of a group to member lists. Decodes only the tickets that changed. */
 export class MemberListReader<Value> {
   readonly #layout: GroupLayout;
   readonly #values: Values;
-  /** The entries of the last list, by key. */
+  /** The entries of the previous list, by key. */
   #entries = new Map<string, CachedEntry<Value>>();
 
   constructor(layout: GroupLayout, values: Values) {
@@ -69,7 +72,7 @@ export class MemberListReader<Value> {
     };
   }
 
-  /** The oldest ticket of each id: that is the member. The others wait for it to go. */
+  /** Returns the oldest ticket of each id, which is the member. The other tickets are waiting for that id. */
   #oldest(tickets: readonly KeyValue[]): Map<string, KeyValue> {
     const oldest = new Map<string, KeyValue>();
     for (const ticket of tickets) {
@@ -79,7 +82,7 @@ export class MemberListReader<Value> {
     return oldest;
   }
 
-  /** The same entry as last time for an unchanged ticket, even if the whole group was read again. */
+  /** Returns the cached entry for an unchanged ticket, even if the whole group was re-read. */
   #entryOf(id: string, ticket: KeyValue): CachedEntry<Value> {
     const { modRevision } = ticket;
     const key = toText(ticket.key);
@@ -105,7 +108,10 @@ export class MemberListReader<Value> {
   }
 }
 
-/** What has changed. If one member has replaced another under the same id, one has joined and the other has left. */
+/**
+ * Computes the changes between two lists. If one member replaced another under the same id, it reports one
+ * join and one leave.
+ */
 export function changeOf<Value>(
   before: MemberList<Value> | undefined,
   now: MemberList<Value>,
@@ -123,7 +129,7 @@ export function changeOf<Value>(
   };
 }
 
-/** Members by the key of their ticket, which is never used twice. */
+/** Indexes members by ticket key, which is never reused. */
 function byKey<Value>(members: readonly Member<Value>[]): Map<string, Member<Value>> {
   return new Map(members.map((member) => [member.key, member]));
 }

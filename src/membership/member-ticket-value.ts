@@ -3,10 +3,10 @@ import type { TicketSpec } from '../line/ticket-spec.js';
 import { noOlderTicket } from '../line/rules.js';
 import { encodeTicket } from '../line/ticket-value.js';
 
-/** The number of a change of a member's value, in the order in which the changes begin. */
+/** The sequence number of an update to a member's value, assigned when the update starts. */
 export type ValueChange = number;
 
-/** The value of a member, and how each of its tickets stores it. */
+/** Holds a member's value and encodes it for each of the member's tickets. */
 export class MemberTicketValue {
   readonly #connection: Connection;
   readonly #since: number;
@@ -20,10 +20,10 @@ export class MemberTicketValue {
     this.#text = text;
   }
 
-  /** The ticket of a member: the oldest one in the line of an id is the member. */
+  /** The ticket spec for a member. The oldest ticket in an id's wait queue is the member. */
   readonly spec: TicketSpec = { rule: noOlderTicket, ticketValue: () => this.encode() };
 
-  /** The change that set the present value. */
+  /** The update that set the current value. */
   get last(): ValueChange {
     return this.#last;
   }
@@ -32,7 +32,7 @@ export class MemberTicketValue {
     return ++this.#begun;
   }
 
-  /** Sets the value, unless a change that began later has done so. */
+  /** Sets the value, unless an update that started later has already set it. */
   change(which: ValueChange, text: string): void {
     if (which < this.#last) return;
     this.#last = which;

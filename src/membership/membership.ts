@@ -13,7 +13,7 @@ import type { Values } from './values.js';
 export interface MembershipParts {
   readonly connection: Connection;
   readonly id: string;
-  /** For messages. */
+  /** The name used in messages. */
   readonly title: string;
   readonly values: Values;
   readonly ticketValue: MemberTicketValue;
@@ -21,15 +21,16 @@ export interface MembershipParts {
 }
 
 /**
- * Membership in a group, from `join` to `leave`. It is registered under the session. If the session is lost, or somebody
- * removes the registration, it registers again. It ends with `leave`, or when the Conclave closes.
+ * A membership in a group, from `join` to `leave`. The member is registered under the session, and
+ * re-registers if the session is lost or another client deletes the registration. The membership ends on
+ * `leave` or when the Conclave closes.
  */
 export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   readonly id: string;
   /**
-   * Aborts when the membership ends other than by `leave`, with the reason: the Conclave is closing (`ClosedError`), a
-   * permission was withdrawn (`AuthError`), or the only session of a `SessionConclave` is lost. Does not abort at a loss
-   * after which it registers again.
+   * Aborts when the membership ends for a reason other than `leave`: the Conclave is closing (`ClosedError`),
+   * a permission was revoked (`AuthError`), or the only session of a `SessionConclave` was lost. It does not
+   * abort for a loss after which the member re-registers.
    */
   readonly signal: AbortSignal;
   readonly #parts: MembershipParts;
@@ -40,35 +41,46 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   /** Resolves at the next registration. */
   #next: { readonly registered: Promise<Registration>; readonly tell: (registration: Registration) => void };
 
-  /** @internal @param first the registration it begins with */
+  /**
+   * @internal
+   * @param first the initial registration
+   */
   constructor(parts: MembershipParts, first: Registration) {
     this.#parts = parts;
     this.id = parts.id;
     this.signal = this.#controller.signal;
-    setMaxListeners(0, this.signal, this.#leaving.signal); // every waiting call listens: many are no leak
+    setMaxListeners(0, this.signal, this.#leaving.signal); // every waiting call adds a listener, so many listeners are not a leak
     this.#next = deferred();
     this.#registration = first;
     this.#life = this.#live(first);
     this.#life.catch((error: unknown) => this.#controller.abort(error));
   }
 
-  /** Whether others see this member now. Judged locally and on the safe side, like `hold.isHeld()`. */
+  /**
+   * Returns whether other processes currently see this member. The check is local and conservative, like
+   * `hold.isHeld()`.
+   */
   isRegistered(): boolean {
     return this.#registration?.isHeld() ?? false;
   }
 
-  /** The token of the current registration; undefined while there is none. Larger than every earlier token of this id. */
+  /**
+   * The fencing token of the current registration, or undefined while the member is not registered. It is
+   * greater than every earlier token for this id.
+   */
   get fencingToken(): bigint | undefined {
     return this.isRegistered() ? this.#registration?.fencingToken : undefined;
   }
 
   /**
-   * Changes the member's value. One round trip; the token stays the same. Resolves when the store has this value or a later
-   * one. While the member is not registered, waits until it is again.
+   * Updates the member's value. Costs one round trip and does not change the fencing token. Resolves when
+   * etcd has stored this value or a later one. If the member is not registered, waits until it has
+   * re-registered.
    *
-   * @throws InvalidValueError, TypeError before anything is sent; ClosedError after `leave`; the error that ended the membership
-   * @throws WaitTimeoutError, the signal's reason: if the schema has accepted the value, it is still written, with the next
-   * registration at the latest
+   * @throws InvalidValueError, TypeError before any request is sent; ClosedError after `leave`; the error
+   *   that ended the membership
+   * @throws WaitTimeoutError or the signal's reason. If the schema has already accepted the value, it is
+   *   still written, at the latest with the next registration
    */
   async update(value: InputOf<T>, options: WaitOptions = {}): Promise<void> {
     const { connection, title, values, ticketValue } = this.#parts;
@@ -89,7 +101,7 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   /**
    * Removes the member from the group. Idempotent.
    *
-   * @throws AuthError if a permission was withdrawn: then the member disappears when its session ends
+   * @throws AuthError if a permission was revoked. The member is then removed when its session ends
    */
   async leave(): Promise<void> {
     if (this.signal.aborted) return;
@@ -97,12 +109,12 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
     await this.#life;
   }
 
-  /** Leaves, but never rejects. */
+  /** Leaves like `leave`, but never rejects. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.leave().catch(() => {});
   }
 
-  /** Aborts when the membership ends, also by `leave`, with the reason. */
+  /** Aborts when the membership ends for any reason, including `leave`. */
   get ending(): AbortSignal {
     return AbortSignal.any([this.signal, this.#leaving.signal]);
   }
@@ -125,7 +137,7 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
     );
   }
 
-  /** Resolves when the registration has ended. */
+  /** Resolves when the registration ends. */
   async #untilEnded(registration: Registration): Promise<void> {
     const { signal } = registration;
     this.#registration = registration;
@@ -135,7 +147,10 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
     this.#registration = undefined;
   }
 
-  /** Resolves when the store has this change or a later one. If the registration is lost meanwhile, waits for the next. */
+  /**
+   * Resolves when etcd has stored this update or a later one. If the registration is lost in the meantime,
+   * waits for the next one.
+   */
   async #write(change: ValueChange, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const registration = this.#registration ?? (await this.#next.registered);

@@ -3,10 +3,13 @@ import { checkFormat } from '../base/json.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { Assignment } from './assignment.js';
 
-/** During a rolling deploy, programs of different versions share plans if this number is the same in both. */
+/**
+ * The plan format version. During a rolling deploy, different releases can share plans if they use the same
+ * format version.
+ */
 const version = 1;
 
-/** The stored form: the ids of the members, and for each shard the index of its owner in that list, or -1. */
+/** The stored format: the member ids, and for each shard the index of its owner in that list, or -1. */
 interface Stored {
   readonly v: number;
   readonly members: readonly string[];
@@ -21,10 +24,10 @@ export function encodePlan(assignment: Assignment): string {
 }
 
 /**
- * Which member is to have which shard. Empty if there is no plan, if another program wrote it, or if it is for another
- * number of shards.
+ * Decodes the assignment of shards to members. Returns an empty assignment if there is no plan, if another
+ * application wrote it, or if it is for a different number of shards.
  *
- * @throws ConflictError if a newer version of this library wrote it
+ * @throws ConflictError if a newer version of Conclave wrote the plan
  */
 export function readPlan(kv: KeyValue | undefined, shards: number): Assignment {
   const stored = kv && parse(kv.value);

@@ -13,16 +13,19 @@ import { assign } from './assignment.js';
 import { encodePlan, readPlan } from './plan.js';
 import type { ShardsLayout } from './shards-layout.js';
 
-/** The shortest time between two plans: a deploy changes many members at once. */
+/** The minimum interval between plans, because a deploy changes many members in quick succession. */
 const minIntervalMs = 100;
 
-/** Thrown to a program that names another number of shards than the leader. */
+/** Thrown when a client specifies a different number of shards than the leader. */
 export class Disagreement extends ConflictError {}
 
-/** The oldest candidate plans. One that names another number of shards than the oldest is refused. */
+/**
+ * Returns the rule that makes the oldest candidate the planner, and rejects a candidate whose number of
+ * shards differs from the oldest candidate's.
+ */
 export function oldestWithSameCount({ shards, title }: Pick<ShardsLayout, 'shards' | 'title'>): Rule {
   return (older, mine) => {
-    // Only the leader's number counts: the candidates in between may be about to be refused themselves.
+    // Only the leader's number matters, because the candidates in between may be about to be rejected too.
     const other = older[0] && contentOf(older[0])?.parties;
     if (other !== undefined && other !== shards) {
       throw new Disagreement(
@@ -33,12 +36,16 @@ export function oldestWithSameCount({ shards, title }: Pick<ShardsLayout, 'shard
   };
 }
 
-/** The ticket of a member that takes shards, and plans if it is the oldest one. @param id of the member */
+/**
+ * Returns the ticket spec for a member that accepts shards. The member with the oldest ticket is the planner.
+ *
+ * @param id the member id
+ */
 export function candidateSpec(layout: ShardsLayout, id: string): TicketSpec {
   return ticketSpec(oldestWithSameCount(layout), { value: id, parties: layout.shards });
 }
 
-/** Plans which member is to have which shard, for as long as this process leads. */
+/** Assigns shards to members for as long as this process is the leader. */
 export async function plan(
   connection: Connection,
   layout: ShardsLayout,
@@ -63,8 +70,9 @@ export async function plan(
 type PlannerHold = Pick<Hold, 'signal' | 'guard'>;
 
 /**
- * Writes a new plan if the members call for one. The transaction compares the plan it replaces and the planner's ticket, so
- * a late copy of it changes nothing. Safety does not rest on plans: whoever holds the mutex of a shard owns it.
+ * Writes a new plan if the member list requires one. The transaction compares the previous plan and the
+ * planner's ticket, so a delayed duplicate request has no effect. Safety does not depend on plans, because a
+ * shard is owned by the holder of its mutex.
  */
 async function writePlan(
   { store, runtime }: Connection,
@@ -94,7 +102,10 @@ async function writePlan(
   });
 }
 
-/** Another process has written a plan since, or leads now. In the second case the signal aborts soon. */
+/**
+ * Signals that another process has written a plan or become the leader. In the second case, the signal aborts
+ * shortly.
+ */
 const refused = new Error('the plan has changed');
 
 function isPassing(error: unknown): boolean {
@@ -102,15 +113,20 @@ function isPassing(error: unknown): boolean {
 }
 
 /**
- * The ids of the members that take shards, oldest first. A member that registers again has two tickets for a while, and
- * counts once. One that names another number of shards does not count: it is about to be refused.
+ * Returns the ids of the members that accept shards, oldest first. A member that re-registers briefly has two
+ * tickets and is counted once. A member with a different number of shards is skipped, because it is about to
+ * be rejected.
  */
 function membersIn({ tickets }: LineState, shards: number): readonly string[] {
   const contents = tickets.map(contentOf).filter((content) => content?.parties === shards);
   return [...new Set(contents.map((content) => content?.value))].filter((id) => id !== undefined);
 }
 
-/** The shards that the plan gives to a member. @throws ConflictError if a newer version of this library wrote the plan */
+/**
+ * Returns the shards that the plan assigns to a member.
+ *
+ * @throws ConflictError if a newer version of Conclave wrote the plan
+ */
 export function shardsOf(id: string, { shards }: ShardsLayout, { kvs }: RangeState): Set<number> {
   const mine = readPlan(kvs[0], shards).flatMap((owner, shard) => (owner === id ? [shard] : []));
   return new Set(mine);

@@ -6,12 +6,12 @@ import { Hold } from '../hold/hold.js';
 import { TicketWriter } from '../line/ticket-writer.js';
 import type { MemberTicketValue, ValueChange } from './member-ticket-value.js';
 
-/** The registration of a member under one session: its hold on the id. */
+/** The registration of a member under one session, which is a hold on the member id. */
 export class Registration extends Hold {
   readonly #ticketValue: MemberTicketValue;
   readonly #rewriter: TicketWriter;
   readonly #oneByOne = new Mutex();
-  /** The last change that the ticket contains. */
+  /** The latest update that the ticket contains. */
   #shown: ValueChange;
 
   constructor(grant: Grant, ticketValue: MemberTicketValue) {
@@ -22,8 +22,8 @@ export class Registration extends Hold {
   }
 
   /**
-   * Writes the member's value to the ticket, unless the ticket contains this change already. Its place and token stay the
-   * same. Changes that come at the same time share one write.
+   * Writes the member's value to the ticket, unless the ticket already contains this update. The ticket keeps
+   * its position and fencing token. Concurrent updates share one write.
    *
    * @throws HoldLostError if the registration is lost; AuthError
    */

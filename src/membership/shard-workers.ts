@@ -7,21 +7,24 @@ import { Hold } from '../hold/hold.js';
 import { wheneverHeld, type WheneverHeldOptions } from '../hold/whenever-held.js';
 import type { ShardsLayout } from './shards-layout.js';
 
-/** Works on one shard, under the hold on it. */
+/** A callback that processes one shard while the shard is held. */
 export type ShardWork = (shard: number, hold: Hold) => unknown;
 
 export interface ShardWorkersOptions extends Pick<WheneverHeldOptions, 'pauseMs' | 'onError'> {
   readonly work: ShardWork;
-  /** Called when the work on a shard has failed for good. */
+  /** Called when the work on a shard has failed permanently. */
   readonly onFailed: (error: unknown) => void;
 }
 
-/** How many mutexes may be requested at a time. */
+/** The maximum number of mutexes being requested concurrently. */
 const maxTurns = 64;
-/** A turn ends when its mutex is acquired, or after this time. */
+/** A request stops counting toward that limit when its mutex is acquired, or after this time. */
 const turnMs = 100;
 
-/** Runs the work for the shards of one member, each for as long as the shard is wanted and its mutex is held. */
+/**
+ * Runs the work for one member's shards. Work on a shard runs while the shard is assigned to the member and
+ * its mutex is held.
+ */
 export class ShardWorkers {
   readonly #connection: Connection;
   readonly #layout: ShardsLayout;
@@ -37,10 +40,10 @@ export class ShardWorkers {
   }
 
   /**
-   * Acquires these shards and gives up the others. Their work is told to stop, and each shard is released only when its work
-   * has ended.
+   * Acquires these shards and gives up all others. The work on those is signaled to stop, and each shard is
+   * released only after its work finishes.
    *
-   * @param why the reason with which `hold.signal` aborts
+   * @param reason the reason with which `hold.signal` aborts
    */
   want(shards: ReadonlySet<number>, why: unknown): void {
     this.#wanted = shards;
@@ -48,7 +51,7 @@ export class ShardWorkers {
     for (const shard of shards) if (!this.#running.has(shard)) this.#start(shard);
   }
 
-  /** Resolves when all work has ended. Never rejects. */
+  /** Resolves when all work has finished. Never rejects. */
   async ended(): Promise<void> {
     await Promise.all([...this.#running.values()].map(({ ended }) => ended));
   }
@@ -59,7 +62,7 @@ export class ShardWorkers {
       .catch((error: unknown) => this.#options.onFailed(error))
       .then(() => {
         this.#running.delete(shard);
-        // The shard was wanted again while its work was still ending.
+        // The shard was assigned to this member again while its work was still stopping.
         if (stop.signal.aborted && this.#wanted.has(shard)) this.#start(shard);
       });
     this.#running.set(shard, { stop, ended });
@@ -78,7 +81,8 @@ export class ShardWorkers {
     const acquire = async (until: AbortSignal): Promise<Hold> => {
       const release = await this.#turn();
       const acquiring = acquirer.acquire(exclusive, { signal: until }, (grant) => new Hold(grant));
-      // The turn does not last for the whole wait: shards that others are slow to give up would hold up the free ones.
+      // Do not keep the turn for the whole wait, or shards that other members are slow to release would delay
+      // the free ones.
       void settledWithin(this.#connection.runtime, acquiring, turnMs).then(release);
       return acquiring;
     };
@@ -87,7 +91,7 @@ export class ShardWorkers {
       { title, acquire, work: (hold) => work(shard, hold) },
       {
         signal,
-        // A shard is never released while its work runs.
+        // A shard is never released while its work is running.
         drainTimeoutMs: Infinity,
         ...(pauseMs !== undefined && { pauseMs }),
         ...(onError && { onError }),

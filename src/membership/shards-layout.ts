@@ -4,16 +4,17 @@ import { lineOf } from '../line/line-kinds.js';
 import type { GroupLayout } from './group-layout.js';
 
 /**
- * The keys of a group's shards. Each shard is a mutex. The members that take shards are the candidates of an election, whose
- * leader plans. These are ordinary mutexes and elections with names of their own, so all tools for those work on them.
+ * The key layout of a group's shards. Each shard is a mutex. The members that accept shards are candidates in
+ * an election, and the leader writes the plan. These are ordinary named mutexes and elections, so all tools
+ * for mutexes and elections work on them.
  */
 export class ShardsLayout {
   readonly title: string;
   /** The number of shards. */
   readonly shards: number;
-  /** The members that take shards. The oldest one plans. */
+  /** The wait queue of members that accept shards. The oldest member is the planner. */
   readonly candidates: Line;
-  /** The key of the last plan: which member is to have which shard. */
+  /** The key of the latest plan, which assigns shards to members. */
   readonly planKey: string;
   readonly #namespace: string;
   readonly #name: string;
@@ -25,25 +26,25 @@ export class ShardsLayout {
     this.title = `shards of ${group.title}`;
     this.candidates = lineOf(namespace, 'election', this.#name);
     this.planKey = `${namespace}/shards/${encodeName(group.name)}`;
-    this.lineOf(shards); // refuses a name that is too long
+    this.lineOf(shards); // throws if the name is too long
   }
 
-  /** The name of the mutex of a shard. */
+  /** Returns the name of a shard's mutex. */
   nameOf(shard: number): string {
     return `${this.#name}/${shard}`;
   }
 
-  /** The line of a shard. The first ticket in it is the owner's. */
+  /** Returns a shard's wait queue. The first ticket belongs to the owner. */
   lineOf(shard: number): Line {
     return lineOf(this.#namespace, 'mutex', this.nameOf(shard));
   }
 
-  /** The prefix of the lines of all shards. Other mutexes may share it. */
+  /** The common key prefix of all shard wait queues. Other mutexes may share it. */
   get linesPrefix(): string {
     return `${folderPrefix(this.#namespace, 'lock')}${encodeName(`${this.#name}/`)}`;
   }
 
-  /** The shard that a ticket belongs to; undefined for any other key. */
+  /** Returns the shard that a ticket key belongs to, or undefined for any other key. */
   shardIn(key: string): number | undefined {
     const [name, ticket, ...others] = key.slice(this.linesPrefix.length).split('/');
     const text = name && ticket && others.length === 0 ? decodeName(name) : '';

@@ -16,54 +16,66 @@ import { readPlan } from './plan.js';
 import { type ShardWork, ShardWorkers } from './shard-workers.js';
 import type { ShardsLayout } from './shards-layout.js';
 
-/** What shards need of a membership. */
+/** The part of a membership that `Shards` uses. */
 export interface ShardMember {
   readonly id: string;
-  /** Aborts when the membership ends other than by leaving. */
+  /** Aborts when the membership ends for a reason other than `leave`. */
   readonly signal: AbortSignal;
-  /** @internal Aborts when the membership ends, also by leaving. */
+  /** @internal Aborts when the membership ends for any reason, including `leave`. */
   readonly ending: AbortSignal;
   leave(): Promise<void>;
 }
 
-/** `drainTimeoutMs` is for the work on all shards together; `pauseMs` and `onError` are for each shard. */
+/**
+ * Options for `Shards.run`. `drainTimeoutMs` applies to the work on all shards together. `pauseMs` and
+ * `onError` apply to each shard.
+ */
 export interface ShardRunOptions<Membership> extends WheneverHeldOptions {
-  /** The membership in this group that gets the shards. @default a new one for this run, with an empty value */
+  /**
+   * The membership in this group that receives the shards.
+   *
+   * @default a new membership for this run, with an empty value
+   */
   readonly member?: Membership;
 }
 
-/** A shard, as others see it. */
+/** The state of a shard, as seen by any process. */
 export interface ShardState {
   readonly shard: number;
-  /** The id of the member that is to have it; undefined before the first plan. */
+  /** The id of the member that the shard is assigned to, or undefined before the first plan. */
   readonly assignedTo: string | undefined;
-  /** The one that has it; undefined: nobody. */
+  /** The current holder of the shard, or undefined if there is none. */
   readonly owner: TicketInfo | undefined;
 }
 
 /**
- * Work divided among the members of a group: there is a fixed number of shards, and each is owned by one member.
+ * Distributes work among the members of a group. There is a fixed number of shards, and each is owned by one
+ * member.
  *
  * Guarantees:
- * - At any revision of the store, a shard has one owner at most: the holder of its mutex, `<group>/shards/<number>`. Each
- *   owner's `fencingToken` is larger than that of all before it.
- * - A shard is handed over only when the work on it has ended. Its owner is told to stop, by `signal`, and keeps the shard
- *   until then.
- * - The plan is even: no member gets two shards more than another. Members that stay keep their shards, up to their share.
- *   Only the excess and the shards of members that are gone move: at most ceil(shards / members) when one joins or leaves.
+ * - At any etcd revision, a shard has at most one owner: the holder of the mutex `<group>/shards/<number>`.
+ *   Each owner's `fencingToken` is greater than that of every previous owner.
+ * - A shard is handed over only after the work on it has finished. The owner's `signal` aborts, and the owner
+ *   keeps the shard until the work stops.
+ * - The plan is balanced: the shard counts of any two members differ by at most one. Remaining members keep
+ *   their shards up to their share. Only the excess and the shards of departed members move, which is at most
+ *   ceil(shards / members) when one member joins or leaves.
  *
- * Not guaranteed: that an owner paused past its lease has noticed. Guard writes to the store with `hold.guard()`,
- * and writes elsewhere with `hold.fencingToken`.
+ * Not guaranteed: that an owner that was paused past its lease expiry has noticed the loss. Guard writes to
+ * etcd with `hold.guard()`, and writes to other systems with `hold.fencingToken`.
  *
- * One of the members that take part, the leader of the election `<group>/shards`, plans which member gets which shard. The
- * plan only says who asks for which mutex: safety does not rest on it.
+ * One participating member, the leader of the election `<group>/shards`, assigns shards to members. The plan
+ * only determines which member requests which mutex, so safety does not depend on it.
  */
 export class Shards<Membership extends ShardMember = ShardMember> {
   readonly #connection: Connection;
   readonly #layout: ShardsLayout;
   readonly #join: (signal: AbortSignal | undefined) => Promise<Membership>;
 
-  /** @internal @param join called when `run` is given no member */
+  /**
+   * @internal
+   * @param join called when `run` is not given a member
+   */
   constructor(
     connection: Connection,
     layout: ShardsLayout,
@@ -75,18 +87,20 @@ export class Shards<Membership extends ShardMember = ShardMember> {
   }
 
   /**
-   * Takes part: runs `work` for each shard that this member gets, all at the same time, until `signal` aborts or the
-   * membership ends. The `hold.signal` of a shard aborts when the shard is lost or is to be handed over. Then `work` should
-   * end soon: the next owner waits for it. When `work` returns, it runs again after a pause, for as long as the member has
-   * the shard.
+   * Runs `work` concurrently for each shard assigned to this member, until `signal` aborts or the membership
+   * ends. A shard's `hold.signal` aborts when the shard is lost or must be handed over. `work` should then
+   * return promptly, because the next owner is waiting. When `work` returns, it runs again after a delay, for
+   * as long as the member owns the shard.
    *
-   * When `signal` aborts, each `hold.signal` does, with the same reason, while the shards are still held. This resolves when
-   * all work has ended, or after `drainTimeoutMs`. Work that still runs then releases its shard when it ends.
+   * When `signal` aborts, every `hold.signal` aborts with the same reason while the shards are still held.
+   * The call resolves when all work has finished, or after `drainTimeoutMs`. Work that is still running at
+   * that point releases its shard when it finishes.
    *
-   * @throws the error of `work`, unless there is an `onError`: the work on the other shards has been told to stop, and waited
-   * for; ConflictError if other members name another number of shards; ClosedError (not an unhandled rejection if the call is
-   * not awaited); AuthError; the error that ended the membership; SessionLostError on a Conclave that has only one session;
-   * TypeError, RangeError for bad arguments, before any I/O
+   * @throws the error thrown by `work`, unless `onError` is set, after stopping and waiting for the work on
+   *   the other shards; ConflictError if other members specify a different number of shards; ClosedError
+   *   (which is not an unhandled rejection if the call is not awaited); AuthError; the error that ended the
+   *   membership; SessionLostError on a Conclave that has only one session; TypeError, RangeError for invalid
+   *   arguments, before any I/O
    */
   run(work: ShardWork, options: ShardRunOptions<Membership> = {}): Promise<void> {
     return handledOnClose(this.#connection, this.#run(work, options));
@@ -109,7 +123,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     }
   }
 
-  /** All shards at one revision: which member is to have each, and which one has it. One read. */
+  /** Returns the assigned member and the current owner of every shard, at one revision. Costs one read. */
   async inspect(): Promise<{ readonly revision: bigint; readonly shards: readonly ShardState[] }> {
     const { planKey, linesPrefix, shards } = this.#layout;
     const { store, closing } = this.#connection;
@@ -133,7 +147,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     return { revision, shards: states };
   }
 
-  /** @returns undefined if the signal aborted before this process was a member */
+  /** @returns undefined if the signal aborted before this process joined */
   async #joinUnless(signal: AbortSignal | undefined): Promise<Membership | undefined> {
     try {
       return await this.#join(signal);
@@ -171,7 +185,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     if (failure) throw failure.error;
   }
 
-  /** Is a candidate for as long as it takes shards, and plans while it leads. */
+  /** Campaigns while this member accepts shards, and writes plans while it is the leader. */
   async #campaign(id: string, signal: AbortSignal): Promise<void> {
     const { candidates, title } = this.#layout;
     const connection = this.#connection;
@@ -189,12 +203,12 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     );
   }
 
-  /** Acquires and gives up shards as the plan says. */
+  /** Acquires and releases shards according to the plan. */
   async #follow(id: string, workers: ShardWorkers, signal: AbortSignal): Promise<void> {
     const { planKey, title } = this.#layout;
     try {
       for await (const state of mirror(this.#connection.store, planKey, { signal, latestOnly: true })) {
-        // All work has been told to stop already. Nothing would stop work that began now.
+        // All work has already been signaled to stop, so nothing would stop work that started here.
         if (signal.aborted) return;
         workers.want(
           shardsOf(id, this.#layout, state),

@@ -1,7 +1,7 @@
 import { InvalidValueError } from '../base/errors.js';
 import { type StandardSchema, validate } from '../base/schema.js';
 
-/** Encodes the values of members: text as it is, or JSON if there is a schema. */
+/** Encodes member values: as plain strings, or as JSON if there is a schema. */
 export class Values {
   readonly #schema: StandardSchema | undefined;
 
@@ -13,7 +13,10 @@ export class Values {
     return this.#schema === undefined;
   }
 
-  /** @throws TypeError if the value must be text and is not; InvalidValueError if the schema or JSON refuses it */
+  /**
+   * @throws TypeError if the value must be a string and is not; InvalidValueError if the schema rejects it or
+   *   JSON cannot represent it
+   */
   async write(value: unknown, what: string): Promise<string> {
     if (!this.#schema) return checkText(value, what);
     const text: unknown = JSON.stringify(value);
@@ -21,15 +24,15 @@ export class Values {
       throw new InvalidValueError(`${what} is not valid: JSON cannot represent it`, [
         { message: 'JSON cannot represent it' },
       ]);
-    // The value is checked as others will read it: a Date, for example, is text by then. They would not see a member whose
-    // value they cannot read.
+    // Validate the value as readers will see it. For example, a Date is a string by then. Readers would not
+    // see a member whose value they cannot read.
     await validate(this.#schema, JSON.parse(text), what);
     return text;
   }
 
   /** @throws InvalidValueError */
   async read(text: string, what: string): Promise<unknown> {
-    // Without a schema, values are text.
+    // Without a schema, values are plain strings.
     if (!this.#schema) return text;
     return validate(this.#schema, parse(text, what), what);
   }
