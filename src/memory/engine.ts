@@ -36,47 +36,68 @@ export interface EngineOptions {
   /** Called after each new revision. */
   readonly onRevision?: (revision: bigint) => void;
   /**
-   * So many revisions back, at least, can be read and watched, as with etcd's `--auto-compaction-mode=revision`.
-   * @default all: only a request to compact forgets
+   * The minimum number of past revisions that can be read and watched, as with etcd's
+   * `--auto-compaction-mode=revision`.
+   *
+   * @default all, so history is dropped only by a compaction request
    */
   readonly keptRevisions?: number;
-  /** In every header: another one for each store. @default 1n */
+  /**
+   * The cluster id in every response header. It should be different for each data set.
+   *
+   * @default 1n
+   */
   readonly clusterId?: bigint;
-  /** It goes on where these end, as a member does that starts again: each lease has its full TTL. @default it is empty */
+  /**
+   * Journal entries to replay at startup. As with a restarted etcd member, every lease gets its full TTL.
+   *
+   * @default none, so the engine starts empty
+   */
   readonly past?: readonly JournalEntry[];
-  /** Called with each change of its state, in the turn in which it happens. */
+  /** Called synchronously with each state change. */
   readonly journal?: (entry: JournalEntry) => void;
 }
 
-/** The release whose answers the engine gives; the differential test compares it with that. */
+/** The etcd release that the engine imitates. The differential test compares the engine with this release. */
 const version = '3.5.35';
 
-/** History is compacted by so many revisions at a time: dear for one, and nobody notices a hundred. */
+/**
+ * History is compacted in batches of this many revisions. Compacting each one is expensive, and 100 extra
+ * revisions are harmless.
+ */
 const compactedAtATime = 100;
-/** More than a write adds in the long run: a transaction puts at most 128 keys, and each can be deleted once. */
+/**
+ * This exceeds what a write adds on average, because a transaction puts at most 128 keys and each can be
+ * deleted once.
+ */
 const maxForgottenPerWrite = 300;
 
 /**
- * A faithful etcd in this process: one member that always leads, without disk and network.
+ * An in-process implementation of etcd: a single member that is always the leader, with no disk or network.
  *
- * Guarantees: the same requests in the same order get the answers that etcd 3.5.35 gives, revisions and errors included.
- * Time, timers and chance come from the Runtime alone.
+ * Guarantees: the same requests in the same order get the same responses as from etcd 3.5.35, including
+ * revisions and errors. Time, timers and randomness come only from the Runtime.
  *
- * Not guaranteed: anything after the process ends, unless somebody keeps its `journal`. It has no authentication and no
- * cluster administration.
+ * Not guaranteed: that any data survives the process, unless the caller persists the `journal`. The engine
+ * has no authentication or cluster administration.
  *
- * Rejected: the answers of 3.6, which looks for what is wrong with a transaction in the order of its operations, where 3.5
- * looks at all puts first: one more rule, which no client sees. Think again when 3.5 gets no more fixes.
+ * The engine does not imitate etcd 3.6, which validates the operations of a transaction in order, whereas 3.5
+ * validates all puts first. That would add a rule that no client observes. Reconsider this when 3.5 stops
+ * receiving fixes.
  */
 export class Engine {
   /**
-   * While true, as under etcd's alarm: no puts, no grants, no transaction with a put in either branch. All else works.
-   * Puts in nested ones are overlooked, as by etcd before 3.5.33 and 3.6.14: clients have to get along with that.
+   * Simulates etcd's `NOSPACE` alarm. While true, the engine rejects puts, lease grants, and transactions
+   * with a put in either branch. All other requests work. Puts in nested transactions are not detected, as in
+   * etcd before 3.5.33 and 3.6.14, because clients must handle that behavior.
    */
   noSpace = false;
-  /** A renewal of one of these is refused, which ends its stream: as if the client could not write all keys of the lease. */
+  /**
+   * Leases whose renewal is rejected, which also closes the keep-alive stream. This simulates a client that
+   * lacks write permission for some of the lease's keys.
+   */
   readonly forbiddenLeases: Set<bigint> = new Set();
-  /** In every header. Raise it to tell clients of a new leader. */
+  /** The Raft term in every response header. Increase it to signal a new leader to clients. */
   raftTerm = 2n;
 
   readonly #store: Mvcc;
@@ -114,7 +135,12 @@ export class Engine {
     this.#journal = journal;
   }
 
-  /** A past that leads to the present state: without what was compacted, and so shorter than the journal. @hidden */
+  /**
+   * Returns journal entries that reproduce the current state. They omit compacted history, so they are
+   * shorter than the full journal.
+   *
+   * @hidden
+   */
   image(): readonly JournalEntry[] {
     const { base, pairs, revisions } = this.#store.image();
     return [
@@ -126,20 +152,24 @@ export class Engine {
     ];
   }
 
-  /** Keys that an etcd visits for all reads so far, deleted ones included until they are compacted: what reads cost there. */
+  /**
+   * The number of keys that etcd would have visited for all reads so far, including deleted keys that are not
+   * yet compacted. It measures what the reads would cost on a real server.
+   */
   get keysWalked(): number {
     return this.#store.keysWalked;
   }
 
-  /** Nothing before it can be read; 0n if nothing was ever compacted. */
+  /** The revision before which history cannot be read, or 0n if there has been no compaction. */
   get compactedRevision(): bigint {
     const { compactedRevision } = this.#store;
     return compactedRevision > 0n ? compactedRevision : 0n;
   }
 
   /**
-   * Executes one request at once.
-   * @throws TransportError as the server would answer.
+   * Executes one request synchronously.
+   *
+   * @throws TransportError with the error that etcd would return
    * @hidden
    */
   execute<M extends Method>(method: M, request: Calls[M]['request']): Calls[M]['response'] {
@@ -163,24 +193,31 @@ export class Engine {
     return this.#serve(new KeepAliveStream(parts, listener));
   }
 
-  /** Ends a lease as if its TTL had run out. False if there is no such lease. */
+  /** Expires a lease as if its TTL had elapsed. Returns false if the lease does not exist. */
   expireLease(id: bigint): boolean {
     if (!this.#lessor.has(id)) return false;
     this.#lessor.revoke(id);
     return true;
   }
 
-  /** How long it has, to the millisecond (`leaseTimeToLive` answers in whole seconds); undefined if there is no such lease. */
+  /**
+   * Returns a lease's remaining time in milliseconds, or undefined if the lease does not exist.
+   * `leaseTimeToLive` reports only whole seconds.
+   */
   leaseLeftMs(id: bigint): number | undefined {
     return this.#lessor.leftMs(id);
   }
 
-  /** Starts every lease's TTL again, as a change of the leader does. */
+  /** Resets every lease to its full TTL, as a leader change does. */
   extendLeases(): void {
     this.#lessor.extendAll();
   }
 
-  /** Stops all timers, ends all streams as unavailable, and refuses all requests from now on. Idempotent. @hidden */
+  /**
+   * Stops all timers, closes all streams as unavailable, and rejects all further requests. Idempotent.
+   *
+   * @hidden
+   */
   close(): void {
     this.#closed = true;
     this.#lessor.close();
@@ -244,7 +281,10 @@ export class Engine {
     return this.#write((write) => runPlan(write, plan));
   }
 
-  /** A little with each write, and no timer: so nobody has to wait for it, and what is kept does not depend on the time. */
+  /**
+   * Compacts incrementally on each write. There is no timer, so nothing has to wait for one and the retained
+   * history does not depend on time.
+   */
   #compactBefore(revision: number): void {
     if (revision >= Number(this.#store.compactedRevision) + compactedAtATime) this.#compact(BigInt(revision));
     this.#store.forget(maxForgottenPerWrite);
@@ -264,7 +304,8 @@ export class Engine {
       case 'revision':
         return this.#store.repeat(entry.changes);
       case 'compaction':
-        // An engine that keeps less than the one before may have come further by itself.
+        // An engine that retains less history than the one that wrote the journal may have compacted further
+        // already.
         if (entry.revision > this.#store.compactedRevision) this.#store.compact(entry.revision);
         return;
       case 'term':
@@ -278,7 +319,7 @@ export class Engine {
     }
   }
 
-  /** Runs a transaction that has been checked; the header then carries its revision. */
+  /** Runs a validated transaction. The response header carries the resulting revision. */
   #write<Result extends object>(
     run: (write: WriteTransaction) => Result,
   ): Result & { readonly header: Header } {

@@ -11,8 +11,8 @@ import { refusal } from './refusal.js';
 import { Outbox } from './served-stream.js';
 
 /**
- * The server's side of a keep-alive stream. Renewals are handled one after the other, so one that has to wait (its
- * lease has expired but is not revoked yet) holds up all behind it, as in etcd.
+ * The server side of a keep-alive stream. As in etcd, renewals are handled sequentially. A renewal that has
+ * to wait, because its lease has expired but is not revoked yet, blocks all later ones.
  */
 export class KeepAliveStream implements Stream<KeepAliveCommand> {
   readonly #lessor: Lessor;
@@ -51,7 +51,8 @@ export class KeepAliveStream implements Stream<KeepAliveCommand> {
     if (lease === undefined) return;
     if (this.#forbidden.has(lease) && this.#lessor.has(lease)) return this.end(refusal('permissionDenied'));
     this.#busy = true;
-    // Taken before the renewal: a client must not see a renewal at a revision at which the lease is gone.
+    // Read the header first, because a client must not see a renewal at a revision where the lease is already
+    // gone.
     const header = this.#header();
     this.#lessor.renew(lease, (ttlSeconds) => {
       this.#busy = false;

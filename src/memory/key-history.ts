@@ -2,33 +2,36 @@ import type { KeyValue } from '../store/model/results.js';
 import type { KeyText } from '../store/model/key-text.js';
 import { firstIndex } from './sorted-map.js';
 
-/** What one put or delete did to one key. For a delete, `kv` has only its key and `modRevision`. */
+/** The effect of one put or delete on one key. For a delete, `kv` has only the key and `modRevision`. */
 export interface KeyChange {
   readonly type: 'put' | 'delete';
   readonly key: KeyText;
   readonly kv: KeyValue;
 }
 
-/** Everything that happened to one key since the last compaction. */
+/** All changes to one key since the last compaction. */
 export class KeyHistory {
-  /** By revision, ascending. A transaction can change a key twice in one revision; the later change counts. */
+  /**
+   * The changes in ascending revision order. A transaction can change a key twice in one revision, and the
+   * later change wins.
+   */
   readonly #changes: KeyChange[] = [];
 
   add(change: KeyChange): void {
     this.#changes.push(change);
   }
 
-  /** The pair as it was at a revision; undefined if there was none. */
+  /** Returns the pair at a revision, or undefined if the key did not exist. */
   at(revision: bigint): KeyValue | undefined {
     const newest = this.#changes.at(-1);
     const change =
       newest !== undefined && newest.kv.modRevision <= revision
-        ? newest // nearly every read is of the present
+        ? newest // nearly every read is at the current revision
         : this.#changes[this.#countUpTo(revision) - 1];
     return change?.type === 'put' ? change.kv : undefined;
   }
 
-  /** Forgets what no read at `revision` or later can see; true if nothing is left. */
+  /** Drops the changes that no read at `revision` or later can see. Returns true if none are left. */
   compact(revision: bigint): boolean {
     const newest = this.#countUpTo(revision) - 1;
     const isGone = this.#changes[newest]?.type === 'delete';

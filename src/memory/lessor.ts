@@ -3,7 +3,7 @@ import type { KeyChange } from './key-history.js';
 import type { KeyText } from '../store/model/key-text.js';
 import { refusal } from './refusal.js';
 
-/** One and a half election timeouts of a server with default settings; shorter requests get this. */
+/** 1.5 times etcd's default election timeout, rounded up. Shorter TTLs are raised to this value. */
 const minTtlSeconds = 2;
 const maxTtlSeconds = 9_000_000_000;
 const scanIntervalMs = 500;
@@ -14,13 +14,16 @@ interface LeaseRecord {
   readonly ttlSeconds: number;
   expiresAt: number;
   readonly keys: Map<KeyText, Uint8Array>;
-  /** Renewals that came after the expiry; they wait for the scan to revoke the lease, or for `extend`. */
+  /**
+   * Renewals that arrived after the expiry. They wait until the scan revokes the lease or `extendAll` extends
+   * it.
+   */
   late: (() => void)[];
 }
 
 /**
- * Grants, renews and expires leases as etcd's leader does: an expired lease lives on until the next scan finds it.
- * The scan's timer runs only while there is a lease.
+ * Grants, renews and expires leases like an etcd leader. An expired lease exists until the next scan finds
+ * it. The scan timer runs only while there are leases.
  */
 export class Lessor {
   readonly #runtime: Runtime;
@@ -29,7 +32,7 @@ export class Lessor {
   readonly #leaseOf = new Map<KeyText, LeaseRecord>();
   #scanTimer: Timer | undefined;
 
-  /** `ended` deletes the keys of a lease that ends, in the order given, in one revision. */
+  /** @param ended deletes the keys of a revoked or expired lease in one revision, in the given order */
   constructor(runtime: Runtime, ended: (id: bigint, keys: readonly Uint8Array[]) => void) {
     this.#runtime = runtime;
     this.#ended = ended;
@@ -40,8 +43,9 @@ export class Lessor {
   }
 
   /**
-   * Returns the TTL granted; with id 0n the lessor chooses one.
-   * @throws TransportError if the id is taken or the TTL too large.
+   * Grants a lease and returns its id and TTL. If the id is 0n, the lessor chooses one.
+   *
+   * @throws TransportError if the id is in use or the TTL is too large
    */
   grant(wantedId: bigint, ttlSeconds: number): { id: bigint; ttlSeconds: number } {
     const id = wantedId === 0n ? this.#runtime.id() : wantedId;
@@ -60,7 +64,7 @@ export class Lessor {
     return { id, ttlSeconds: lease.ttlSeconds };
   }
 
-  /** @throws TransportError if there is no such lease. */
+  /** @throws TransportError if the lease does not exist */
   revoke(id: bigint): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) throw refusal('leaseNotFound');
@@ -71,8 +75,8 @@ export class Lessor {
   }
 
   /**
-   * Gives the lease its full TTL again and answers with it, or with 0 if there is no such lease. A renewal that comes
-   * after the expiry but before the scan is answered only after the scan.
+   * Resets the lease to its full TTL and responds with that TTL, or with 0 if the lease does not exist. A
+   * renewal that arrives between the expiry and the scan gets its response only after the scan.
    */
   renew(id: bigint, answer: (ttlSeconds: number) => void): void {
     const lease = this.#leases.get(id);
@@ -102,17 +106,17 @@ export class Lessor {
     };
   }
 
-  /** All leases, the one that expires first in front. */
+  /** Returns all lease ids, earliest expiry first. */
   list(): readonly bigint[] {
     return this.#byExpiry().map(({ id }) => id);
   }
 
-  /** All leases, as they were granted. */
+  /** Returns the id and granted TTL of every lease. */
   grants(): readonly { readonly id: bigint; readonly ttlSeconds: number }[] {
     return [...this.#leases.values()].map(({ id, ttlSeconds }) => ({ id, ttlSeconds }));
   }
 
-  /** Keeps the books of which key hangs on which lease. */
+  /** Tracks which keys are attached to which lease. */
   follow(changes: readonly KeyChange[]): void {
     for (const { key, kv } of changes) {
       this.#leaseOf.get(key)?.keys.delete(key);
@@ -124,7 +128,10 @@ export class Lessor {
     }
   }
 
-  /** What a new leader does, since it does not know when the old one renewed: every lease starts its TTL again. */
+  /**
+   * Resets every lease to its full TTL. A new etcd leader does this because it does not know when the leases
+   * were last renewed.
+   */
   extendAll(): void {
     for (const lease of this.#leases.values()) {
       this.#refresh(lease);
@@ -143,7 +150,7 @@ export class Lessor {
   }
 
   #scan(): void {
-    // Before the revocations: the last one cancels it.
+    // Schedule the next scan first, because revoking the last lease cancels it.
     this.#scanTimer = this.#scanLater();
     const expired = this.#byExpiry().filter((lease) => this.#hasExpired(lease));
     for (const { id } of expired.slice(0, maxRevokesPerScan)) this.revoke(id);

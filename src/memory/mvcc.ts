@@ -5,43 +5,51 @@ import { keyText, type Span, spanOf } from '../store/model/key-text.js';
 import { refusal } from './refusal.js';
 import { SortedMap } from './sorted-map.js';
 
-/** What can be read: the store itself, or the store as a transaction under way sees it. */
+/** A readable view of the keyspace: either the committed state or the state seen by a running transaction. */
 export interface View {
   /** The newest revision that can be read. */
   readonly revision: bigint;
-  /** Reads of an older revision are refused. */
+  /** Reads at an older revision are rejected. */
   readonly compactedRevision: bigint;
-  /** The pairs of a range in key order, as they are now or were at a revision that is not compacted. */
+  /**
+   * Returns the pairs in a range in key order, at the current revision or at an uncompacted past revision.
+   */
   pairs(range: KeyRange, at?: bigint): Iterable<KeyValue>;
   pair(key: Uint8Array, at?: bigint): KeyValue | undefined;
 }
 
-/** Where a store begins of which the past is compacted. */
+/** The starting point of a keyspace whose earlier history is compacted. */
 export interface Base {
-  /** The next change has the one after it. */
+  /** The next change gets this revision plus one. */
   readonly revision: bigint;
   readonly compactedRevision: bigint;
 }
 
-/** Every key in every revision since the last compaction. One revision per transaction that changes anything. */
+/**
+ * Stores every key at every revision since the last compaction. Each transaction that changes anything
+ * creates one revision.
+ */
 export class Mvcc implements View {
-  /** Keys that an etcd visits for all reads so far, also deleted ones that are not compacted yet: what reads cost there. */
+  /**
+   * The number of keys that etcd would have visited for all reads so far, including deleted keys that are not
+   * yet compacted.
+   */
   keysWalked = 0;
-  /** The pairs as they are. Reads of the present go here, and so past whatever was deleted. */
+  /** The current pairs. Reads at the current revision use this map, so they skip deleted keys. */
   readonly #present = new SortedMap<KeyValue>();
   readonly #histories = new SortedMap<KeyHistory>();
-  /** Of the last change, also by a transaction under way. */
+  /** The revision of the latest change, including changes by a running transaction. */
   #changedAt = 1n;
-  /** The changes of each revision from `#logStart` on, without gaps. */
+  /** The changes of each revision from `#logStart` onward, without gaps. */
   readonly #log: (readonly KeyChange[])[] = [];
   #logStart = 2n;
-  /** Changes of compacted revisions whose keys may have something to forget. */
+  /** Changes from compacted revisions whose keys may have history to purge. */
   #outdated: KeyChange[] = [];
   #revision = 1n;
   #compactedRevision = -1n;
   readonly #committed: (changes: readonly KeyChange[]) => void;
 
-  /** `committed` is called with the changes of each new revision, after they can be read. */
+  /** @param committed called with the changes of each new revision, once they are readable */
   constructor(committed: (changes: readonly KeyChange[]) => void) {
     this.#committed = committed;
   }
@@ -73,8 +81,8 @@ export class Mvcc implements View {
   }
 
   /**
-   * Begins a transaction. There is no way back: check first, then write. Nothing else may touch the store until its
-   * `commit`.
+   * Starts a transaction. There is no rollback, so validate before writing. Nothing else may access the
+   * keyspace until `commit`.
    */
   beginTransaction(): WriteTransaction {
     return new WriteTransaction(this, (change) => this.#record(change));
@@ -90,7 +98,7 @@ export class Mvcc implements View {
     this.#changedAt = kv.modRevision;
   }
 
-  /** The end of a transaction: its changes become a revision; no changes, no revision. */
+  /** Commits the changes of a transaction as a new revision. An empty transaction creates no revision. */
   append(changes: readonly KeyChange[]): void {
     if (changes.length === 0) return;
     this.#log.push(changes);
@@ -98,27 +106,29 @@ export class Mvcc implements View {
     this.#committed(changes);
   }
 
-  /** What another store has gone through, in its next revision. */
+  /** Replays journaled changes as the next revision. */
   repeat(changes: readonly KeyChange[]): void {
     for (const change of changes) this.#record(change);
     this.append(changes);
   }
 
-  /** Where an empty store begins in the place of another one. */
+  /** Sets the starting point of an empty keyspace that is being restored from an image. */
   beginAt({ revision, compactedRevision }: Base): void {
     this.#revision = revision;
     this.#compactedRevision = compactedRevision;
     this.#logStart = revision + 1n;
   }
 
-  /** Puts a pair in its place that is older than where the store begins. */
+  /** Restores a pair that predates the starting point. */
   restore(kv: KeyValue): KeyChange {
     const change: KeyChange = { type: 'put', key: keyText(kv.key), kv };
     this.#record(change);
     return change;
   }
 
-  /** All that is not compacted: the revisions that can be watched, and what was there before them. */
+  /**
+   * Returns all uncompacted data: the revisions that can be watched, and the pairs that existed before them.
+   */
   image(): { base: Base; pairs: readonly KeyValue[]; revisions: readonly (readonly KeyChange[])[] } {
     const base = { revision: this.#logStart - 1n, compactedRevision: this.#compactedRevision };
     const pairs = [...this.#pastPairs({ first: '', end: undefined }, this.#compactedRevision)];
@@ -129,29 +139,31 @@ export class Mvcc implements View {
     };
   }
 
-  /** The changes of each revision from `start` on. */
+  /** Returns the changes of each revision from `start` onward. */
   changesSince(start: bigint): readonly (readonly KeyChange[])[] {
     return this.#log.slice(Math.max(0, Number(start - this.#logStart)));
   }
 
   /**
-   * Refuses reads of revisions before this one. What only they need stays in memory until `forget`.
-   * @throws TransportError if it is compacted already or in the future.
+   * Rejects further reads before this revision. The data that only those reads need stays in memory until
+   * `purge`.
+   *
+   * @throws TransportError if the revision is already compacted or in the future
    */
   compact(revision: bigint): void {
     if (revision <= this.#compactedRevision) throw refusal('compacted');
     if (revision > this.#revision) throw refusal('futureRevision');
     this.#compactedRevision = revision;
-    // Only keys that changed since the last compaction can have anything to forget.
+    // Only keys that changed since the last compaction can have history to purge.
     const end = Math.max(0, Number(revision - this.#logStart) + 1);
     this.#outdated = this.#outdated.concat(this.#log.slice(0, end).flat());
-    // The revision itself stays watchable.
+    // The compacted revision itself can still be watched.
     const forgotten = Math.max(0, end - 1);
     this.#log.splice(0, forgotten);
     this.#logStart += BigInt(forgotten);
   }
 
-  /** Forgets what compactions have left, of at most so many changes. */
+  /** Frees compacted history, processing at most `maxChanges` changes. */
   forget(maxChanges: number = Infinity): void {
     for (let count = 0; count < maxChanges; count++) {
       const key = this.#outdated.pop()?.key;
@@ -161,7 +173,7 @@ export class Mvcc implements View {
   }
 }
 
-/** A transaction under way: it sees its own changes, all of which will have the same revision. */
+/** A running transaction. It sees its own changes, which all get the same revision. */
 export class WriteTransaction implements View {
   readonly #changes: KeyChange[] = [];
   readonly #store: Mvcc;
@@ -192,7 +204,7 @@ export class WriteTransaction implements View {
     const modRevision = this.#nextRevision;
     const before = this.pair(key);
     this.#add('put', {
-      key: new Uint8Array(key), // copies: the caller may reuse its buffers
+      key: new Uint8Array(key), // copy, because the caller may reuse its buffers
       value: new Uint8Array(value),
       createRevision: before?.createRevision ?? modRevision,
       modRevision,
@@ -201,7 +213,7 @@ export class WriteTransaction implements View {
     });
   }
 
-  /** Deletes a range; returns what was there. */
+  /** Deletes a range and returns the deleted pairs. */
   remove(range: KeyRange): readonly KeyValue[] {
     const removed = [...this.pairs(range)];
     for (const { key } of removed) this.#add('delete', tombstone(key, this.#nextRevision));

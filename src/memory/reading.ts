@@ -4,7 +4,10 @@ import type { GetResult, KeyValue } from '../store/model/results.js';
 import type { View } from './mvcc.js';
 import { refusal } from './refusal.js';
 
-/** Answers a range request. As in etcd, `count` is the number of keys in the range before bounds and limit. */
+/**
+ * Executes a range request. As in etcd, `count` is the number of keys in the range before revision bounds and
+ * the limit apply.
+ */
 export function read(view: View, op: GetOp): GetResult {
   const at = op.revision > 0n ? op.revision : view.revision;
   checkRevision(view, at);
@@ -22,13 +25,16 @@ export function read(view: View, op: GetOp): GetResult {
   return { kind: 'get', kvs, more, count: found.length };
 }
 
-/** @throws TransportError if the revision is compacted or not there yet; 0n is the present. */
+/** @throws TransportError if the revision is compacted or in the future. 0n means the current revision */
 export function checkRevision(view: View, revision: bigint): void {
   if (revision > view.revision) throw refusal('futureRevision');
   if (revision !== 0n && revision < view.compactedRevision) throw refusal('compacted');
 }
 
-/** True if every key in the compare's range satisfies it; an empty range counts as one key that was never written. */
+/**
+ * Returns true if every key in the comparison's range satisfies it. An empty range is treated as one key that
+ * was never written.
+ */
 export function holds(view: View, compare: Compare): boolean {
   const kvs = [...view.pairs(compare.range)];
   if (compare.target === 'value')
@@ -39,7 +45,7 @@ export function holds(view: View, compare: Compare): boolean {
   return kvs.every((kv) => satisfies(compareNumbers(kv[target], operand), compare));
 }
 
-/** A copy that belongs to the caller: the store never shares its bytes. */
+/** Returns a copy for the caller to own. The engine never shares its buffers. */
 export function copyOf(kv: KeyValue): KeyValue {
   return { ...kv, key: new Uint8Array(kv.key), value: new Uint8Array(kv.value) };
 }
@@ -48,7 +54,7 @@ function withoutValue(kv: KeyValue): KeyValue {
   return { ...kv, key: new Uint8Array(kv.key), value: new Uint8Array() };
 }
 
-/** A bound of 0 is no bound. */
+/** A bound of 0 means unbounded. */
 function isWithinBounds({ modRevision, createRevision }: KeyValue, op: GetOp): boolean {
   return (
     modRevision >= op.minModRevision &&

@@ -36,8 +36,8 @@ const answers: Record<Reason, readonly [TransportStatus, string]> = {
 };
 
 /**
- * The error with which the engine refuses a request: etcd's own status and text, since the layers above read both and
- * must not be able to tell the engine from a server.
+ * Creates the error with which the engine rejects a request. It has etcd's exact status and text, because
+ * higher layers inspect both and must not be able to distinguish the engine from a real server.
  */
 export function refusal(reason: Reason): TransportError {
   const [status, text] = answers[reason];

@@ -2,27 +2,34 @@ import type { KeyRange, Op, PutOp, TxnOp } from '../store/model/operations.js';
 import { type KeyText, keyText } from '../store/model/key-text.js';
 import { refusal } from './refusal.js';
 
-/** Per list of a transaction; a nested transaction may use what the longest list around it leaves. */
+/**
+ * The limit for each list in a transaction. A nested transaction can use what remains after the longest
+ * enclosing list.
+ */
 const maxOps = 128;
 
-/** `--max-request-bytes` of etcd. Keys and values count here, without the few bytes around them. */
+/**
+ * etcd's `--max-request-bytes`. Only keys and values are counted here, without the few bytes of encoding
+ * overhead.
+ */
 const maxBytes = 1.5 * 1024 * 1024;
 
 /**
- * Refuses what etcd refuses before it looks into its store.
+ * Rejects the requests that etcd rejects before it accesses its data.
+ *
  * @throws TransportError
  */
 export function checkRequest(op: Op): void {
   checkOp(op, maxOps);
   if (mayWrite(op) && sizeOf(op) > maxBytes) throw refusal('tooLarge');
-  // After the limits: they keep this from being slow.
+  // Check for duplicates after the limits, which bound the cost of this check.
   if (op.kind === 'txn') {
     writesOf(op.then);
     writesOf(op.else);
   }
 }
 
-/** Only what may write goes through etcd's log, where the size counts. */
+/** Only requests that may write go through etcd's Raft log, where the size limit applies. */
 function mayWrite(op: Op): boolean {
   if (op.kind !== 'txn') return op.kind !== 'get';
   return op.then.some(({ kind }) => kind !== 'get') || op.else.some(({ kind }) => kind !== 'get');
@@ -78,8 +85,9 @@ interface Writes {
 }
 
 /**
- * The keys a branch may put and the ranges it may delete.
- * @throws TransportError if it may put a key twice, or put one that it may delete.
+ * Returns the keys that a branch may put and the ranges that it may delete.
+ *
+ * @throws TransportError if the branch may put a key twice, or put a key that it may also delete
  */
 function writesOf(branch: readonly Op[]): Writes {
   const writes: Writes = {
@@ -92,9 +100,10 @@ function writesOf(branch: readonly Op[]): Writes {
 }
 
 /**
- * Only one branch of a nested transaction runs, so the two may put the same key.
+ * Adds the writes of a nested transaction. Only one of its branches runs, so both may put the same key.
  *
- * A put in one nested transaction and a delete of it in a later one pass, as they do in etcd: they run in order.
+ * As in etcd, a put in one nested transaction may be followed by a delete of that key in a later one. They
+ * run in order.
  */
 function addNested(writes: Writes, nested: TxnOp): void {
   const branches = [writesOf(nested.then), writesOf(nested.else)];
@@ -108,8 +117,8 @@ function addPut({ puts, removed }: Writes, key: KeyText): void {
 }
 
 /**
- * As etcd compares it: the one zero byte that means "to the last key" is taken as an ordinary end here, so a delete
- * from a key on never counts as a duplicate.
+ * Checks whether a delete covers a key, using etcd's comparison. The single zero byte that means "through the
+ * last key" is treated as an ordinary range end here, so an open-ended delete never counts as a duplicate.
  */
 function removes({ key: first, end }: KeyRange, key: KeyText): boolean {
   if (end === undefined || end.length === 0) return keyText(first) === key;

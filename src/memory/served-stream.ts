@@ -1,15 +1,15 @@
 import type { Stream, StreamListener, TransportError } from '../store/transport.js';
 
-/** The server's side of a stream: it can end it, too. */
+/** The server side of a stream, which can also end the stream with an error. */
 export interface ServedStream<Command> extends Stream<Command> {
   end(error: TransportError): void;
 }
 
-/** The open streams of one owner, which can end them all at once. */
+/** A set of open streams that their owner can end together. */
 export class StreamSet {
   readonly #open = new Set<{ end(error: TransportError): void }>();
 
-  /** Keeps the stream until either side ends it. */
+  /** Tracks the stream until either side ends it. */
   add<Command>(stream: ServedStream<Command>): ServedStream<Command> {
     this.#open.add(stream);
     return {
@@ -32,8 +32,8 @@ export class StreamSet {
 }
 
 /**
- * The sending side of a stream. Messages are delivered in order and in a later microtask, never inside the call that
- * caused them: a writer must not find a watcher's code on its stack.
+ * The sending side of a stream. Messages are delivered in order in a later microtask, never inside the call
+ * that caused them, so a watcher's code never runs on a writer's stack.
  */
 export class Outbox<Message> {
   readonly #listener: StreamListener<Message>;
@@ -45,7 +45,7 @@ export class Outbox<Message> {
     this.#listener = listener;
   }
 
-  /** True as long as a message could still arrive. */
+  /** Whether messages can still be sent. */
   get isOpen(): boolean {
     return !this.#closed && this.#end === undefined;
   }
@@ -56,14 +56,14 @@ export class Outbox<Message> {
     if (this.#waiting.length === 1) this.#deliverSoon();
   }
 
-  /** Delivers what is waiting, then the end. */
+  /** Delivers the pending messages, then ends the stream. */
   end(error: TransportError): void {
     if (!this.isOpen) return;
     this.#end = error;
     this.#deliverSoon();
   }
 
-  /** Delivers nothing any more. */
+  /** Discards the pending messages and stops delivery. */
   close(): void {
     this.#closed = true;
     this.#waiting = [];
@@ -77,7 +77,7 @@ export class Outbox<Message> {
     const messages = this.#waiting;
     this.#waiting = [];
     for (const message of messages) {
-      if (this.#closed) return; // by the listener, at the message before
+      if (this.#closed) return; // the listener closed the stream on the previous message
       this.#listener.message(message);
     }
     if (this.#closed || this.#end === undefined) return;

@@ -6,21 +6,24 @@ export interface SharedEngine {
   users: number;
 }
 
-/** What all copies of this package in one process have in common. */
+/** The state shared by all copies of this package in one process. */
 interface Registry {
   readonly version: number;
   readonly engines: Map<string, SharedEngine>;
 }
 
-/** To be raised when a transport of before cannot use the engine any more: its methods, requests, answers, errors. */
+/**
+ * Increase this when an older transport cannot use the engine because its methods, requests, responses or
+ * errors changed.
+ */
 const version = 1;
 const place = Symbol.for('conclave.memory');
 
 /**
- * The engines that are shared by name. A process may load this package twice: in two versions, or by the dependencies of two
- * others. Each would have an engine of its own, and two would hold one lock.
+ * Returns the engines that are shared by name. A process may load this package twice, in two versions or
+ * through two dependencies. If each copy had its own engine, two clients could hold the same lock.
  *
- * @throws UnsupportedError if another copy was here first, and shares its engines in another way
+ * @throws UnsupportedError if a copy that was loaded earlier shares its engines in an incompatible way
  */
 export function sharedEngines(): Map<string, SharedEngine> {
   const common = globalThis as { [place]?: Registry | undefined };

@@ -1,4 +1,7 @@
-/** More entries than this split a chunk: large enough for few chunks, small enough for cheap insertions. */
+/**
+ * A chunk is split when it exceeds this length, which balances the number of chunks against the cost of an
+ * insertion.
+ */
 const maxChunkLength = 512;
 
 interface Entry<Value> {
@@ -7,9 +10,9 @@ interface Entry<Value> {
 }
 
 /**
- * A map that can be walked in key order from any key on: a sorted array cut into chunks. Finding a place costs two
- * binary searches, an insertion moves at most one chunk's entries, and k entries are walked in O(k). Against a balanced
- * tree: as fast for 100,000 keys, a third of the code, and no randomness.
+ * A map that can be iterated in key order from any key, implemented as a sorted array split into chunks. A
+ * lookup costs two binary searches, an insertion moves at most one chunk's entries, and iterating k entries
+ * is O(k). It is as fast as a balanced tree for 100,000 keys, with a third of the code and no randomness.
  */
 export class SortedMap<Value> {
   /** No chunk is empty. */
@@ -22,7 +25,7 @@ export class SortedMap<Value> {
   }
 
   set(key: string, value: Value): void {
-    // A key beyond the last one goes to the last chunk's end.
+    // A key after the last one is appended to the last chunk.
     const index = Math.max(0, Math.min(this.#chunkFor(key), this.#chunks.length - 1));
     const chunk = this.#chunks[index];
     if (chunk === undefined) {
@@ -44,7 +47,10 @@ export class SortedMap<Value> {
     if (chunk.length === 0) this.#chunks.splice(index, 1);
   }
 
-  /** The values of all keys from `first` up to but without `end`, in key order. The map must not change meanwhile. */
+  /**
+   * Yields the values of the keys from `first` (inclusive) to `end` (exclusive), in key order. The map must
+   * not change during iteration.
+   */
   *walk(first: string, end: string | undefined): Generator<Value> {
     const startChunk = this.#chunkFor(first);
     for (let index = startChunk; index < this.#chunks.length; index++) {
@@ -57,7 +63,7 @@ export class SortedMap<Value> {
     }
   }
 
-  /** How many keys there are from `first` up to but without `end`. */
+  /** Counts the keys from `first` (inclusive) to `end` (exclusive). */
   count(first: string, end: string | undefined): number {
     let count = 0;
     const startChunk = this.#chunkFor(first);
@@ -71,7 +77,10 @@ export class SortedMap<Value> {
     return count;
   }
 
-  /** The first chunk that reaches up to the key: the only one that can hold it. */
+  /**
+   * Returns the index of the first chunk whose last key is not less than `key`. No other chunk can contain
+   * the key.
+   */
   #chunkFor(key: string): number {
     return firstIndex(this.#chunks, (chunk) => (chunk.at(-1)?.key ?? '') >= key);
   }
@@ -81,7 +90,10 @@ function placeIn(chunk: readonly Entry<unknown>[], key: string): number {
   return firstIndex(chunk, (entry) => entry.key >= key);
 }
 
-/** Binary search: the first index whose item has `reached` what is sought; all items after it must have, too. */
+/**
+ * Finds the first index whose item satisfies `reached`, by binary search. All later items must satisfy it
+ * too.
+ */
 export function firstIndex<Item>(items: readonly Item[], reached: (item: Item) => boolean): number {
   let low = 0;
   let high = items.length;

@@ -16,10 +16,11 @@ import type { Engine } from './engine.js';
 import { type ServedStream, StreamSet } from './served-stream.js';
 
 /**
- * Carries requests to an engine in the same process. An answer comes in a later microtask; the clock does not move.
+ * A transport to an engine in the same process. Responses arrive in a later microtask, without any time
+ * passing.
  *
- * Several transports may share one engine, and closing a transport leaves the engine alone. With several endpoint
- * names, the one engine stands for all members of a cluster.
+ * Several transports can share one engine, and closing a transport does not close the engine. With several
+ * endpoint names, the one engine acts as every member of a cluster.
  */
 export class MemoryTransport implements Transport {
   readonly endpoints: readonly string[];
@@ -41,7 +42,7 @@ export class MemoryTransport implements Transport {
     const connection = this.#connect(endpoint);
     connection.check(signal);
     const answer = this.#engine.execute(method, request);
-    await Promise.resolve(); // the way back, on which an answer can get lost
+    await Promise.resolve(); // the return trip, during which the response can be lost
     connection.check(signal);
     return answer;
   }
@@ -78,17 +79,17 @@ export class MemoryTransport implements Transport {
   }
 }
 
-/** A connection to one endpoint: its calls and streams end with it. */
+/** A connection to one endpoint. Its calls and streams end when it does. */
 class MemberConnection {
   readonly #streams = new StreamSet();
   #error: TransportError | undefined;
 
-  /** @param error why it could not be opened */
+  /** @param error the reason that the connection could not be opened */
   constructor(error?: TransportError) {
     this.#error = error;
   }
 
-  /** @throws TransportError if a call cannot go on: the connection ended, or the caller gave up. */
+  /** @throws TransportError if the connection has ended or the caller has aborted */
   check(signal: Signal): void {
     if (this.#error !== undefined) throw this.#error;
     if (signal.aborted) throw cancelled('the call was aborted');

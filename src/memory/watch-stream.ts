@@ -14,19 +14,25 @@ import { refusal } from './refusal.js';
 import { Outbox } from './served-stream.js';
 import { Watcher, type WatcherGroup } from './watcher.js';
 
-/** How many revisions a watch that starts in the past gets in one message. */
+/** The maximum number of revisions per message for a watch that starts at a past revision. */
 const maxRevisionsPerMessage = 1000;
 
-/** The id in a message that belongs to no watch. */
+/** The watch id of a message that does not belong to any watch. */
 const noWatch = -1n;
 
-/** The server's side of a watch stream: any number of watches, one order of messages. */
+/**
+ * The server side of a watch stream. It multiplexes any number of watches onto one ordered sequence of
+ * messages.
+ */
 export class WatchStream implements Stream<WatchCommand> {
   readonly #store: Mvcc;
   readonly #group: WatcherGroup;
   readonly #header: (revision: bigint) => Header;
   readonly #outbox: Outbox<WatchMessage>;
-  /** Also those that ended because their start was compacted: their id stays taken until it is cancelled. */
+  /**
+   * Includes watchers that ended because their start revision was compacted. Their ids stay in use until they
+   * are canceled.
+   */
   readonly #watchers = new Map<bigint, Watcher>();
 
   constructor(
@@ -99,7 +105,7 @@ export class WatchStream implements Stream<WatchCommand> {
     return undefined;
   }
 
-  /** Delivers what happened between the watcher's start and now. */
+  /** Delivers the changes between the watcher's start revision and the current revision. */
   #catchUp(watcher: Watcher): void {
     const missed = this.#store
       .changesSince(watcher.startRevision)
@@ -111,13 +117,16 @@ export class WatchStream implements Stream<WatchCommand> {
 
   #cancel(watchId: bigint): void {
     const watcher = this.#watchers.get(watchId);
-    if (watcher === undefined) return; // etcd does not answer either
+    if (watcher === undefined) return; // etcd does not respond either
     this.#group.remove(watcher);
     this.#watchers.delete(watchId);
     this.#push({ watchId, canceled: true });
   }
 
-  /** etcd says how far it is only if all watches have come that far: none waits for a revision to come, or was compacted away. */
+  /**
+   * etcd reports progress only if all watches are synced, which means that none starts at a future or
+   * compacted revision.
+   */
   #isInStep(): boolean {
     const watchers = [...this.#watchers.values()];
     const { revision } = this.#store;
@@ -144,7 +153,7 @@ export class WatchStream implements Stream<WatchCommand> {
   }
 }
 
-/** Where a read refuses an empty key, a watch takes the smallest one. */
+/** A read rejects an empty key, but a watch treats it as the smallest key. */
 function watchedRange(range: KeyRange): KeyRange {
   return range.key.length === 0 ? { ...range, key: new Uint8Array(1) } : range;
 }

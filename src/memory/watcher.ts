@@ -5,16 +5,18 @@ import { type Span, contains, spanOf } from '../store/model/key-text.js';
 import type { Mvcc } from './mvcc.js';
 import { copyOf } from './reading.js';
 
-/** One watch: which changes it wants, and how they look to it. */
+/** A single watch. It filters changes and converts them to events. */
 export class Watcher {
-  /** Changes before this revision are not for this watch. */
+  /** The watch ignores changes before this revision. */
   readonly startRevision: bigint;
   readonly #span: Span;
   readonly #request: WatchRequest;
   readonly #store: Mvcc;
   readonly #deliver: (events: readonly StoreEvent[], revision: bigint) => void;
 
-  /** `deliver` gets the events of whole revisions, and the revision up to which they are complete. */
+  /**
+   * @param deliver receives the events of complete revisions, and the revision up to which they are complete
+   */
   constructor(
     request: WatchRequest,
     startRevision: bigint,
@@ -28,13 +30,16 @@ export class Watcher {
     this.#deliver = deliver;
   }
 
-  /** The key it watches, if it is only one. */
+  /** The watched key, if the watch covers exactly one key. */
   get onlyKey(): string | undefined {
     const { first, end } = this.#span;
     return end === `${first}\0` ? first : undefined;
   }
 
-  /** It asked to begin later than this revision. One that begins with what comes next does not wait for it. */
+  /**
+   * Returns whether the request specified a start after this revision. A watch without a start revision never
+   * does.
+   */
   waitsBeyond(revision: bigint): boolean {
     return this.#request.startRevision > revision;
   }
@@ -47,7 +52,7 @@ export class Watcher {
     );
   }
 
-  /** Takes changes it wants, all of whole revisions. */
+  /** Delivers matching changes, which must cover complete revisions. */
   accept(changes: readonly KeyChange[], revision: bigint): void {
     this.#deliver(
       changes.map((change) => this.#eventOf(change)),
@@ -61,7 +66,7 @@ export class Watcher {
     return before === undefined ? event : { ...event, prevKv: copyOf(before) };
   }
 
-  /** The pair at the revision before: the same transaction may have changed the key several times. */
+  /** Returns the pair at the previous revision, because one transaction may change a key several times. */
   #pairBefore({ kv }: KeyChange): StoreEvent['prevKv'] {
     const revision = kv.modRevision - 1n;
     if (kv.createRevision === kv.modRevision || revision < this.#store.compactedRevision) return undefined;
@@ -69,7 +74,7 @@ export class Watcher {
   }
 }
 
-/** All watchers. Those of one key, the most frequent kind, are found by their key. */
+/** The set of all watchers. Single-key watchers, the most common kind, are indexed by key. */
 export class WatcherGroup {
   readonly #byKey = new Map<string, Set<Watcher>>();
   readonly #ofRanges = new Set<Watcher>();
@@ -98,7 +103,7 @@ export class WatcherGroup {
     if (watchers?.size === 0) this.#byKey.delete(key);
   }
 
-  /** Delivers the changes of one revision: each watcher gets all that it wants at once. */
+  /** Delivers the changes of one revision. Each watcher receives all its matching changes in one batch. */
   publish(changes: readonly KeyChange[], revision: bigint): void {
     const wanted = new Map<Watcher, KeyChange[]>();
     for (const change of changes) {

@@ -4,17 +4,20 @@ import type { View, WriteTransaction } from './mvcc.js';
 import { checkRevision, copyOf, holds, read } from './reading.js';
 import { refusal } from './refusal.js';
 
-/** Tells whether a lease exists. */
+/** Returns whether a lease exists. */
 export type LeaseCheck = (lease: bigint) => boolean;
 
-/** A transaction with its compares decided: which branch runs, and the same for those nested in it. */
+/**
+ * A transaction whose comparisons have been evaluated. It records which branch runs, including for nested
+ * transactions.
+ */
 export interface TxnPlan {
   readonly kind: 'plan';
   readonly succeeded: boolean;
   readonly steps: readonly (GetOp | PutOp | RemoveOp | TxnPlan)[];
 }
 
-/** Decides all compares, also the nested ones, by the state before the transaction. */
+/** Evaluates all comparisons, including nested ones, against the state before the transaction. */
 export function planTxn(view: View, txn: TxnOp): TxnPlan {
   const succeeded = txn.if.every((compare) => holds(view, compare));
   const branch: readonly Op[] = succeeded ? txn.then : txn.else;
@@ -26,7 +29,9 @@ export function planTxn(view: View, txn: TxnOp): TxnPlan {
 }
 
 /**
- * All or nothing: every possible fault of a step is found here, before the first one runs. Puts before reads, as etcd.
+ * Validates every step before the first one runs, so that the transaction is atomic. As in etcd, puts are
+ * validated before reads.
+ *
  * @throws TransportError
  */
 export function checkPlan(view: View, plan: TxnPlan, leaseExists: LeaseCheck): void {
@@ -36,16 +41,17 @@ export function checkPlan(view: View, plan: TxnPlan, leaseExists: LeaseCheck): v
     checkPresent(view, step);
     checkLease(step, leaseExists);
   }
-  // Here a negative revision is a compacted one; in a read alone it is the present.
+  // In a transaction, a negative revision counts as compacted. In a standalone read, it means the current
+  // revision.
   for (const step of steps) if (step.kind === 'get') checkRevision(view, step.revision);
 }
 
-/** @throws TransportError if the put keeps the present value or lease, and there is none. */
+/** @throws TransportError if the put keeps the current value or lease, and the key does not exist */
 export function checkPresent(view: View, { key, ignoreValue, ignoreLease }: PutOp): void {
   if ((ignoreValue || ignoreLease) && view.pair(key) === undefined) throw refusal('keyNotFound');
 }
 
-/** @throws TransportError if the put names a lease that does not exist. */
+/** @throws TransportError if the put specifies a lease that does not exist */
 export function checkLease({ lease }: PutOp, leaseExists: LeaseCheck): void {
   if (lease !== 0n && !leaseExists(lease)) throw refusal('leaseNotFound');
 }
@@ -68,8 +74,8 @@ export function runPlan(write: WriteTransaction, plan: TxnPlan): TxnResult {
 
 export function runPut(write: WriteTransaction, op: PutOp): PutResult {
   const before = write.pair(op.key);
-  // The key to keep from was there when it was checked. If the same transaction has deleted it since, etcd crashes;
-  // we keep nothing.
+  // The key existed during validation. If this transaction has deleted it since, etcd crashes. The engine
+  // uses the value and lease from the request instead.
   const value = op.ignoreValue && before !== undefined ? before.value : op.value;
   const lease = op.ignoreLease && before !== undefined ? before.lease : op.lease;
   write.put(op.key, value, lease);
