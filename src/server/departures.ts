@@ -2,21 +2,24 @@ import { asTransportError } from '../etcd/transport-error.js';
 import type { TransportError } from '../store/transport.js';
 
 /**
- * Resolves once all that the store has changed by now is on disk; rejects if that cannot be written. Undefined where nothing
- * is kept.
+ * Resolves once all changes so far are on disk, and rejects if they cannot be written. Undefined if the
+ * server does not persist data.
  */
 export type Flushed = (() => Promise<void>) | undefined;
 
 /**
- * What leaves on one stream: in order, and never before what it tells of is on disk. That includes reads: what they have shown
- * must not be gone after a crash.
+ * Queues the outgoing messages of one stream. They are sent in order, and only after the state that they
+ * reflect is on disk. This includes reads, because data that a client has seen must survive a crash.
  */
 export class Departures {
   readonly #flushed: Flushed;
   readonly #failed: (error: TransportError) => void;
   #last: Promise<void> = Promise.resolve();
 
-  /** @param failed what is to leave in the place of something that could not be kept, and of all after it */
+  /**
+   * @param failed sends an error instead of a message whose state could not be persisted, and instead of all
+   *   later messages
+   */
   constructor(flushed: Flushed, failed: (error: TransportError) => void) {
     this.#flushed = flushed;
     this.#failed = failed;
@@ -25,7 +28,7 @@ export class Departures {
   add(leave: () => void): void {
     if (!this.#flushed) return leave();
     const isKept = this.#flushed();
-    isKept.catch(() => {}); // seen below, but perhaps later
+    isKept.catch(() => {}); // handled below, but possibly later
     this.#last = this.#last
       .then(() => isKept)
       .then(leave, (error: unknown) => this.#failed(asTransportError(error)));

@@ -10,35 +10,48 @@ import { GrpcDoor } from './grpc.js';
 import { HttpDoor } from './http.js';
 import { servicesOf } from './services/all.js';
 
-/** Whatever comes from other machines finds nobody here. */
+/** Loopback only, so that other machines cannot connect. */
 const host = '127.0.0.1';
 
-/** As with etcd's `--auto-compaction-mode=revision`: a server that runs for weeks must not grow without end. */
+/** Bounds the history of a server that runs for weeks, like etcd's `--auto-compaction-mode=revision`. */
 const keptRevisions = 100_000;
 
-/** `--max-request-bytes` of etcd. */
+/** etcd's `--max-request-bytes`. */
 const maxRequestBytes = 1.5 * 1024 * 1024;
-/** How long clients may take to hang up. */
+/** How long clients have to disconnect during shutdown. */
 const graceMs = 500;
 
 export interface DevServerOptions {
-  /** @default 0, any that is free */
+  /**
+   * The port to listen on.
+   *
+   * @default 0, which selects any free port
+   */
   readonly port?: number;
-  /** A file that keeps what is stored. @default nothing is kept */
+  /**
+   * The path of a file in which to persist the data.
+   *
+   * @default none, so data is kept only in memory
+   */
   readonly data?: string;
   /** @default systemRuntime */
   readonly runtime?: Runtime;
-  /** How often a quiet watch that asks for it is told how far the store is. @default as etcd, 10 min */
+  /**
+   * The interval between progress notifications for an idle watch that requests them.
+   *
+   * @default 10 minutes, as in etcd
+   */
   readonly progressNotifyMs?: number;
 }
 
 /**
- * The embedded engine as a server that speaks as etcd does, on the loopback interface.
+ * A development server that serves the embedded engine over etcd's protocol on the loopback interface.
  *
- * Not guaranteed: anything an etcd is for. There is one process, no replica, and no login.
+ * It is not a replacement for etcd in production: it is a single process with no replication or
+ * authentication.
  */
 export class DevServer implements AsyncDisposable {
-  /** What it serves: to look into it, or to have things happen in it. */
+  /** The engine behind the server. Use it to inspect state or inject faults. */
   readonly engine: Engine;
   readonly #listener: Server;
   readonly #grpc: GrpcDoor;
@@ -65,7 +78,12 @@ export class DevServer implements AsyncDisposable {
     this.#listener = createServer((socket) => this.#receive(socket));
   }
 
-  /** @throws TypeError, RangeError for bad options; Node's own error if the port cannot be had; what `openData` throws */
+  /**
+   * Starts a server.
+   *
+   * @throws TypeError, RangeError for invalid options; the Node error if the port is unavailable;
+   *   ConflictError, UnavailableError if the data file cannot be used
+   */
   static async open(options: DevServerOptions = {}): Promise<DevServer> {
     checkOptions(options, ['port', 'data', 'runtime', 'progressNotifyMs'], 'a dev server');
     const { runtime = systemRuntime, port = 0, data } = options;
@@ -81,12 +99,12 @@ export class DevServer implements AsyncDisposable {
     }
   }
 
-  /** For `connect`, and for other clients of etcd. */
+  /** The URL to pass to `connect` or to any other etcd client. */
   get address(): string {
     return `http://${host}:${this.#port}`;
   }
 
-  /** Answers what has been asked, keeps what is to be kept, and ends every connection. Idempotent. */
+  /** Responds to requests in flight, flushes pending data, and closes all connections. Idempotent. */
   close(): Promise<void> {
     this.#closing ??= this.#end();
     return this.#closing;
@@ -124,7 +142,7 @@ export class DevServer implements AsyncDisposable {
   #receive(socket: Socket): void {
     this.#sockets.add(socket);
     socket.setNoDelay(true);
-    socket.on('error', () => {}); // 'close' comes as well
+    socket.on('error', () => {}); // 'close' is emitted too
     socket.on('close', () => this.#sockets.delete(socket));
     let begun = Buffer.alloc(0);
     const look = (): void => {
@@ -132,7 +150,7 @@ export class DevServer implements AsyncDisposable {
       if (!chunk) return;
       begun = Buffer.concat([begun, chunk]);
       const door = this.#doorFor(begun);
-      if (!door) return; // the next byte will tell
+      if (!door) return; // more bytes are needed to detect the protocol
       socket.off('readable', look);
       socket.unshift(begun);
       door.take(socket);
@@ -140,7 +158,7 @@ export class DevServer implements AsyncDisposable {
     socket.on('readable', look);
   }
 
-  /** One port for two protocols: they differ in their first bytes. */
+  /** Selects the protocol from the first bytes of a connection, because both protocols share one port. */
   #doorFor(begun: Buffer): GrpcDoor | HttpDoor | undefined {
     const text = begun.toString('latin1', 0, http2Greeting.length);
     if (text === http2Greeting) return this.#grpc;
@@ -148,7 +166,7 @@ export class DevServer implements AsyncDisposable {
   }
 }
 
-/** No method of HTTP/1 begins so. */
+/** No HTTP/1 method starts with these characters. */
 const http2Greeting = 'PRI';
 
 interface Store {

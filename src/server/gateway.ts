@@ -6,7 +6,7 @@ import { TransportError, type TransportStatus } from '../store/transport.js';
 import { Departures, type Flushed } from './departures.js';
 import type { Requests, Rpc } from './rpc.js';
 
-/** Of JSON: base64 is longer than the bytes it stands for, of which etcd takes 1.5 MiB. */
+/** The limit for a JSON body. etcd accepts 1.5 MiB, and base64 encoding makes the data larger. */
 const maxBodyBytes = 3 * 1024 * 1024;
 
 const httpStatuses: Readonly<Partial<Record<TransportStatus, number>>> = {
@@ -25,7 +25,9 @@ const httpStatuses: Readonly<Partial<Record<TransportStatus, number>>> = {
   unavailable: 503,
 };
 
-/** A call in JSON, as etcd's gateway takes it: `curl -d '{"key":"Zm9v"}' http://127.0.0.1:2379/v3/kv/range`. */
+/**
+ * Serves a JSON call like etcd's gateway, as in `curl -d '{"key":"Zm9v"}' http://127.0.0.1:2379/v3/kv/range`.
+ */
 export async function serveJson(
   rpc: Rpc,
   request: IncomingMessage,
@@ -90,7 +92,9 @@ async function bodyOf(request: IncomingMessage): Promise<string> {
   return Buffer.concat(chunks).toString();
 }
 
-/** A call with several messages has each on a line of its own. Nothing at all is an empty message. */
+/**
+ * Parses a request body. Multiple messages are separated by newlines, and an empty body is an empty message.
+ */
 function parse(body: string): readonly unknown[] {
   if (body.trim() === '') return [{}];
   try {

@@ -13,13 +13,13 @@ import { TransportError } from '../store/transport.js';
 import { Departures, type Flushed } from './departures.js';
 import type { Caller, Requests, Rpc } from './rpc.js';
 
-/** What etcd takes by default: requests of 1.5 MiB, and 512 KiB for what gRPC puts around them. */
+/** etcd's default limit: 1.5 MiB for the request plus 512 KiB of gRPC overhead. */
 const maxRequestBytes = 2 * 1024 * 1024;
-/** How much may be on its way to us, on a stream and on all of them. */
+/** The receive window for flow control, both per stream and per connection. */
 const windowBytes = 8 * 1024 * 1024;
 const contentType = 'application/grpc';
 
-/** gRPC on HTTP/2 without TLS, on sockets that others have accepted. */
+/** Serves gRPC over HTTP/2 without TLS, on sockets accepted by the caller. */
 export class GrpcDoor {
   readonly #server: Http2Server;
   readonly #sessions = new Set<ServerHttp2Session>();
@@ -28,13 +28,13 @@ export class GrpcDoor {
     const byPath = new Map(rpcs.map((rpc) => [rpc.path, rpc]));
     this.#server = createServer({
       settings: { initialWindowSize: windowBytes },
-      // Otherwise Node refuses new streams while large answers leave.
+      // Otherwise Node rejects new streams while large responses are being sent.
       maxSessionMemory: Number.MAX_SAFE_INTEGER,
     });
     this.#server.on('session', (session) => {
       this.#sessions.add(session);
       session.setLocalWindowSize(windowBytes);
-      session.on('error', () => {}); // 'close' comes as well
+      session.on('error', () => {}); // 'close' is emitted too
       session.on('close', () => this.#sessions.delete(session));
     });
     this.#server.on('sessionError', () => {});
@@ -43,12 +43,12 @@ export class GrpcDoor {
     });
   }
 
-  /** @param socket nobody has read from; what was read is unshifted */
+  /** @param socket an unread socket; the caller must unshift any bytes that it has read */
   take(socket: Socket): void {
     this.#server.emit('connection', socket);
   }
 
-  /** Begins nothing more; each connection ends with what is under way on it. */
+  /** Stops accepting calls. Each connection closes when its calls in flight finish. */
   finish(): void {
     for (const session of this.#sessions) session.close();
   }
@@ -60,7 +60,7 @@ function serveCall(
   rpcs: ReadonlyMap<string, Rpc>,
   flushed: Flushed,
 ): void {
-  stream.on('error', () => {}); // 'close' comes as well
+  stream.on('error', () => {}); // 'close' is emitted too
   if (!headers['content-type']?.startsWith(contentType)) {
     stream.respond({ ':status': 415 }, { endStream: true });
     return;
@@ -71,7 +71,7 @@ function serveCall(
   else sendEnd(stream, new TransportError('unimplemented', unknownCall(path, [...rpcs.keys()])));
 }
 
-/** In the words of Go's gRPC, as all errors here. */
+/** Returns the same text as Go's gRPC server, like the other errors in this file. */
 function unknownCall(path: string, known: readonly string[]): string {
   const [, service = '', method = ''] = path.split('/');
   if (!known.some((each) => each.startsWith(`/${service}/`))) return `unknown service ${service}`;
@@ -108,7 +108,7 @@ class Call implements Caller<object> {
       this.#isOver = true;
       this.#gone.abort();
     });
-    // Read to its end in any case, or the connection stands still.
+    // Always drain the stream, or the connection stalls.
     this.#stream.on('data', (chunk: Buffer) => {
       if (!this.#isOver) this.#receive(chunk, requests);
     });
@@ -157,7 +157,7 @@ function sendEnd(stream: ServerHttp2Stream, error: TransportError | undefined): 
   }
 }
 
-/** What is not printable ASCII, and the percent sign itself. */
+/** Percent-encodes the percent sign and all characters other than printable ASCII. */
 function percentEncoded(text: string): string {
   return text.replace(/[^ -$&-~]+/g, encodeURIComponent);
 }

@@ -7,14 +7,14 @@ import type { Flushed } from './departures.js';
 import { refuse, serveJson } from './gateway.js';
 import type { Rpc } from './rpc.js';
 
-/** What etcd tells at addresses of their own, and its JSON gateway, on sockets that others have accepted. */
+/** Serves etcd's HTTP endpoints and JSON gateway, on sockets accepted by the caller. */
 export class HttpDoor {
   readonly #server: Server;
 
   constructor(engine: Engine, rpcs: readonly Rpc[], flushed: Flushed) {
     const byPath = new Map(rpcs.flatMap((rpc) => rpc.httpPaths.map((path) => [path, rpc] as const)));
     this.#server = createServer((request, response) => {
-      // Not `new URL`, which throws at what anybody may send, such as `//`.
+      // Avoid `new URL`, which throws on input that any client can send, such as `//`.
       const [path = '', query = ''] = (request.url ?? '').split('?', 2);
       const rpc = byPath.get(path);
       const page = path.startsWith('/') ? pages[path] : undefined;
@@ -26,7 +26,7 @@ export class HttpDoor {
     });
   }
 
-  /** @param socket nobody has read from; what was read is unshifted */
+  /** @param socket an unread socket; the caller must unshift any bytes that it has read */
   take(socket: Socket): void {
     this.#server.emit('connection', socket);
   }
@@ -61,13 +61,13 @@ const pages: Readonly<Record<string, (engine: Engine, query: URLSearchParams) =>
   '/metrics': (engine) => ({ type: 'text/plain; version=0.0.4', text: metrics(engine) }),
 };
 
-/** Whoever can answer at all passes every check. */
+/** Builds a health check response. Every check passes if the server can respond at all. */
 function checked(names: readonly string[], query: URLSearchParams): Page {
   const details = query.has('verbose') ? names.map((name) => `[+]${name} ok\n`) : [];
   return { text: `${details.join('')}ok\n` };
 }
 
-/** Some of etcd's, under its names. */
+/** Returns a subset of etcd's metrics, under the same names. */
 function metrics(engine: Engine): string {
   const { header, version, dbSizeBytes } = engine.execute('status', {});
   const gauges = {
@@ -93,7 +93,10 @@ function show(
   response.writeHead(status, { 'content-type': type }).end(text);
 }
 
-/** A page that a browser of this machine shows may send requests here, without being able to read the answers. */
+/**
+ * Detects a request from a non-local web page. Any page open in a browser on this machine can send requests
+ * here, even though it cannot read the responses.
+ */
 function isFromWebsite({ headers: { origin } }: IncomingMessage): boolean {
   if (origin === undefined) return false;
   return !/^https?:\/\/(localhost|127\.0\.0\.1|\[::1\])(:\d+)?$/.test(origin);

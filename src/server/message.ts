@@ -2,16 +2,19 @@ import { MalformedMessage, Reader } from '../etcd/wire/reader.js';
 import { Writer } from '../etcd/wire/writer.js';
 
 /**
- * What etcd says, declared once for both of its languages: protobuf (gRPC), and JSON as the gateway of etcd writes it, where
- * numbers of 64 bits are strings, bytes are base64, and what is zero is left out.
+ * Declares etcd's messages once for both encodings: protobuf for gRPC, and the JSON of etcd's gateway. In
+ * JSON, 64-bit integers are strings, bytes are base64, and zero values are omitted.
  */
 
-/** A field of a message. `S` is what may be given to write: it may leave out what is there once it was read. */
+/**
+ * A message field. `T` is the decoded type. `S` is the type accepted for encoding, which may omit parts that
+ * are always present after decoding.
+ */
 export interface Field<T, S = T> {
   readonly number: number;
-  /** What stands for a value that was not sent. */
+  /** The default value of an absent field. */
   readonly zero: T;
-  /** @param before what was read of the same field already */
+  /** @param before the value already decoded for the same field */
   read(from: Reader, before: T | undefined): T;
   write(to: Writer, field: number, value: S): void;
   toJson(value: S): unknown;
@@ -21,12 +24,12 @@ export interface Field<T, S = T> {
 
 type Fields = Readonly<Record<string, Field<unknown>>>;
 
-/** A message that was read: every field is there. */
+/** A decoded message, in which every field is present. */
 export type Values<F extends Fields> = {
   readonly [Name in keyof F]: F[Name] extends Field<infer T, never> ? T : never;
 };
 
-/** A message to be written: what is left out is zero. */
+/** A message to encode. Omitted fields are zero. */
 export type Said<F extends Fields> = {
   readonly [Name in keyof F]?: F[Name] extends { toJson(value: infer T): unknown } ? T | undefined : never;
 };
@@ -40,7 +43,7 @@ export class Message<F extends Fields = Fields> {
   readonly fields: F;
   readonly #byNumber: ReadonlyMap<number, readonly [string, Field<unknown>]>;
   readonly #byJsonName: ReadonlyMap<string, readonly [string, Field<unknown>]>;
-  /** A `Writer` begins at the end. */
+  /** The fields in descending order, because a `Writer` writes back to front. */
   readonly #fromLast: readonly (readonly [string, Field<unknown>])[];
 
   constructor(fields: F) {
@@ -71,7 +74,7 @@ export class Message<F extends Fields = Fields> {
     return this.#whole(values);
   }
 
-  /** The message as gRPC sends it. */
+  /** Encodes the message as a gRPC frame. */
   toFrame(values: Said<F>): Buffer {
     writer.clear();
     this.writeFields(writer, values);
@@ -112,7 +115,7 @@ export class Message<F extends Fields = Fields> {
   }
 }
 
-/** As if it were not there. */
+/** Returns whether a value is equivalent to an absent field. */
 function isZero({ zero }: Field<unknown>, value: unknown): boolean {
   if (Array.isArray(value) || value instanceof Uint8Array) return value.length === 0;
   return value === undefined || value === zero;
@@ -132,7 +135,7 @@ export function bool(number: number): Field<boolean> {
   };
 }
 
-/** Of 32 bits. */
+/** A 32-bit integer field. */
 export function integer(number: number): Field<number> {
   return {
     number,
@@ -191,7 +194,7 @@ export function bytes(number: number): Field<Uint8Array> {
   };
 }
 
-/** One of some words, whose places are their numbers. */
+/** An enum field. The index of each name is its wire value. */
 export function word<const Word extends string>(
   number: number,
   words: readonly [Word, ...Word[]],
@@ -211,7 +214,7 @@ export function word<const Word extends string>(
   };
 }
 
-/** @param message a function, since messages may contain each other */
+/** @param message a function, because messages can be mutually recursive */
 export function nested<F extends Fields>(
   number: number,
   message: () => Message<F>,
@@ -231,7 +234,7 @@ export function nested<F extends Fields>(
   };
 }
 
-/** Any number of them. Clients may send the numbers one by one, or all in one value. */
+/** A repeated enum field. Clients may send the values packed or unpacked. */
 export function words<const Word extends string>(
   number: number,
   known: readonly [Word, ...Word[]],
@@ -240,16 +243,16 @@ export function words<const Word extends string>(
   return {
     ...list(one),
     read: (from, before) => {
-      const values = (before ?? []) as Word[]; // made here, by the first of them
+      const values = (before ?? []) as Word[]; // the array is created here for the first value, so it is safe to mutate
       for (const place of from.integers()) values.push(one.fromJson(place));
       return values;
     },
   };
 }
 
-/** Any number of what one field is. */
+/** A repeated field. */
 export function list<T, S>(field: Field<T, S>): Field<readonly Exclude<T, undefined>[], readonly S[]> {
-  type Element = Exclude<T, undefined>; // a message that was read is there
+  type Element = Exclude<T, undefined>; // a decoded message is never undefined
   return {
     number: field.number,
     zero: [],
@@ -269,7 +272,7 @@ export function list<T, S>(field: Field<T, S>): Field<readonly Exclude<T, undefi
   };
 }
 
-/** A field whose value is given in another form. */
+/** A field whose value is converted from another form before encoding. */
 export function translated<T, S, From>(field: Field<T, S>, translate: (value: From) => S): Field<T, From> {
   return {
     ...field,
@@ -278,7 +281,7 @@ export function translated<T, S, From>(field: Field<T, S>, translate: (value: Fr
   };
 }
 
-/** They have no elements that somebody could change. */
+/** An empty array can be shared because it has no elements to mutate. */
 const noBytes: Uint8Array = new Uint8Array();
 
 function wholeNumber(json: unknown): bigint {

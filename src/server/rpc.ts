@@ -2,40 +2,40 @@ import { asTransportError } from '../etcd/transport-error.js';
 import { TransportError } from '../store/transport.js';
 import type { Message, SaidOf, ValuesOf } from './message.js';
 
-/** A call of the API, however it is made. */
+/** An API method, independent of the protocol used to call it. */
 export interface Rpc extends RpcName {
-  /** Several messages may come back. */
+  /** Whether the method can return multiple messages. */
   readonly isStream: boolean;
-  /** Nothing is sent, and nothing ends, before this returns. */
+  /** Starts serving a call. It does not send a response or end the call before it returns. */
   serve(caller: Caller<object>): Requests<object>;
 }
 
 interface RpcName<Request extends Message = Message, Response extends Message = Message> {
-  /** With gRPC: `/etcdserverpb.KV/Range`. */
+  /** The gRPC path, such as `/etcdserverpb.KV/Range`. */
   readonly path: string;
-  /** With JSON; none if etcd has none. */
+  /** The JSON gateway paths. Empty if etcd has none for this method. */
   readonly httpPaths: readonly string[];
   readonly request: Request;
   readonly response: Response;
 }
 
-/** Who has made a call. */
+/** The client of a call. */
 export interface Caller<Response> {
   send(response: Response): void;
-  /** Comes once, and last; with an error unless all went well. */
+  /** Ends the call, with an error if it failed. Called once, after all responses. */
   end(error?: TransportError): void;
-  /** Aborted when nobody waits any more. */
+  /** Aborts when the client stops waiting. */
   readonly signal: AbortSignal;
 }
 
-/** What the caller sends. */
+/** Receives the messages that the client sends. */
 export interface Requests<Request> {
   message(request: Request): void;
-  /** There will be no more. */
+  /** Called when the client has finished sending. */
   end(): void;
 }
 
-/** A call with one request and one answer. What `answer` throws is the answer, too. */
+/** Defines a method with one request and one response. An error thrown by `handle` is sent to the client. */
 export function unary<Request extends Message, Response extends Message>(
   name: RpcName<Request, Response>,
   answer: (request: ValuesOf<Request>, signal: AbortSignal) => SaidOf<Response> | Promise<SaidOf<Response>>,
@@ -62,7 +62,7 @@ export function unary<Request extends Message, Response extends Message>(
 async function answerOnce(caller: Caller<object>, answer: () => object | Promise<object>): Promise<void> {
   try {
     const response = answer();
-    // Without a pause where there is none: who asks first is answered first.
+    // Await only if necessary, so that responses are sent in request order.
     caller.send(response instanceof Promise ? await response : response);
     caller.end();
   } catch (error) {
@@ -70,7 +70,7 @@ async function answerOnce(caller: Caller<object>, answer: () => object | Promise
   }
 }
 
-/** A call with any number of messages in both directions. */
+/** Defines a bidirectional streaming method. */
 export function stream<Request extends Message, Response extends Message>(
   name: RpcName<Request, Response>,
   serve: (caller: Caller<SaidOf<Response>>) => Requests<ValuesOf<Request>>,

@@ -19,15 +19,18 @@ import { toLine, type Written } from './lines.js';
 import type { Heading } from './read-data.js';
 import { syncFolder } from './sync-folder.js';
 
-/** A smaller file is not worth being written anew. */
+/** Files smaller than this are not worth rewriting. */
 const smallBytes = 1024 * 1024;
-/** A line ends with the entry that makes it longer than this. */
+/** A line ends after the entry that makes it exceed this size. */
 const lineBytes = 1024 * 1024;
 
-/** Not promisified at import: `conclave/testing` loads this module, and a user's test may mock only part of `node:fs`. */
+/**
+ * Calls `fdatasync`. It is not promisified at import, because `conclave/testing` loads this module and a
+ * user's test may mock only part of `node:fs`.
+ */
 const dataOnDisk = (file: number): Promise<void> => promisify(fdatasync)(file);
 
-/** The journal of an engine, in a file that grows by a line with each write. */
+/** An engine's journal, stored in a file that grows by one line per write. */
 export class DataFile {
   readonly #path: string;
   readonly #heading: Heading;
@@ -35,19 +38,22 @@ export class DataFile {
   #file: number | undefined;
   #size: number;
   #checksum: string;
-  /** At this size it is written anew. What it holds at the start may be history for the most part. */
+  /**
+   * The size at which the file is rewritten. It starts low, because the initial contents may be mostly
+   * history.
+   */
   #largeSize = smallBytes;
-  /** Something may stand behind `#size` that was not written as a whole. */
+  /** Whether the file may contain a partial write after `#size`. */
   #isTorn = false;
   #isFull = false;
-  /** What is not on disk yet. */
+  /** The entries that are not on disk yet. */
   #entries: JournalEntry[] = [];
-  /** How many there were so far, and how many of them are on disk. */
+  /** The total number of entries added, and the number that are on disk. */
   #added = 0;
   #written = 0;
   #writing: Promise<void> | undefined;
 
-  /** @param written what stands in the file */
+  /** @param written the existing contents of the file */
   constructor(path: string, heading: Heading, { engine, written }: { engine: Engine; written: Written }) {
     this.#path = path;
     this.#heading = heading;
@@ -59,12 +65,14 @@ export class DataFile {
   add(entry: JournalEntry): void {
     this.#entries.push(entry);
     this.#added++;
-    this.flushed().catch(() => {}); // whoever waits for it is told
+    this.flushed().catch(() => {}); // callers of `flushed` get the error
   }
 
   /**
-   * Resolves when all that was added before is on disk. What comes during a write is written together by the next one.
-   * @throws TransportError if it could not be written. The next call tries it again.
+   * Resolves when all previously added entries are on disk. Entries added during a write are batched into the
+   * next write.
+   *
+   * @throws TransportError if the write fails. The next call retries it
    */
   async flushed(): Promise<void> {
     const wanted = this.#added;
@@ -74,7 +82,7 @@ export class DataFile {
     }
   }
 
-  /** Writes what is left. */
+  /** Writes the remaining entries and closes the file. */
   async close(): Promise<void> {
     try {
       await this.flushed();
@@ -84,7 +92,7 @@ export class DataFile {
   }
 
   async #write(): Promise<void> {
-    await Promise.resolve(); // what the rest of this turn adds comes with it
+    await Promise.resolve(); // include the entries added later in this turn
     const [entries = []] = inLines(this.#entries);
     try {
       if (this.#size === 0) await this.#append(this.#heading);
@@ -98,7 +106,10 @@ export class DataFile {
     if (this.#size >= this.#largeSize) await this.#writeAnew();
   }
 
-  /** Only the wait for the disk is asynchronous: on a busy machine, each step that is costs more than the rest together. */
+  /**
+   * Appends one line. Only the disk sync is asynchronous, because on a busy machine each asynchronous step
+   * costs more than all the rest.
+   */
   async #append(value: unknown): Promise<void> {
     const { bytes, checksum } = toLine(value, this.#checksum);
     this.#file ??= openSync(this.#path, 'r+');
@@ -113,8 +124,9 @@ export class DataFile {
   }
 
   /**
-   * Writes the present state into a new file, and puts that in the place of the old one. So the file stays smaller than twice its
-   * state, or `smallBytes`, and nothing is written more than twice in the long run. If it fails, the old one goes on.
+   * Writes the current state to a new file that replaces the old one. This keeps the file smaller than twice
+   * the state or `smallBytes`, and limits amortized write amplification to a factor of two. If the rewrite
+   * fails, the old file stays in use.
    */
   async #writeAnew(): Promise<void> {
     const newPath = rewritingPath(this.#path);
@@ -122,7 +134,7 @@ export class DataFile {
     const entries = this.#engine.image();
     try {
       const { size, checksum } = await this.#writeImage(newPath, entries);
-      this.#closeFile(); // Windows renames nothing onto an open file
+      this.#closeFile(); // Windows cannot rename over an open file
       renameSync(newPath, this.#path);
       this.#size = size;
       this.#checksum = checksum;
@@ -147,7 +159,7 @@ export class DataFile {
         writeAt(file, size, line.bytes);
         size += line.bytes.length;
         checksum = line.checksum;
-        await dataOnDisk(file); // and the event loop turns
+        await dataOnDisk(file); // also yields to the event loop
       }
     } finally {
       closeSync(file);
@@ -165,19 +177,25 @@ export class DataFile {
     this.#written += count;
   }
 
-  /** As under etcd's alarm, nothing more is put then: it could not be kept. */
+  /**
+   * Rejects further puts while the disk is full, as etcd's `NOSPACE` alarm does, because they could not be
+   * persisted.
+   */
   #setFull(isFull: boolean): void {
     if (isFull !== this.#isFull) this.#engine.noSpace = isFull;
     this.#isFull = isFull;
   }
 }
 
-/** Where a file is written anew, beside it. What a kill leaves there means nothing. */
+/**
+ * Returns the path of the temporary file for a rewrite. If a killed process leaves that file behind, it can
+ * be discarded.
+ */
 export function rewritingPath(path: string): string {
   return `${path}.rewriting`;
 }
 
-/** Entries as they are to stand in one line each. What one request has changed stays together. */
+/** Groups entries into lines. The changes of one request stay on the same line. */
 function* inLines(entries: readonly JournalEntry[]): Generator<readonly JournalEntry[]> {
   let line: JournalEntry[] = [];
   let bytes = 0;
@@ -193,13 +211,13 @@ function* inLines(entries: readonly JournalEntry[]): Generator<readonly JournalE
   if (line.length > 0) yield line;
 }
 
-/** Roughly. */
+/** Estimates the encoded size of an entry. */
 function bytesOf(entry: JournalEntry): number {
   const pairs = entry.kind === 'revision' ? entry.changes : entry.kind === 'pair' ? [entry] : [];
   return pairs.reduce((bytes, { kv }) => bytes + kv.key.length + kv.value.length + 40, 40);
 }
 
-/** `writeSync` may write a part. */
+/** Loops because `writeSync` may write only part of the buffer. */
 function writeAt(file: number, position: number, bytes: Buffer): void {
   for (let done = 0; done < bytes.length;)
     done += writeSync(file, bytes, done, bytes.length - done, position + done);
@@ -211,7 +229,10 @@ function changedByOthers(path: string): ConflictError {
   );
 }
 
-/** `unavailable`: a client must take it for open whether this was done. */
+/**
+ * Creates the error for a failed write. The status is `unavailable`, so the client treats the outcome as
+ * unknown.
+ */
 function notWritten(path: string, cause: unknown): TransportError {
   const why = cause instanceof Error ? cause.message : String(cause);
   return new TransportError(

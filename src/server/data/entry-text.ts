@@ -3,12 +3,15 @@ import type { KeyChange } from '../../memory/key-history.js';
 import { keyText } from '../../store/model/key-text.js';
 import type { KeyValue } from '../../store/model/results.js';
 
-/** Key, value, create revision, mod revision, version, lease. Bytes as text with one character for each. */
+/**
+ * An encoded pair: key, value, create revision, mod revision, version and lease. Bytes are encoded as one
+ * character each.
+ */
 type PairText = readonly [string, string, number, number, number, string];
-/** Of a key that was deleted: the key and the revision. */
+/** An encoded deletion: the key and the revision. */
 type TombstoneText = readonly [string, number];
 
-/** An entry of the journal as it stands in the file, as JSON. */
+/** The JSON form of a journal entry in the file. */
 export type EntryText =
   | { readonly revision: readonly (PairText | TombstoneText)[] }
   | { readonly compaction: number }
@@ -81,7 +84,7 @@ function pairFromText([key, value, createRevision, modRevision, version, lease]:
   };
 }
 
-/** No `Buffer`: as what the engine keeps otherwise. */
+/** Returns a plain `Uint8Array` instead of a `Buffer`, to match the rest of the engine's data. */
 function bytesOf(text: string): Uint8Array {
   return new Uint8Array(Buffer.from(text, 'latin1'));
 }

@@ -6,13 +6,14 @@ import { join } from 'node:path';
 import { UnavailableError } from '../../base/errors.js';
 
 /**
- * Keeps a second process of this machine off a file until `close`, or the end of the process, however it ends.
+ * Locks a file against other processes on this machine, until `close` is called or the process exits for any
+ * reason.
  *
- * It listens on a local socket named after the file, since Node cannot lock files. Rejected: a file with the id of the process, which
- * stays after a kill, and in a container names another process the next time.
+ * Node cannot lock files, so this listens on a local socket named after the file. A pid file would not work:
+ * it survives a kill, and in a container the same pid belongs to a different process on the next start.
  *
- * @param path as `realpath` gives it
- * @throws UnavailableError if a process has it
+ * @param path the path as returned by `realpath`
+ * @throws UnavailableError if another process holds the lock
  */
 export async function lockFile(path: string, platform: NodeJS.Platform = process.platform): Promise<Server> {
   const address = addressFor(path, platform);
@@ -21,7 +22,7 @@ export async function lockFile(path: string, platform: NodeJS.Platform = process
   } catch (error) {
     if (!hasCode(error, 'EADDRINUSE')) throw error;
     if (isFile(address) && !(await answers(address))) {
-      await rm(address, { force: true }); // left behind by a process that was killed
+      await rm(address, { force: true }); // left behind by a killed process
       return listen(address);
     }
     throw new UnavailableError(

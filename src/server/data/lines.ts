@@ -1,18 +1,19 @@
 import { createHash } from 'node:crypto';
 import { ConflictError } from '../../base/errors.js';
 
-/** Lines that were written one after the other. */
+/** A sequence of completely written lines. */
 export interface Written {
   readonly values: readonly unknown[];
-  /** Where they end, in bytes. */
+  /** The byte offset of the end of the last line. */
   readonly size: number;
-  /** Of the last one: the next line depends on it. */
+  /** The checksum of the last line, which the next line's checksum depends on. */
   readonly checksum: string;
 }
 
 /**
- * A line of the file: JSON, a space, and a checksum of that and of all lines before it. So what is changed, left out or put in
- * between is noticed. Bytes above 127 stand there as they are: keys and values that are text can be read in an editor.
+ * Encodes one line of the file: JSON, a space, and a checksum of that JSON and all previous lines. The
+ * checksum detects changed, removed and inserted lines. Bytes above 127 are written unescaped, so textual
+ * keys and values are readable in an editor.
  */
 export function toLine(value: unknown, checksumBefore: string): { bytes: Buffer; checksum: string } {
   const json = JSON.stringify(value);
@@ -21,13 +22,14 @@ export function toLine(value: unknown, checksumBefore: string): { bytes: Buffer;
 }
 
 /**
- * Reads all that was written as a whole.
+ * Reads all completely written lines.
  *
- * Each write is one line, and begins when the one before is on disk. So only the last line can be torn: it has no end, or,
- * after a power failure, zeros in the place of what did not come to the disk.
+ * Each write is one line and starts only when the previous line is on disk, so only the last line can be
+ * torn. A torn line has no newline or, after a power failure, has zeros in place of the data that did not
+ * reach the disk.
  *
- * @param path for the message
- * @throws ConflictError if any other line is not what was written
+ * @param path the file path, for the error message
+ * @throws ConflictError if any other line is corrupt
  */
 export function readLines(content: Buffer, path: string): Written {
   const values: unknown[] = [];
@@ -49,7 +51,7 @@ export function readLines(content: Buffer, path: string): Written {
   return { values, size: start, checksum };
 }
 
-/** Of 64 bits: against accidents, not against forgery. */
+/** Computes a 64-bit checksum. It detects accidental corruption, not tampering. */
 function checksumAfter(before: string, json: string): string {
   return createHash('sha256').update(before).update(json, 'latin1').digest('hex').slice(0, 16);
 }

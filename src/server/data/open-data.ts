@@ -8,27 +8,28 @@ import { lockFile } from './file-lock.js';
 import { readData } from './read-data.js';
 import { syncFolder } from './sync-folder.js';
 
-/** An engine whose state is kept in a file. */
+/** An engine whose state is persisted in a file. */
 export interface Data {
   readonly engine: Engine;
   /**
-   * Resolves when all that has happened in the engine by now is on disk: nothing that tells of it may leave before, reads
-   * included. Costs next to nothing if there is nothing to wait for.
+   * Resolves when all changes made in the engine so far are on disk. No response that reflects them,
+   * including a read, may be sent earlier. The call is nearly free if nothing is pending.
    *
-   * @throws TransportError to be answered in the place of what was to be told. The next call tries it again.
+   * @throws TransportError, which should be sent instead of the response. The next call retries the write
    */
   readonly flushed: () => Promise<void>;
-  /** Writes what is left, ends the engine and lets go of the file. */
+  /** Closes the engine, writes the remaining entries and unlocks the file. */
   readonly close: () => Promise<void>;
 }
 
 /**
- * Opens the store that is kept in a file, or begins one if there is no file, or an empty one.
+ * Opens the data stored in a file, or starts empty if the file is missing or empty.
  *
- * Guarantees: after a kill at any time it has all that `flushed` has told of. Each opening is like a change of the leader:
- * the raft term grows, and each lease has its full TTL again.
+ * Guarantees: if the process is killed at any point, every change that `flushed` confirmed is preserved.
+ * Reopening acts like a leader change: the Raft term increases, and every lease gets its full TTL.
  *
- * @throws ConflictError if it is damaged or something else, UnavailableError if it cannot be used or is in use. It stays as it is then.
+ * @throws ConflictError if the file is corrupt or is not a data file; UnavailableError if it is inaccessible
+ *   or in use. The file is then left unchanged
  */
 export async function openData(
   path: string,
@@ -58,7 +59,11 @@ export async function openData(
   }
 }
 
-/** Makes an empty file if there is none. @returns its real path: two names of one file are to be one */
+/**
+ * Creates an empty file if none exists.
+ *
+ * @returns the real path, so that two names for one file are treated as the same file
+ */
 async function existing(path: string): Promise<string> {
   const found = await stat(path).catch(() => undefined);
   if (found && !found.isFile()) throw new ConflictError(`${path} is no file: name one to keep data in`);
@@ -69,7 +74,7 @@ async function existing(path: string): Promise<string> {
 async function load(path: string, options: EngineOptions): Promise<{ engine: Engine; dataFile: DataFile }> {
   const found = readData(await readFile(path), path);
   await rm(rewritingPath(path), { force: true });
-  await truncate(path, found.size); // what follows was never acknowledged
+  await truncate(path, found.size); // anything after this offset was never acknowledged
   const isNew = found.heading === undefined;
   const heading = found.heading ?? { conclave: 'data', v: 1, cluster: String(options.runtime.id()) };
   const engine: Engine = new Engine({

@@ -3,25 +3,25 @@ import type { JournalEntry } from '../../memory/journal.js';
 import { type EntryText, fromText } from './entry-text.js';
 import { readLines, type Written } from './lines.js';
 
-/** What the file says of itself, in its first line. */
+/** The file header, which is stored in the first line. */
 export interface Heading {
   readonly conclave: 'data';
   readonly v: 1;
-  /** The id of the cluster. */
+  /** The cluster id. */
   readonly cluster: string;
 }
 
-/** How every file begins, whatever its version; and how one of this version does. */
+/** The prefix of a data file of any version, and the prefix for the current version. */
 const beginning = '{"conclave":"data","v":';
 const presentBeginning = `${beginning}1,`;
 
-/** What stands in a data file. Nothing, also no heading, if its first line was never finished. */
+/** The contents of a data file. If the first line is incomplete, there are no entries and no header. */
 export interface Found extends Written {
   readonly heading: Heading | undefined;
   readonly past: readonly JournalEntry[];
 }
 
-/** @throws ConflictError if it is damaged, or was not written here */
+/** @throws ConflictError if the file is corrupt, is not a data file, or has a newer format */
 export function readData(content: Buffer, path: string): Found {
   const begins = content.toString('latin1', 0, presentBeginning.length);
   if (!begins.startsWith(beginning.slice(0, begins.length)))

@@ -1,6 +1,9 @@
 import { open } from 'node:fs/promises';
 
-/** Makes it last that a file in it is new, or was renamed. Windows cannot open a folder, and needs no such thing. */
+/**
+ * Syncs a directory, which makes the creation or renaming of a file in it durable. Windows cannot open a
+ * directory and does not need this.
+ */
 export async function syncFolder(path: string): Promise<void> {
   if (process.platform === 'win32') return;
   const folder = await open(path, 'r');

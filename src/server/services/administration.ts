@@ -16,10 +16,13 @@ const MemberListResponse = new Message({ header, members: list(nested(2, () => M
 
 const AuthStatusResponse = new Message({ header, enabled: bool(2), authRevision: uint64(3) });
 
-/** By this name of its only member others know what they speak to. */
+/** The name of the only member. Clients use it to recognize the dev server. */
 export const memberName = 'conclave-dev';
 
-/** One member, no users: what asks about them is answered, what would change them is refused. */
+/**
+ * Returns the cluster and auth methods for a server with one member and no users. Queries succeed, and
+ * changes are rejected.
+ */
 export function administrationServices(engine: Engine, address: () => string): readonly Rpc[] {
   const now = (): Header => engine.execute('status', {}).header;
   return [
@@ -60,7 +63,7 @@ export function administrationServices(engine: Engine, address: () => string): r
   ];
 }
 
-/** Lists of nothing, and what is so already. */
+/** Methods that return an empty list or have nothing to change. */
 const emptyAnswers = {
   '/etcdserverpb.Auth/UserList': '/v3/auth/user/list',
   '/etcdserverpb.Auth/RoleList': '/v3/auth/role/list',

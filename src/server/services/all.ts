@@ -10,11 +10,11 @@ import { maintenanceService } from './maintenance.js';
 import { watchService, type WatchSettings } from './watch.js';
 
 export interface ServiceSettings extends WatchSettings {
-  /** Where clients reach the server. */
+  /** Returns the URL at which clients reach the server. */
   readonly address: () => string;
 }
 
-/** All that can be called. */
+/** Returns all methods that the server implements. */
 export function servicesOf(engine: Engine, settings: ServiceSettings): readonly Rpc[] {
   return [
     ...kvService(engine),

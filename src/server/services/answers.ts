@@ -3,8 +3,8 @@ import type { Header, KeyValue } from '../../store/model/results.js';
 import { type Field, int64, bytes, Message, nested, translated, uint64 } from '../message.js';
 
 /**
- * What several services say. Names and numbers are those of etcd's `rpc.proto` and `kv.proto`, here and in the files beside
- * this one.
+ * Messages shared by several services. Field names and numbers in this directory match etcd's `rpc.proto` and
+ * `kv.proto`.
  */
 
 const ResponseHeader = new Message({
@@ -14,7 +14,7 @@ const ResponseHeader = new Message({
   raft_term: uint64(4),
 });
 
-/** Of every answer. */
+/** The header field of every response. */
 export const header: Field<unknown, Partial<Header> | undefined> = translated(
   nested(1, () => ResponseHeader),
   (value) =>
@@ -26,10 +26,10 @@ export const header: Field<unknown, Partial<Header> | undefined> = translated(
     },
 );
 
-/** The answer of those who have nothing else to tell. */
+/** A response that contains only a header. */
 export const HeaderResponse: Message<{ header: typeof header }> = new Message({ header });
 
-/** The request of those who ask nothing else. */
+/** A request with no fields. */
 export const EmptyRequest: Message = new Message({});
 
 const KeyValueMessage = new Message({

@@ -21,7 +21,7 @@ const LeaderResponse = new Message({ header, kv: keyValue(2) });
 
 type Leader = ValuesOf<typeof LeaderKey>;
 
-/** Elections for clients that leave the waiting to the server. */
+/** Returns the election service, for clients that let the server do the waiting. */
 export function electionService(engine: Engine): readonly Rpc[] {
   const name = (method: string): Pick<Rpc, 'path' | 'httpPaths'> => ({
     path: `/v3electionpb.Election/${method}`,
@@ -58,7 +58,7 @@ export function electionService(engine: Engine): readonly Rpc[] {
     }),
     stream({ ...name('Observe'), request: LeaderRequest, response: LeaderResponse }, (caller) => ({
       message: (request) => observe(engine, request.name, caller),
-      end: () => {}, // until the caller leaves
+      end: () => {}, // the stream stays open until the client disconnects
     })),
   ];
 }
@@ -74,7 +74,7 @@ function proclaim(engine: Engine, own: Leader, value: Uint8Array): Header {
   throw new TransportError('unknown', 'election: not leader');
 }
 
-/** Does it if the key is still the one that was elected. */
+/** Executes the operation if the key is still the one that was elected. */
 function ifLeading(engine: Engine, { key, rev }: Leader, op: Op): Answer<{ readonly succeeded: boolean }> {
   return engine.execute('txn', txn({ if: [compare.createRevision(key, '=', rev)], then: [op] }));
 }
@@ -88,7 +88,7 @@ function leaderOf(
   return { header: now, kv: kvs[0] };
 }
 
-/** Tells who leads, and whatever the leader proclaims. */
+/** Streams the current leader, each new leader, and every value that a leader proclaims. */
 function observe(
   engine: Engine,
   name: Uint8Array,

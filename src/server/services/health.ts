@@ -9,7 +9,9 @@ const HealthCheckResponse = new Message({
 
 const messages = { httpPaths: [], request: HealthCheckRequest, response: HealthCheckResponse };
 
-/** The health check of gRPC. As with etcd, only the server as a whole has one: the service without a name. */
+/**
+ * The gRPC health service. As in etcd, it reports only on the whole server, which has the empty service name.
+ */
 export const healthService: readonly Rpc[] = [
   unary({ ...messages, path: '/grpc.health.v1.Health/Check' }, ({ service }) => {
     if (service === '') return { status: 'SERVING' as const };
@@ -17,7 +19,7 @@ export const healthService: readonly Rpc[] = [
   }),
   stream({ ...messages, path: '/grpc.health.v1.Health/Watch' }, (caller) => ({
     message: ({ service }) => caller.send({ status: service === '' ? 'SERVING' : 'SERVICE_UNKNOWN' }),
-    // It goes on until the caller leaves, or the server ends.
+    // The stream stays open until the client disconnects or the server closes.
     end: () => {},
   })),
 ];

@@ -79,7 +79,7 @@ const CompareMessage = new Message({
   range_end: bytes(64),
 });
 
-/** Transactions contain transactions, which no type can be inferred from. */
+/** Declared explicitly because transactions are recursive, so TypeScript cannot infer the type. */
 interface TxnRequestValues {
   readonly compare: readonly ValuesOf<typeof CompareMessage>[];
   readonly success: readonly ValuesOf<typeof RequestOp>[];
@@ -88,7 +88,7 @@ interface TxnRequestValues {
 
 const innerRequest: Field<TxnRequestValues | undefined> = nested(4, () => TxnRequest);
 
-/** One of them. */
+/** A protobuf `oneof`. */
 const RequestOp = new Message({
   request_range: nested(1, () => RangeRequest),
   request_put: nested(2, () => PutRequest),
@@ -97,12 +97,16 @@ const RequestOp = new Message({
 });
 
 /**
- * What the engine takes in a list and in those around it together. A request has room for a million, which would take hundreds of
- * megabytes once read, and within each other more than the stack has.
+ * The engine's limit on the operations in a list and its enclosing lists combined, enforced here during
+ * decoding. A request has room for a million operations, which would take hundreds of megabytes once decoded,
+ * or overflow the stack if nested.
  */
 const maxOps = 128;
 
-/** In the lists that are being read. One count is enough: a request is read in one synchronous turn. */
+/**
+ * The number of operations in the lists being decoded. One counter is enough, because decoding is
+ * synchronous.
+ */
 let enclosingOps = 0;
 
 function withinLimit<T>(ops: number, read: () => T): T {
@@ -137,7 +141,7 @@ interface SaidTxnResponse {
 
 const innerResponse: Field<unknown, SaidTxnResponse | undefined> = nested(4, () => TxnResponse);
 
-/** One of them. */
+/** A protobuf `oneof`. */
 const ResponseOp = new Message({
   response_range: nested(1, () => RangeResponse),
   response_put: nested(2, () => PutResponse),
@@ -219,7 +223,7 @@ function innerOp(op: ValuesOf<typeof RequestOp>): Op {
   if (op.request_put) return putOp(op.request_put);
   if (op.request_delete_range) return removeOp(op.request_delete_range);
   if (op.request_txn) return txnOp(op.request_txn);
-  throw refusal('keyNotFound'); // what etcd says to an operation that is none
+  throw refusal('keyNotFound'); // etcd returns this error for an empty operation
 }
 
 function comparison(request: ValuesOf<typeof CompareMessage>): Compare {
@@ -241,7 +245,10 @@ function comparison(request: ValuesOf<typeof CompareMessage>): Compare {
 
 const results = { EQUAL: '=', GREATER: '>', LESS: '<', NOT_EQUAL: '!=' } as const;
 
-/** Each result within it says at which revision it came: that of the transaction from its first change on. */
+/**
+ * Builds a transaction response. Each result carries the revision at which it ran, which is the transaction's
+ * revision from the first change onward.
+ */
 function saidTxn({ header, ...result }: Answer<TxnResult>): SaidTxnResponse {
   const after = header.revision;
   let revision = hasChanged(result) ? after - 1n : after;

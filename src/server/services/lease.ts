@@ -7,7 +7,7 @@ import { EmptyRequest, header, HeaderResponse } from './answers.js';
 const LeaseGrantRequest = new Message({ TTL: int64(1), ID: int64(2) });
 const LeaseGrantResponse = new Message({ header, ID: int64(2), TTL: int64(3), error: text(4) });
 
-/** Of a revocation and of a renewal. */
+/** The request for both revoking and renewing a lease. */
 const LeaseRequest = new Message({ ID: int64(1) });
 const LeaseKeepAliveResponse = new Message({ header, ID: int64(2), TTL: int64(3) });
 

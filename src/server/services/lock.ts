@@ -12,7 +12,7 @@ const UnlockRequest = new Message({ key: bytes(1) });
 
 const noValue = new Uint8Array();
 
-/** Locks for clients that leave the waiting to the server. */
+/** Returns the lock service, for clients that let the server do the waiting. */
 export function lockService(engine: Engine): readonly Rpc[] {
   return [
     unary(

@@ -42,9 +42,9 @@ const HashResponse = new Message({ header, hash: integer(2) });
 
 const MoveLeaderRequest = new Message({ targetID: uint64(1) });
 
-/** An etcd without a key. etcdctl 3.6 divides by what is taken, which the engine may not know. */
+/** The database size of an empty etcd. etcdctl 3.6 divides by the size, which the engine may report as 0. */
 const emptyBytes = 20n * 1024n;
-/** What etcd is limited to unless it was told otherwise. */
+/** etcd's default quota. */
 const quotaBytes = 2n * 1024n ** 3n;
 
 export function maintenanceService(engine: Engine): readonly Rpc[] {
@@ -103,7 +103,7 @@ function statusOf(engine: Engine): SaidOf<typeof StatusResponse> {
     dbSizeQuota: quotaBytes,
     leader,
     raftTerm: header.raftTerm,
-    // There is no log: each change is one entry, as far as anybody can see.
+    // There is no Raft log, so each revision is reported as one entry.
     raftIndex: header.revision,
     raftAppliedIndex: header.revision,
     errors: alarms,
@@ -111,7 +111,10 @@ function statusOf(engine: Engine): SaidOf<typeof StatusResponse> {
   };
 }
 
-/** Of all keys at a revision: it tells two states apart, but is not the hash that an etcd has of them. */
+/**
+ * Hashes all keys at a revision. The hash distinguishes two states, but differs from the hash that etcd
+ * computes.
+ */
 function hashOf(engine: Engine, revision: bigint): number {
   const { kvs } = engine.execute('get', { ...get(fromKey('\0')), revision });
   const hash = createHash('sha256');

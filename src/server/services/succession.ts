@@ -4,22 +4,28 @@ import { compare, get, type KeyRange, prefix, put, txn } from '../../store/model
 import type { Header, KeyValue } from '../../store/model/results.js';
 import { TransportError } from '../../store/transport.js';
 
-/** As Go's `concurrency` has it: who comes first below a prefix has the lock, or leads. */
+/**
+ * Implements the protocol of Go's `concurrency` package: the oldest key under a prefix holds the lock or is
+ * the leader.
+ */
 
-/** A place in the line. */
+/** A key in the wait queue. */
 export interface Place {
   readonly key: Uint8Array;
   readonly lease: bigint;
   readonly createRevision: bigint;
-  /** What was stored there before; undefined if the place is new. */
+  /** The previously stored value, or undefined if the key is new. */
   readonly value: Uint8Array | undefined;
   readonly header: Header;
 }
 
-/** TTL of a lease that nobody has named, seconds. */
+/** The TTL of the lease that is granted when the request does not specify one. */
 const sessionTtlSeconds = 60;
 
-/** Takes the place of a lease below `name/`, or finds it. With lease 0n a new one is granted. */
+/**
+ * Creates the key for a lease under `name/`, or returns the existing key. If the lease is 0n, a new lease is
+ * granted.
+ */
 export function takePlace(
   engine: Engine,
   { name, lease: named, value }: { name: Uint8Array; lease: bigint; value: Uint8Array },
@@ -37,12 +43,16 @@ export function takePlace(
   return { key, lease, createRevision, value: before?.value, header };
 }
 
-/** All places below a name. */
+/** Returns the key range of the wait queue for a name. */
 export function placesOf(name: Uint8Array): KeyRange {
   return prefix(Buffer.concat([name, Buffer.from('/')]));
 }
 
-/** Resolves when nobody is before this place. @throws TransportError when the signal aborts */
+/**
+ * Resolves when no older key remains in the range.
+ *
+ * @throws TransportError when the signal aborts
+ */
 export async function untilFirst(
   engine: Engine,
   range: KeyRange,

@@ -38,7 +38,7 @@ const WatchCreateRequest = new Message({
 
 const WatchCancelRequest = new Message({ watch_id: int64(1) });
 
-/** One of them. */
+/** A protobuf `oneof`. */
 const WatchRequest = new Message({
   create_request: nested(1, () => WatchCreateRequest),
   cancel_request: nested(2, () => WatchCancelRequest),
@@ -64,15 +64,15 @@ interface OpenWatch {
   readonly startRevision: bigint;
   readonly takesFragments: boolean;
   wantsProgress: boolean;
-  /** Nothing was sent since the last time. */
+  /** Whether nothing was sent since the last progress interval. */
   isQuiet: boolean;
 }
 
 export interface WatchSettings {
   readonly runtime: Runtime;
-  /** How often a quiet watch that wants it is told how far the store is. */
+  /** The interval between progress notifications for an idle watch that requests them. */
   readonly progressNotifyMs: number;
-  /** What is longer is sent in pieces to a watch that wants it. */
+  /** Responses larger than this are fragmented for watches that allow it. */
   readonly fragmentBytes: number;
 }
 
@@ -125,7 +125,7 @@ class Watches implements Requests<Request> {
     }
   }
 
-  /** Goes on: who sends no more may still listen. */
+  /** Keeps the stream open, because a client that has finished sending may still be listening. */
   end(): void {}
 
   #create(request: CreateRequest): void {
@@ -174,7 +174,7 @@ class Watches implements Requests<Request> {
     );
   }
 
-  /** Each as long as it may be; an event is never cut. */
+  /** Splits events into fragments that are as large as the limit allows. A single event is never split. */
   #pieces(events: readonly StoreEvent[]): readonly (readonly StoreEvent[])[] {
     const pieces: StoreEvent[][] = [[]];
     let bytes = 0;
@@ -226,5 +226,5 @@ function sizeOf({ kv, prevKv }: StoreEvent): number {
   );
 }
 
-/** What the numbers of a pair take at most. */
+/** The maximum encoded size of a pair's numeric fields. */
 const otherBytes = 64;
