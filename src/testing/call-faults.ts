@@ -1,9 +1,13 @@
 import type { Calls, KeepAliveCommand, Method } from '../store/transport.js';
 
-/** What a fault can be aimed at: a request by its method, or one renewal of a lease. @useDeclaredType */
+/**
+ * The kind of call that a fault can target: a request method, or a single lease renewal.
+ *
+ * @useDeclaredType
+ */
 export type Target = Method | 'keepAlive';
 
-/** All targets: the compiler finds one that is missing. */
+/** All targets, as a record so that the compiler reports a missing one. */
 const targets: Readonly<Record<Target, true>> = {
   get: true,
   put: true,
@@ -18,49 +22,65 @@ const targets: Readonly<Record<Target, true>> = {
   keepAlive: true,
 };
 
-/** What is sent to a target. */
+/** The request type of a target. */
 export type RequestTo<T extends Target> = T extends keyof Calls ? Calls[T]['request'] : KeepAliveCommand;
 
-/** Which request a fault hits. */
+/** Selects the request that a fault applies to. */
 export interface CallFilter<T extends Target = Target> {
-  /** What is written under a lock by `commit` is a `txn`. @default any but renewals of a lease */
+  /**
+   * The method to match. A write made with `commit` under a lock is a `txn`.
+   *
+   * @default any method except lease renewals
+   */
   readonly method?: T;
-  /** @default any */
+  /**
+   * The endpoint to match.
+   *
+   * @default any
+   */
   readonly endpoint?: string;
-  /** Only requests for which this is true count. @default all */
+  /**
+   * Matches only requests for which this function returns true.
+   *
+   * @default all
+   */
   readonly where?: (request: RequestTo<T>) => boolean;
-  /** 1 is the next one that matches, from now on. @default 1 */
+  /**
+   * Which matching request to affect, where 1 is the next one.
+   *
+   * @default 1
+   */
   readonly nth?: number;
 }
 
-/** What happens to one request. */
+/** The effect of a fault on one request. */
 export type Fate =
-  /** Never arrives. */
+  /** The request never arrives. */
   | { readonly kind: 'lose-request' }
-  /** Executed; the answer never arrives. */
+  /** The request is executed, but the response never arrives. */
   | { readonly kind: 'lose-reply' }
-  /** Executed only after `ms`. */
+  /** The request is executed after `ms`. */
   | { readonly kind: 'delay-request'; readonly ms: number }
-  /** Executed at once; the answer arrives after `ms`. */
+  /** The request is executed immediately, and the response arrives after `ms`. */
   | { readonly kind: 'delay-reply'; readonly ms: number }
-  /** Executed at once, and once more after `ms`; the answer never arrives. */
+  /** The request is executed immediately and again after `ms`. The response never arrives. */
   | { readonly kind: 'repeat-request'; readonly ms: number };
 
-/** A fault that waits for its request. */
+/** A handle to an armed fault. */
 export interface Fault {
   readonly hasFired: boolean;
-  /** Disarms it. Idempotent. */
+  /** Disarms the fault. Idempotent. */
   cancel(): void;
 }
 
-/** A request on its way, as a fault sees it. */
+/** A request in flight, as seen by a fault filter. */
 export interface InterceptedCall<T extends Target = Target> {
   readonly endpoint: string;
   readonly method: T;
   readonly request: RequestTo<T>;
 }
 
-/** A fault, and whether the client is told that its connection broke, or hears nothing. */
+/** A fault to inject, and whether it is silent or the client gets a connection error. */
 export interface Injection {
   readonly fate: Fate;
   readonly isSilent: boolean;
@@ -72,13 +92,13 @@ interface Armed {
   remaining: number;
 }
 
-/** The faults aimed at single requests of one client. */
+/** The faults that target individual requests of one client. */
 export class CallFaults {
   readonly #armed = new Set<Armed>();
 
   /**
-   * @throws RangeError unless `nth` is a whole number from 1
-   * @throws TypeError if there is no such method: it would never fire, and the test would pass
+   * @throws RangeError if `nth` is not a positive integer
+   * @throws TypeError for an unknown method, because the fault would never fire and the test would pass
    */
   add<T extends Target>(filter: CallFilter<T>, verdict: Injection): Fault {
     const { nth = 1, method } = filter;
@@ -95,12 +115,15 @@ export class CallFaults {
     };
   }
 
-  /** Disarms all. */
+  /** Disarms all faults. */
   clear(): void {
     this.#armed.clear();
   }
 
-  /** What is to happen to this request. One that a fault takes is not counted by those installed after it. */
+  /**
+   * Returns the fault to inject into this request, if any. A request that triggers a fault is not counted by
+   * faults added later.
+   */
   injectionFor(call: InterceptedCall): Injection | undefined {
     for (const armed of this.#armed) {
       if (!armed.matches(call) || --armed.remaining > 0) continue;
@@ -117,6 +140,6 @@ function matches<T extends Target>(
 ): boolean {
   if (method === undefined ? call.method === 'keepAlive' : call.method !== method) return false;
   if (endpoint !== undefined && call.endpoint !== endpoint) return false;
-  // Of target T, as just checked; without a method T is every target.
+  // The method was just checked to be T. Without a method, T covers every target.
   return where?.(call.request as RequestTo<T>) ?? true;
 }

@@ -1,8 +1,8 @@
 import type { VirtualClock } from './virtual-clock.js';
 
 /**
- * What it costs members to tell a watch what it has missed. They read all that was written since its start, whatever the watch
- * asks for, and apply nothing until they have.
+ * Simulates the time that a member needs to catch up a watch. The member reads everything written since the
+ * start revision, regardless of the watched range, and applies nothing until it is done.
  */
 export class CatchUp {
   #msPerRevision = 0;
@@ -13,13 +13,13 @@ export class CatchUp {
     this.#clock = clock;
   }
 
-  /** From now on. Whoever is at it has caught up. */
+  /** Sets the cost of future catch-ups, and completes any that are in progress. */
   set msPerRevision(ms: number) {
     this.#msPerRevision = ms;
     this.#endsAt.clear();
   }
 
-  /** A member begins; if it is at it already, the two go together. */
+  /** Starts a catch-up on a member. It overlaps with any catch-up already in progress there. */
   begin(endpoint: string, revisions: number): void {
     const endsAt = this.#clock.now() + this.#msPerRevision * revisions;
     this.#endsAt.set(endpoint, Math.max(endsAt, this.#endsAt.get(endpoint) ?? 0));

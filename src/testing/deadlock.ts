@@ -4,11 +4,13 @@ import type { VirtualClock } from './virtual-clock.js';
 
 const latestLines = 10;
 
-/** The likely mistake: nothing else in the message would tell. */
+/** Describes the most likely mistake, which the rest of the message would not reveal. */
 const hint =
   'if the code waits for something real (I/O, setTimeout), the world cannot know: use a fake or world.sleep, or await it outside of run';
 
-/** What was waited for has not come: the limit was reached, or nothing is left that could ever happen. */
+/**
+ * Thrown when `world.run` cannot settle a promise, because the time limit was reached or no timers are left.
+ */
 export class DeadlockError extends Error {
   override readonly name = 'DeadlockError';
 

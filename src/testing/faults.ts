@@ -11,24 +11,38 @@ import type { Random } from './random.js';
 import type { Direction, Lag, Route } from './route.js';
 import type { Trace } from './trace.js';
 
-/** What a fault hits: a client, or a process without one. */
+/** The target of a fault: a client, or a simulated process that has no client. */
 export type Party = Conclave | Peer;
 
-/** How a request is lost. */
+/** Options for how a request is lost. */
 export interface LossOptions {
   /**
-   * The client hears nothing, as when a packet is lost; by default it is told that its connection broke.
+   * If true, the client gets no error, as with a dropped packet. Otherwise it gets a connection error.
+   *
    * @default false
    */
   readonly isSilent?: boolean;
 }
 
 export interface PartitionOptions {
-  /** Only the way to this member. @default all */
+  /**
+   * Affects only the connection to this member.
+   *
+   * @default all members
+   */
   readonly endpoint?: string;
-  /** `replies`: requests are executed, and their answers do not come back. @default 'both' */
+  /**
+   * The direction to block. With `replies`, requests are executed but their responses do not arrive.
+   *
+   * @default 'both'
+   */
   readonly blocks?: Direction;
-  /** Connections break and new ones are refused at once; by default the network is silent, and calls hang. @default false */
+  /**
+   * If true, existing connections break and new ones are refused immediately. Otherwise the network is silent
+   * and calls hang.
+   *
+   * @default false
+   */
   readonly refuses?: boolean;
 }
 
@@ -40,9 +54,11 @@ export interface FaultsParts {
   readonly catchUp: CatchUp;
 }
 
-/** What can go wrong in a world. Everything takes effect at once, and lasts until it is undone. */
+/**
+ * The faults that can be injected into a world. Each takes effect immediately and lasts until it is undone.
+ */
 export abstract class Faults {
-  /** The store itself. */
+  /** The engine that simulates etcd. */
   readonly engine: Engine;
   readonly endpoints: readonly string[];
   protected readonly trace: Trace;
@@ -61,50 +77,65 @@ export abstract class Faults {
     this.#random = random;
   }
 
-  // The process
+  // Process faults
 
   /**
-   * The process stands still while time goes on, as after SIGSTOP or in a long garbage collection: no timer fires, nothing
-   * arrives, and what its code still sends leaves only when it resumes.
+   * Pauses the client's process while time continues, as with SIGSTOP or a long garbage collection. No timers
+   * fire and nothing is received. Anything that its code still sends is held until the process resumes.
    */
   pause(client: Party): void {
     this.disturb('pause', client).stop('paused');
   }
 
-  /** Its machine sleeps: as `pause`, but the monotonic clock stands still too. The wall clock goes on. */
+  /**
+   * Suspends the client's machine. This is like `pause`, but the monotonic clock stops too. The wall clock
+   * keeps running.
+   */
   suspend(client: Party): void {
     this.disturb('suspend', client).stop('suspended');
   }
 
   /**
-   * Its event loop is blocked, as by a computation: as `pause`, but the thread of `keepAlive: 'thread'` goes on. What the test asks
-   * of a hold meanwhile is answered as it would be in the middle of that computation.
+   * Blocks the client's event loop, as a long computation would. This is like `pause`, but the thread of
+   * `keepAlive: 'thread'` keeps running. A hold that the test queries during the stall responds as it would
+   * in the middle of that computation.
    */
   stall(client: Party): void {
     this.disturb('stall', client).stall();
   }
 
-  /** Its keep-alive thread dies. It starts another when its event loop turns. @throws TypeError without `keepAlive: 'thread'` */
+  /**
+   * Kills the client's keep-alive thread. The client starts a new one when its event loop next runs.
+   *
+   * @throws TypeError if the client does not use `keepAlive: 'thread'`
+   */
   killThread(client: Party): void {
     const { thread } = this.disturb('kill thread', client);
     if (!thread) throw new TypeError("this client has no thread to kill: open it with keepAlive: 'thread'");
     thread.kill();
   }
 
-  /** Ends `pause`, `stall` and `suspend`: overdue timers fire first, then the process reads what has arrived meanwhile. */
+  /**
+   * Undoes `pause`, `stall` and `suspend`. Overdue timers fire first, and then the process reads what arrived
+   * in the meantime.
+   */
   resume(client: Party): void {
     this.disturb('resume', client).resume();
   }
 
   /**
-   * The process dies, as by SIGKILL: it sends nothing more, and its leases run out by time. What is left of it when the world
-   * ends is no leak.
+   * Kills the client's process, as with SIGKILL. It sends nothing more, and its leases expire after their
+   * TTL. Anything that it leaves behind is not reported as a leak.
    */
   crash(client: Party): void {
     this.disturb('crash', client).crash();
   }
 
-  /** Sets its wall clock forward or back, for good: `mend` does not undo it. @throws RangeError unless `ms` is finite */
+  /**
+   * Moves the client's wall clock forward or back permanently. `mend` does not undo it.
+   *
+   * @throws RangeError if `ms` is not finite
+   */
   jumpWall(client: Party, ms: number): void {
     if (!Number.isFinite(ms)) throw new RangeError(`a clock cannot jump by ${ms} ms`);
     const { runtime, thread } = this.disturb('jump', client);
@@ -112,9 +143,9 @@ export abstract class Faults {
     thread?.runtime.jumpWall(ms);
   }
 
-  // The network
+  // Network faults
 
-  /** Cuts the client off from the members. What is sent either way arrives after `heal`. */
+  /** Partitions the client from the cluster. Data sent in either direction arrives after `heal`. */
   partition(client: Party, { endpoint, blocks = 'both', refuses = false }: PartitionOptions = {}): void {
     if (!['requests', 'replies', 'both'].includes(blocks))
       throw new TypeError(`blocks is "requests", "replies" or "both", got ${blocks}`);
@@ -125,11 +156,11 @@ export abstract class Faults {
       }
       route.isRefusing = true;
       const broken = new TransportError('unavailable', 'the connection broke');
-      route.toClient.send(() => route.interruptAll(broken)); // a process that stands still reads no reset
+      route.toClient.send(() => route.interruptAll(broken)); // a paused process does not read the reset
     }
   }
 
-  /** Undoes `partition` and `staleTerms`, on the way to one member or to all. */
+  /** Undoes `partition` and `staleTerms` for one member or for all members. */
   heal(client: Party, { endpoint }: Pick<PartitionOptions, 'endpoint'> = {}): void {
     for (const route of routes(this.disturb('heal', client), endpoint)) {
       route.isRefusing = false;
@@ -138,7 +169,12 @@ export abstract class Faults {
     }
   }
 
-  /** How long requests and answers travel from now on. @default 0 each @throws RangeError unless finite and 0 or more */
+  /**
+   * Sets the network latency of the client's future requests and responses.
+   *
+   * @default 0 each
+   * @throws RangeError if a delay is negative or not finite
+   */
   latency(client: Party, { requestMs = 0, replyMs = 0 }: { requestMs?: Delay; replyMs?: Delay }): void {
     checkDelay('requestMs', requestMs);
     checkDelay('replyMs', replyMs);
@@ -148,13 +184,17 @@ export abstract class Faults {
     }
   }
 
-  /** Its watches deliver events `ms` later from now on. @throws RangeError unless finite and 0 or more */
+  /**
+   * Delays the client's future watch events by `ms`.
+   *
+   * @throws RangeError if `ms` is negative or not finite
+   */
   lagWatches(client: Party, ms: Delay): void {
     checkDelay('a lag', ms);
     for (const route of routes(this.disturb('lag', client))) route.watchLag.setDelay(() => this.#draw(ms));
   }
 
-  /** Its watch or keep-alive streams break. What they had not delivered is lost. */
+  /** Breaks the client's watch or keep-alive streams. Undelivered messages are lost. */
   breakStreams(client: Party, kind: StreamKind, { endpoint }: Pick<PartitionOptions, 'endpoint'> = {}): void {
     if (!['watch', 'keepAlive'].includes(kind))
       throw new TypeError(`a stream is "watch" or "keepAlive", got ${kind}`);
@@ -163,8 +203,8 @@ export abstract class Faults {
   }
 
   /**
-   * The client's renewals reach a former leader that does not know it was replaced: it answers in the raft term before this
-   * one, with the full TTL, and the lease is not renewed. Undone by `heal`.
+   * Routes the client's lease renewals to a former leader that does not know it was replaced. That member
+   * responds with the previous Raft term and the full TTL, but the lease is not renewed. Undo it with `heal`.
    */
   staleTerms(client: Party, { endpoint }: Pick<PartitionOptions, 'endpoint'> = {}): void {
     const { raftTerm } = this.engine.execute('status', {}).header;
@@ -172,21 +212,21 @@ export abstract class Faults {
       route.staleTerm = raftTerm - 1n;
   }
 
-  // Single requests
+  // Faults on individual requests
 
-  /** A request is lost before it is executed. */
+  /** Drops a request before it is executed. */
   dropRequest<T extends Target>(client: Party, options: CallFilter<T> & LossOptions = {}): Fault {
     return this.#aim(client, options, { kind: 'lose-request' });
   }
 
-  /** A request is executed, and its answer lost. */
+  /** Executes a request but drops its response. */
   dropReply<T extends Target>(client: Party, options: CallFilter<T> & LossOptions = {}): Fault {
     return this.#aim(client, options, { kind: 'lose-reply' });
   }
 
   /**
-   * A request is executed only after `ms`, even if the client has crashed by then. The client is told at once that its
-   * connection broke; with `isSilent` it waits, and gets the answer if it still does when it comes.
+   * Executes a request only after `ms`, even if the client has crashed by then. The client immediately gets a
+   * connection error. With `isSilent`, it gets no error, and receives the response if it is still waiting.
    */
   delayRequest<M extends Method>(
     client: Party,
@@ -195,12 +235,12 @@ export abstract class Faults {
     return this.#aim(client, options, { kind: 'delay-request', ms: options.ms });
   }
 
-  /** A request is executed at once, and answered after `ms`. */
+  /** Executes a request immediately and delays its response by `ms`. */
   delayReply<T extends Target>(client: Party, options: CallFilter<T> & { ms: number }): Fault {
     return this.#aim(client, options, { kind: 'delay-reply', ms: options.ms });
   }
 
-  /** A request is executed at once, its answer is lost, and after `ms` it is executed once more. */
+  /** Executes a request immediately, drops its response, and executes it again after `ms`. */
   repeatRequest<M extends Method>(
     client: Party,
     options: CallFilter<M> & LossOptions & { ms: number },
@@ -208,9 +248,9 @@ export abstract class Faults {
     return this.#aim(client, options, { kind: 'repeat-request', ms: options.ms });
   }
 
-  // The store
+  // Cluster faults
 
-  /** A member hangs, as by SIGSTOP: it accepts requests and answers none. Undone by `wake`. */
+  /** Makes a member hang, as with SIGSTOP. It accepts requests but does not respond. Undo it with `wake`. */
   silence(endpoint: string): void {
     for (const route of this.#routesTo('silence', endpoint)) route.block('silent');
     this.#silent.add(endpoint);
@@ -222,11 +262,12 @@ export abstract class Faults {
   }
 
   /**
-   * A member lags behind the others by `ms`: its watches and answers are late by that, and its serializable reads show the
-   * past. Undone with 0.
+   * Makes a member lag behind the others by `ms`. Its watch events and responses are delayed by that time,
+   * and its serializable reads are stale. Pass 0 to undo it.
    *
-   * @throws RangeError unless `ms` is finite and 0 or more; TypeError if there is no such member
-   * @param options `readsStale`: it answers every read from the past, as etcd did after a pause (issue 20418). @default false
+   * @throws RangeError if `ms` is negative or not finite; TypeError if the member does not exist
+   * @param options `readsStale` makes every read stale, as happened in etcd after a pause (etcd issue 20418).
+   *   @default false
    */
   lagMember(
     endpoint: string,
@@ -241,10 +282,11 @@ export abstract class Faults {
   }
 
   /**
-   * A watch that starts in the past costs its member `ms` for each revision since then. Until that time has passed the member
-   * applies nothing: its answers, and the events of all its watches, wait. So it is after millions of writes. Undone with 0.
+   * Makes a watch that starts at a past revision cost its member `ms` for each revision since then. The
+   * member applies nothing during that time, so its responses and all its watch events are delayed. etcd
+   * behaves this way after millions of writes. Pass 0 to undo it.
    *
-   * @throws RangeError unless `ms` is finite and 0 or more
+   * @throws RangeError if `ms` is negative or not finite
    */
   slowCatchUp(ms: number): void {
     checkMs('ms', ms);
@@ -252,7 +294,7 @@ export abstract class Faults {
     this.#catchUp.msPerRevision = ms;
   }
 
-  /** A new leader is elected: the raft term rises, and every lease gets its full TTL again. */
+  /** Simulates a leader election. The Raft term increases, and every lease is reset to its full TTL. */
   leaderChange(): void {
     this.#disturbAll('leader change');
     this.engine.raftTerm += 1n;
@@ -260,10 +302,10 @@ export abstract class Faults {
   }
 
   /**
-   * The leases of the client's sessions end in the store, however recently they were renewed. The client learns of it only
-   * from its watches. Resolves once all watches have been told.
+   * Expires the leases of the client's sessions, regardless of when they were last renewed. The client finds
+   * out only through its watches. Resolves once all watches have been notified.
    *
-   * @throws Error if it has no session
+   * @throws Error if the client has no session
    */
   async expireSession(client: Party): Promise<void> {
     const { namespace, transport } = this.disturb('expire session', client);
@@ -277,10 +319,10 @@ export abstract class Faults {
   abstract settle(): Promise<void>;
 
   /**
-   * A former leader that does not know it was replaced revokes all leases of this client, although the new one has renewed
-   * them (etcd issue 15247).
+   * Simulates a former leader that does not know it was replaced and revokes all of this client's leases,
+   * even though the new leader has renewed them (etcd issue 15247).
    *
-   * @throws Error if it has no lease
+   * @throws Error if the client has no lease
    */
   stalledLeaderRevokes(client: Party): void {
     const { transport } = this.disturb('stalled leader revokes', client);
@@ -289,7 +331,11 @@ export abstract class Faults {
     if (revoked.length === 0) throw new Error('this client has no lease: nothing would be revoked');
   }
 
-  /** Compacts at the present revision. @returns that revision */
+  /**
+   * Compacts history at the current revision.
+   *
+   * @returns that revision
+   */
   compact(): bigint {
     this.trace.add('compact');
     const { revision } = this.engine.execute('status', {}).header;
@@ -297,10 +343,10 @@ export abstract class Faults {
     return revision;
   }
 
-  /** The client's watches break, and cannot be resumed: what they missed has been compacted away. */
+  /** Breaks the client's watches and compacts the history that they missed, so that they cannot resume. */
   compactUnderWatches(client: Party): bigint {
     this.disturb('break', client).transport.breakStreams('watch');
-    const key = '\0compacted'; // outside every namespace, and before every key of text
+    const key = '\0compacted'; // outside every namespace, and sorts before every text key
     const { noSpace } = this.engine;
     this.engine.noSpace = false;
     this.engine.execute('put', put(key, ''));
@@ -309,11 +355,11 @@ export abstract class Faults {
     return this.compact();
   }
 
-  // The end
+  // Recovery
 
   /**
-   * Undoes every fault that lasts, and disarms those that wait for their request. Not undone: crashes, jumps of clocks, leases
-   * that have ended, history that was compacted.
+   * Undoes all active faults and disarms those that have not fired. It does not undo crashes, clock jumps,
+   * expired leases or compactions.
    */
   mend(): void {
     this.engine.noSpace = false;
@@ -330,13 +376,13 @@ export abstract class Faults {
     }
   }
 
-  /** Applies to a new client's route what its member suffers already. */
+  /** Applies a member's active faults to a new client's route. */
   protected join(route: Route): void {
     if (this.#silent.has(route.endpoint)) route.block('silent');
     route.lag = this.#lags.get(route.endpoint);
   }
 
-  /** @throws TypeError if it is not of this world */
+  /** @throws TypeError if the client does not belong to this world */
   protected peerOf(client: Party): Peer {
     const peer = client instanceof Conclave ? this.clients.get(client) : client;
     if (peer === undefined || !this.peers.includes(peer)) throw new TypeError('not a client of this world');
@@ -363,7 +409,7 @@ export abstract class Faults {
 
   #aim<T extends Target>(client: Party, options: CallFilter<T> & LossOptions, fate: Fate): Fault {
     if ('ms' in fate) checkMs('ms', fate.ms);
-    routes(this.peerOf(client), options.endpoint); // one that does not exist would never be hit
+    routes(this.peerOf(client), options.endpoint); // throws for an unknown endpoint, where the fault would never fire
     const { faults } = this.peerOf(client).transport;
     const fault = faults.add(options, { fate, isSilent: options.isSilent ?? false });
     this.disturb(fate.kind, client);
@@ -378,7 +424,11 @@ export abstract class Faults {
 /** @deprecated Use `Faults`. */
 export type StoreFaults = Faults;
 
-/** The client's routes to one member, or to all. @throws TypeError if there is no such member */
+/**
+ * Returns the client's routes to one member or to all members.
+ *
+ * @throws TypeError if the member does not exist
+ */
 export function routes({ transport }: Peer, endpoint?: string): readonly Route[] {
   const chosen = transport.routes.filter((route) => endpoint === undefined || route.endpoint === endpoint);
   if (chosen.length === 0) throw new TypeError(`this world has no member ${endpoint}`);

@@ -7,13 +7,13 @@ import type { Interruptible, Route } from './route.js';
 export interface CallParts<Response> {
   readonly route: Route;
   readonly signal: Signal;
-  /** Has a member execute the request. */
+  /** Executes the request on a member. */
   readonly execute: () => Promise<Response>;
 }
 
 /**
- * The client's side of one request. It is settled once: by the answer, or by what ends it on this side. The member may execute
- * the request even after that.
+ * The client side of one request. It settles once, with either the response or a client-side failure. The
+ * member may still execute the request after that.
  */
 export class FaultyCall<Response> implements Interruptible {
   readonly response: Promise<Response>;
@@ -56,7 +56,7 @@ export class FaultyCall<Response> implements Interruptible {
         const { ms } = verdict.fate;
         return toMember.send(() => {
           lost();
-          route.later(ms, () => this.#execute(back)); // the answer is ignored if the client was told
+          route.later(ms, () => this.#execute(back)); // the response is ignored if the client already got an error
         });
       }
       case 'repeat-request': {
@@ -75,10 +75,10 @@ export class FaultyCall<Response> implements Interruptible {
   }
 
   sever(): void {
-    this.#forget(); // without settling: its process is gone
+    this.#forget(); // never settles, because the process is gone
   }
 
-  /** @param back takes the answer, or the refusal, on its way to the client */
+  /** @param back carries the response or error back to the client */
   #execute(back: (settle: () => void) => void): void {
     this.#parts.execute().then(
       (response) =>

@@ -7,20 +7,20 @@ export type StreamKind = 'watch' | 'keepAlive';
 export interface StreamParts<Command, Message> {
   readonly kind: StreamKind;
   readonly route: Route;
-  /** Paths the messages take before `route.toClient`. */
+  /** The paths that messages pass through before `route.toClient`. */
   readonly detours?: readonly Path[];
   readonly listener: StreamListener<Message>;
-  /** Opens the member's side. */
+  /** Opens the member's side of the stream. */
   readonly serve: (listener: StreamListener<Message>) => Stream<Command>;
-  /** Called before the listener is. */
+  /** Called with each message, before the listener. */
   readonly onMessage: (message: Message) => void;
-  /** Called once: this side is over. */
+  /** Called once, when the client side closes. */
   readonly onOver: () => void;
 }
 
 /**
- * The client's side of a stream. Opening it, commands and closing it all travel to the member, in this order; each of its
- * messages travels back.
+ * The client side of a stream. The open request, the commands and the close request travel to the member in
+ * that order, and the member's messages travel back.
  */
 export class FaultyStream<Command, Message> implements Stream<Command>, Interruptible {
   readonly kind: StreamKind;
@@ -63,7 +63,10 @@ export class FaultyStream<Command, Message> implements Stream<Command>, Interrup
     this.#unserve();
   }
 
-  /** The connection breaks: the member notices at once, the client when it is told. What is on its way is lost. */
+  /**
+   * Breaks the connection. The member notices immediately, and the client notices when the error reaches it.
+   * Messages in flight are lost.
+   */
   break(): void {
     this.#isBroken = true;
     this.#unserve();
@@ -71,7 +74,7 @@ export class FaultyStream<Command, Message> implements Stream<Command>, Interrup
   }
 
   #serve(): void {
-    if (this.#isBroken) return; // before its opening arrived
+    if (this.#isBroken) return; // the stream broke before the open request arrived
     const { route, serve } = this.#parts;
     route.streamsServed++;
     this.#served = serve({
@@ -102,7 +105,10 @@ export class FaultyStream<Command, Message> implements Stream<Command>, Interrup
     this.#parts.listener.message(message);
   }
 
-  /** Never inside the call that caused it; and it can still be closed before. */
+  /**
+   * Ends the stream in a later microtask, never inside the call that caused it. The client can still close
+   * the stream first.
+   */
   #endSoon(error: TransportError): void {
     void Promise.resolve().then(() => this.#end(error));
   }
@@ -120,7 +126,7 @@ export class FaultyStream<Command, Message> implements Stream<Command>, Interrup
   }
 }
 
-/** A stream that never came to be. */
+/** Returns a stream that failed to open. */
 export function deadStream<Command, Message>(
   listener: StreamListener<Message>,
   error: TransportError,

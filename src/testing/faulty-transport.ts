@@ -26,47 +26,55 @@ export interface FaultyTransportOptions {
   readonly clock: VirtualClock;
   readonly revisions: RevisionHistory;
   readonly catchUp: CatchUp;
-  /** Told everything that is sent, executed and delivered. */
+  /** Called for everything that is sent, executed or delivered. */
   readonly onTraffic: (...words: readonly unknown[]) => void;
-  /** What it is a fork of. @internal */
+  /**
+   * The transport that this one was forked from.
+   *
+   * @internal
+   */
   readonly parent?: FaultyTransport;
 }
 
-/** What a client sent to a member: a request by its method, the creation of a watch, or the renewal of a lease. */
+/** A message that a client sent to a member: a request, a watch creation or a lease renewal. */
 export type Sent = {
   readonly [M in Target | 'watch']: {
     readonly method: M;
     readonly endpoint: string;
     readonly request: M extends Target ? RequestTo<M> : WatchRequest;
-    /** The world's time. */
+    /** The virtual time at which the message was sent. */
     readonly at: number;
   };
 }[Target | 'watch'];
 
-/** A watch or keep-alive stream, as far as faults go. */
+/** The part of a watch or keep-alive stream that fault injection uses. */
 type OpenStream = Pick<FaultyStream<never, never>, 'kind' | 'endpoint' | 'break'>;
 
 /** The member, not the client, decides when to stop working on a request. */
 const never = new AbortController().signal;
 
 /**
- * One client's network: any transport, with faults on the way.
+ * One client's simulated network. It wraps any transport and injects faults.
  *
  * Guarantees:
- * - Without a fault it behaves as the transport below, and the clock does not move.
- * - A request that was answered was executed exactly once. One that ended otherwise is executed at most twice, possibly after
- *   the client was told.
- * - What is sent over one connection arrives in order.
+ * - Without faults, it behaves like the wrapped transport and no time passes.
+ * - A request that got a response was executed exactly once. Any other request is executed at most twice,
+ *   possibly after the client got an error.
+ * - Messages on one connection arrive in order.
  */
 export class FaultyTransport implements Transport {
   readonly endpoints: readonly string[];
   /** @hidden */
   readonly faults: CallFaults;
-  /** Its own, then those of its fork. @hidden */
+  /**
+   * This transport's routes, followed by the routes of its fork.
+   *
+   * @hidden
+   */
   readonly routes: Route[];
   /** Everything sent so far. */
   readonly sent: Sent[];
-  /** Leases granted to this client, also those that have ended. */
+  /** The leases granted to this client, including expired and revoked ones. */
   readonly leases: Set<bigint> = new Set();
 
   readonly #inner: Transport;
@@ -76,7 +84,9 @@ export class FaultyTransport implements Transport {
   #leftOpen: readonly string[] = [];
   #isClosed = false;
 
-  /** `inner` stays its owner's: closing this transport leaves it open. */
+  /**
+   * @param inner the transport to wrap. The caller still owns it, so closing this transport does not close it
+   */
   constructor(inner: Transport, options: FaultyTransportOptions) {
     this.#inner = inner;
     this.#options = options;
@@ -89,20 +99,25 @@ export class FaultyTransport implements Transport {
     this.routes = this.endpoints.map((endpoint) => new Route(clock, endpoint, catchUp));
   }
 
-  /** For another thread of the process: connections of its own, which the same faults hit and the same records show. @internal */
+  /**
+   * Creates a transport for another thread of the process. It has its own connections, but shares this
+   * transport's faults and records.
+   *
+   * @internal
+   */
   fork(): FaultyTransport {
     const fork = new FaultyTransport(this.#inner, { ...this.#options, parent: this });
     this.routes.push(...fork.routes);
     return fork;
   }
 
-  /** The watches that have been created and neither cancelled nor ended with their stream. */
+  /** The active watches, which have been neither canceled nor closed with their stream. */
   get watches(): readonly WatchRequest[] {
     const all = [...this.#watches].flatMap((watches) => [...watches.values()]);
-    return all.filter(({ exclude }) => exclude.length < 2); // without those that see nothing: they ask for a sign of life
+    return all.filter(({ exclude }) => exclude.length < 2); // skip watches that filter out all events, which are liveness probes
   }
 
-  /** Streams that were still open when this was closed. */
+  /** The streams that were still open when this transport was closed. */
   get leftOpen(): readonly string[] {
     return this.#leftOpen;
   }
@@ -226,7 +241,7 @@ export class FaultyTransport implements Transport {
     return Promise.resolve();
   }
 
-  /** Breaks all streams of a kind, to one member or to all. */
+  /** Breaks all streams of one kind, to one member or to all members. */
   breakStreams(kind: StreamKind, endpoint?: string): void {
     for (const stream of [...this.#streams])
       if (stream.kind === kind && (endpoint === undefined || stream.endpoint === endpoint)) stream.break();
@@ -248,13 +263,13 @@ export class FaultyTransport implements Transport {
       if (response) return { ...response, header: { ...response.header, revision } };
     }
     const response = await this.#inner.unary(endpoint, method, request, options);
-    // A member answers a request only once it has applied it.
+    // A member responds to a request only after applying it.
     const { lateMs } = route;
     if (lateMs > 0) await new Promise<void>((resolve) => route.later(lateMs, resolve));
     return response;
   }
 
-  /** The way to an endpoint, or why there is none. */
+  /** Returns the route to an endpoint, or the error that explains why there is none. */
   #route(endpoint: string): Route | TransportError {
     const neverSent = { neverSent: true };
     if (this.#isClosed) return new TransportError('cancelled', 'the transport is closed', neverSent);
@@ -270,19 +285,25 @@ export class FaultyTransport implements Transport {
     return this.routes.find((route) => route.endpoint === endpoint);
   }
 
-  /** The compiler cannot tell that each method comes with its own request. */
+  /**
+   * Records a message. The cast is needed because the compiler cannot correlate a method with its request
+   * type.
+   */
   #note(sent: Pick<Sent, 'method' | 'endpoint' | 'request'>): void {
     this.#options.onTraffic('sends', sent.endpoint, sent.method, sent.request);
     this.sent.push({ ...sent, at: this.#options.clock.now() } as Sent);
   }
 }
 
-/** A read of the present, as the member knows it. */
+/** Returns whether a lagging member serves this read of the latest revision from its stale state. */
 function readsOld(request: GetOp, { readsStale }: Lag): boolean {
   return request.revision === 0n && (readsStale || request.serializable);
 }
 
-/** The revision this member lags at has been compacted: it would have caught up by then, and reads the present. */
+/**
+ * Ignores a compaction error. If the stale revision was compacted, the member would have caught up, so it
+ * reads the current revision.
+ */
 function isCompacted(error: unknown): undefined {
   if (error instanceof TransportError && error.detail.includes('compacted')) return undefined;
   throw error;

@@ -1,5 +1,6 @@
 /**
- * Tools for deterministic tests of code that uses Conclave: a cluster on virtual time, whose faults are on demand.
+ * Tools for deterministic tests of code that uses Conclave: a simulated cluster with virtual time and fault
+ * injection.
  *
  * @module conclave/testing
  */

@@ -8,7 +8,7 @@ import type {
 import type { Injection } from './call-faults.js';
 import type { Route } from './route.js';
 
-/** A renewal with what is to happen to it. */
+/** A lease renewal and the fault to inject into it, if any. */
 export interface FatedRenewal {
   readonly command: KeepAliveCommand;
   readonly verdict: Injection | undefined;
@@ -25,14 +25,15 @@ export interface KeepAliveServiceParts {
 const { signal } = new AbortController();
 
 /**
- * The member's side of a keep-alive stream, with the faults of single renewals. As in etcd it looks at the next renewal only when
- * it has answered the one before. A stream cannot lose one message and go on: a lost renewal breaks it, or silences it for good.
+ * The member's side of a keep-alive stream, with faults on individual renewals. As in etcd, it reads the next
+ * renewal only after responding to the previous one. A stream cannot lose one message and continue, so a lost
+ * renewal either breaks the stream or silences it permanently.
  */
 export class KeepAliveService implements Stream<FatedRenewal> {
   readonly #parts: KeepAliveServiceParts;
   readonly #stream: Stream<KeepAliveCommand>;
   readonly #waiting: FatedRenewal[] = [];
-  /** The one that has no answer yet. */
+  /** The renewal that is waiting for its response. */
   #present: FatedRenewal | undefined;
   #isMute = false;
 

@@ -4,14 +4,14 @@ import { get, type Op, prefix } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { Peer } from './peer.js';
 
-/** Something that should be gone and is not. */
+/** A resource that should have been cleaned up. */
 export interface Leak {
   readonly what: string;
-  /** A fault may have left it: then it has one lease's time to go away by itself. */
+  /** Whether a fault may have caused the leak. If so, it has one lease TTL to disappear. */
   readonly mayPass: boolean;
 }
 
-/** Something was still there after a world had closed all its clients. */
+/** Thrown when resources remain after a world has closed all its clients. */
 export class LeakError extends Error {
   override readonly name = 'LeakError';
   readonly leaks: readonly string[];
@@ -25,11 +25,14 @@ export class LeakError extends Error {
 export interface LeakScope {
   readonly engine: Engine;
   readonly peers: readonly Peer[];
-  /** Tells whether a key is meant to outlive its clients. */
+  /** Returns whether a key is meant to outlive its clients. */
   readonly mayRemain: (key: string) => boolean;
 }
 
-/** What is left after all clients were closed. What crashed peers own is no leak: their leases run out. */
+/**
+ * Finds the resources that remain after all clients have closed. Resources of crashed peers are not leaks,
+ * because their leases expire.
+ */
 export function findLeaks({ engine, peers, mayRemain }: LeakScope): Leak[] {
   const ownerOf = (lease: bigint): Peer | undefined =>
     peers.find(({ transport }) => transport.leases.has(lease));
@@ -40,7 +43,10 @@ export function findLeaks({ engine, peers, mayRemain }: LeakScope): Leak[] {
   });
 
   const isMeantToStay = (key: string): boolean => isSetting(key) || mayRemain(key);
-  /** A lease that keeps its keys for a while by design, after its client has gone; also if they have been deleted since. */
+  /**
+   * Returns whether a lease is meant to keep its keys after its client has closed, even if those keys were
+   * deleted since.
+   */
   const isKeeping = (id: bigint): boolean => {
     const { keys: attached } = engine.execute('leaseTimeToLive', { id, keys: true });
     const its = attached.length > 0 ? attached.map((key) => textOf({ key })) : keysEverPut(id, peers);
@@ -61,7 +67,7 @@ export function findLeaks({ engine, peers, mayRemain }: LeakScope): Leak[] {
   ];
 }
 
-/** The full time of the longest lease there is. */
+/** Returns the longest granted TTL of any existing lease. */
 export function longestLeaseMs(engine: Engine): number {
   const { leases } = engine.execute('leaseList', {});
   const seconds = leases.map(
@@ -90,14 +96,14 @@ function leaksOf({ name, runtime, thread, transport, isDisturbed }: Peer): Leak[
   return [...timers, ...leftOpen, ...served];
 }
 
-/** The keys that these clients have put under a lease, or tried to. */
+/** Returns the keys that these clients attached, or tried to attach, to a lease. */
 function keysEverPut(lease: bigint, peers: readonly Peer[]): readonly string[] {
   return peers.flatMap(({ transport }) =>
     transport.sent.flatMap(({ method, request }) => (method === 'txn' ? keysPut(lease, request.then) : [])),
   );
 }
 
-/** The keys that these operations put under a lease. */
+/** Returns the keys that these operations attach to a lease. */
 function keysPut(lease: bigint, ops: readonly Op[]): readonly string[] {
   return ops.flatMap((op) => {
     if (op.kind === 'txn') return keysPut(lease, [...op.then, ...op.else]);
@@ -113,7 +119,7 @@ function textOf({ key }: Pick<KeyValue, 'key'>): string {
   return Buffer.from(key).toString();
 }
 
-/** The first frames outside this folder. */
+/** Returns the first stack frames outside this directory. */
 function callerIn({ stack = '' }: Error): string {
   const frames = stack.split('\n').slice(1);
   const outside = frames.filter((frame) => !/[\\/]testing[\\/]/.test(frame));

@@ -1,9 +1,9 @@
 import type { VirtualClock } from './virtual-clock.js';
 
-/** Milliseconds: always the same, or by chance from low to high. */
+/** A delay in milliseconds: either a constant, or a range from which each delay is drawn at random. */
 export type Delay = number | readonly [low: number, high: number];
 
-/** @throws RangeError unless it is a time that can be waited for, and the high end not below the low one */
+/** @throws RangeError if the delay is negative or not finite, or if `high` is less than `low` */
 export function checkDelay(name: string, delay: Delay): void {
   const [low, high] = typeof delay === 'number' ? [delay, delay] : delay;
   checkMs(name, low);
@@ -11,12 +11,12 @@ export function checkDelay(name: string, delay: Delay): void {
   if (high < low) throw new RangeError(`${name} goes from low to high, got ${low} to ${high}`);
 }
 
-/** @throws RangeError unless `ms` is finite and 0 or more: time would stand still, or never come */
+/** @throws RangeError if `ms` is negative or not finite, because virtual time could never reach it */
 export function checkMs(name: string, ms: number): void {
   if (!(ms >= 0 && ms < Infinity)) throw new RangeError(`${name} must be finite and 0 or more, got ${ms}`);
 }
 
-/** Why nothing gets through at the moment. */
+/** The reason that a path is blocked. */
 export type Obstacle = 'partition' | 'paused' | 'silent';
 
 interface Parcel {
@@ -25,10 +25,10 @@ interface Parcel {
 }
 
 /**
- * One direction of a connection. Like TCP it keeps the order and loses nothing by itself: what is sent while there is an
- * obstacle waits, and arrives when the last obstacle is gone.
+ * One direction of a connection. Like TCP, it preserves order and does not drop data. Packets sent while the
+ * path is blocked are buffered, and arrive when the last block is removed.
  *
- * Without delay and obstacle a parcel is delivered inside `send`.
+ * If the path has no delay and is not blocked, `send` delivers the packet synchronously.
  */
 export class Path {
   readonly #clock: VirtualClock;
@@ -45,17 +45,17 @@ export class Path {
     return this.#obstacles.size > 0;
   }
 
-  /** How many parcels have not arrived. */
+  /** The number of packets that have not arrived. */
   get inFlight(): number {
     return this.#waiting.length;
   }
 
-  /** How long each parcel sent from now on travels. */
+  /** Sets the latency of future packets. */
   setDelay(delayMs: () => number): void {
     this.#delayMs = delayMs;
   }
 
-  /** @param extraMs added to the delay of this parcel; those sent after it stay behind it */
+  /** @param extraMs an additional delay for this packet. Later packets do not overtake it */
   send(deliver: () => void, extraMs = 0): void {
     if (this.#isClosed) return;
     const travelMs = this.#delayMs() + extraMs;
@@ -73,13 +73,13 @@ export class Path {
     this.#obstacles.add(obstacle);
   }
 
-  /** What has been waiting arrives in a later step of the clock, at the present time. */
+  /** Removes a block. Buffered packets arrive in a later clock step, without any time passing. */
   unblock(obstacle: Obstacle): void {
     if (!this.#obstacles.delete(obstacle) || this.isBlocked) return;
     this.#clock.soon(() => this.#flush());
   }
 
-  /** Drops what has not arrived, and all that is sent from now on. */
+  /** Drops all packets in flight and all future packets. */
   close(): void {
     this.#isClosed = true;
     this.#waiting = [];

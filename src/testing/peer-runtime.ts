@@ -6,22 +6,30 @@ import type { VirtualClock } from './virtual-clock.js';
 export interface PeerRuntimeOptions {
   readonly clock: VirtualClock;
   readonly random: Random;
-  /** Tells the peers of a world apart; from 0. */
+  /** The zero-based index that distinguishes the peers of a world. */
   readonly index: number;
-  /** Upper half of every id: tells worlds apart. 31 bits. */
+  /** The upper 31 bits of every id, which distinguish one world from another. */
   readonly idBase: number;
-  /** How fast this peer's clocks go, compared with the store's. @default 1 */
+  /**
+   * The speed of this peer's clocks relative to the cluster's clock.
+   *
+   * @default 1
+   */
   readonly clockRate?: number;
   readonly onProbe: (name: Probe) => void;
-  /** Remembers where each timer was set. @default false */
+  /**
+   * Whether to record where each timer was set.
+   *
+   * @default false
+   */
   readonly isTraced?: boolean;
 }
 
-/** A timer that is set. */
+/** A timer that has not fired yet. */
 export interface PendingTimer {
-  /** By the peer's own clock. */
+  /** The due time on the peer's own clock. */
   readonly dueAt: number;
-  /** Its stack shows where the timer was set. */
+  /** An error whose stack shows where the timer was set. */
   readonly origin: Error | undefined;
 }
 
@@ -31,23 +39,25 @@ interface LiveTimer extends PendingTimer {
 }
 
 /**
- * What a process is doing:
- * - `paused`: it stands still and time goes on, as after SIGSTOP, or in a blocked event loop or a long garbage collection.
- * - `suspended`: its whole machine sleeps. Its monotonic clock stands still too, as on Linux; the wall clock does not.
- * - `crashed`: it never runs again.
+ * The state of a simulated process:
+ * - `paused`: the process is stopped while time continues, as with SIGSTOP, a blocked event loop or a long
+ *   garbage collection.
+ * - `suspended`: the whole machine is asleep. The monotonic clock stops too, as on Linux, but the wall clock
+ *   keeps running.
+ * - `crashed`: the process never runs again.
  */
 export type Activity = 'running' | 'paused' | 'suspended' | 'crashed';
 
-/** 14 November 2023: any fixed date will do. */
+/** November 14, 2023, an arbitrary fixed date. */
 const wallStart = 1_700_000_000_000;
 
-/** The Runtime of one simulated process, on the world's clock. */
+/** The Runtime of one simulated process, driven by the world's clock. */
 export class PeerRuntime implements Runtime {
   readonly #options: PeerRuntimeOptions;
   readonly #timers = new Set<LiveTimer>();
   readonly #rate: number;
   #activity: Activity = 'running';
-  /** The world's time that the monotonic clock has missed. */
+  /** The virtual time that the monotonic clock missed while suspended. */
   #sleptMs = 0;
   #suspendedAt = 0;
   #jumpedMs = 0;
@@ -65,7 +75,11 @@ export class PeerRuntime implements Runtime {
     return this.#activity;
   }
 
-  /** In the order in which they are due. @hidden */
+  /**
+   * The pending timers, ordered by due time.
+   *
+   * @hidden
+   */
   get pendingTimers(): readonly PendingTimer[] {
     return [...this.#timers].sort((a, b) => a.dueAt - b.dueAt);
   }
@@ -112,15 +126,15 @@ export class PeerRuntime implements Runtime {
 
   afterThisTurn(callback: () => void): void {
     this.setTimer(0, callback);
-    this.#options.clock.soon(() => {}); // nobody has to move the clock
+    this.#options.clock.soon(() => {}); // fires without the test advancing the clock
   }
 
-  /** Sets the wall clock forward, or back. */
+  /** Moves the wall clock forward or back. */
   jumpWall(ms: number): void {
     this.#jumpedMs += ms;
   }
 
-  /** No timer fires until `resume`; after a crash none ever does. */
+  /** Stops all timers until `resume`, or permanently after a crash. */
   stop(activity: Exclude<Activity, 'running'>): void {
     this.#wake();
     for (const timer of this.#timers) timer.armed?.cancel();
@@ -129,16 +143,16 @@ export class PeerRuntime implements Runtime {
     this.#activity = activity;
   }
 
-  /** Timers whose time has passed fire at once, late, in the order in which they were due. */
+  /** Resumes the process. Overdue timers fire immediately, in order of their due times. */
   resume(): void {
     if (this.#activity === 'running' || this.#activity === 'crashed') return;
     this.#wake();
     this.#activity = 'running';
     for (const timer of [...this.#timers].sort((a, b) => a.dueAt - b.dueAt)) this.#arm(timer);
-    this.#options.clock.soon(() => {}); // overdue timers fire now, not when the clock is moved next
+    this.#options.clock.soon(() => {}); // fire overdue timers without waiting for the clock to advance
   }
 
-  /** The monotonic clock goes on from where it stood still. */
+  /** Resumes the monotonic clock from where it stopped. */
   #wake(): void {
     if (this.#activity === 'suspended') this.#sleptMs += this.#options.clock.now() - this.#suspendedAt;
   }

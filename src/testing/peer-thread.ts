@@ -9,10 +9,13 @@ import type {
 import type { Transport } from '../store/transport.js';
 import type { PeerRuntime } from './peer-runtime.js';
 
-/** The keep-alive thread of a simulated process: the real `Keeper`, with timers and connections that a stall does not stop. */
+/**
+ * The keep-alive thread of a simulated process. It runs the real `Keeper`, with timers and connections that a
+ * stall does not affect.
+ */
 export class PeerThread {
   readonly runtime: PeerRuntime;
-  /** Ends the thread that runs, if one does. The main thread hears of it when its event loop turns. */
+  /** Kills the running thread, if any. The main thread is notified when its event loop next runs. */
   kill: () => void = () => {};
   readonly #main: PeerRuntime;
   readonly #transport: Transport;
@@ -26,7 +29,7 @@ export class PeerThread {
       watchStream: (...args) => transport.watchStream(...args),
       keepAliveStream: (...args) => transport.keepAliveStream(...args),
       reset: (endpoint) => transport.reset(endpoint),
-      close: async () => {}, // the network stays, with its faults, for the next thread
+      close: async () => {}, // the next thread reuses the network and its faults
     };
   }
 
@@ -62,7 +65,10 @@ export class PeerThread {
   }
 }
 
-/** As a message port: delivers in order when the event loop of its owner turns, unless that has taken the message before. */
+/**
+ * Simulates a message port. Messages are delivered in order when the owner's event loop runs, unless the
+ * owner has already taken them.
+ */
 class Mailbox<Message extends object> {
   readonly #owner: PeerRuntime;
   readonly #deliver: (message: Message) => void;

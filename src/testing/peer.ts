@@ -9,9 +9,13 @@ import type { Route } from './route.js';
 
 export interface PeerOptions extends Omit<PeerRuntimeOptions, 'onProbe'> {
   readonly name: string;
-  /** Where its keys are. */
+  /** The namespace of the peer's keys. */
   readonly namespace: string;
-  /** With a keep-alive thread. @default false */
+  /**
+   * Whether the peer has a keep-alive thread.
+   *
+   * @default false
+   */
   readonly hasThread?: boolean;
   readonly revisions: RevisionHistory;
   readonly catchUp: CatchUp;
@@ -20,15 +24,19 @@ export interface PeerOptions extends Omit<PeerRuntimeOptions, 'onProbe'> {
 }
 
 /**
- * One simulated process: its clocks, its chance and its network. `world.client()` puts a Conclave on one; a test of
- * anything lower (a `Store`, a `Session`) uses its `runtime` and `transport` itself.
+ * A simulated process with its own clocks, random number generator and network. `world.client()` runs a
+ * Conclave on a peer. Tests of lower layers, such as `Store` or `Session`, use the peer's `runtime` and
+ * `transport` directly.
  */
 export class Peer {
   readonly name: string;
   readonly namespace: string;
   readonly runtime: PeerRuntime;
   readonly transport: FaultyTransport;
-  /** A fault has hit it. Its leases may then run out by time only, and what it leaves behind is given that time. */
+  /**
+   * Whether a fault has affected this peer. If so, its leases may end only by expiring, and the leak check
+   * waits for that.
+   */
   isDisturbed = false;
   /** @internal */
   readonly thread: PeerThread | undefined;
@@ -54,12 +62,12 @@ export class Peer {
     this.thread = hasThread ? new PeerThread(this.runtime, newRuntime(), this.transport.fork()) : undefined;
   }
 
-  /** Of its main thread. */
+  /** The state of the peer's main thread. */
   get activity(): Activity {
     return this.runtime.activity;
   }
 
-  /** Its state, for messages. */
+  /** Describes the peer's state for error messages. */
   describe(): string {
     const ways = this.transport.routes
       .filter(({ isOpen }) => !isOpen)
@@ -67,7 +75,7 @@ export class Peer {
     return [`${this.name} is ${this.activity}`, ...ways].join(', ');
   }
 
-  /** Its timers stand still, and nothing reaches it or leaves it. */
+  /** Stops the peer's timers and blocks its traffic in both directions. */
   stop(activity: 'paused' | 'suspended'): void {
     if (this.activity === 'crashed') return;
     this.runtime.stop(activity);
@@ -75,14 +83,16 @@ export class Peer {
     for (const route of this.transport.routes) route.block('paused');
   }
 
-  /** Pauses its main thread alone. */
+  /** Pauses only the main thread. */
   stall(): void {
     if (this.activity !== 'running') return;
     this.runtime.stop('paused');
     for (const route of this.#mainRoutes) route.block('paused');
   }
 
-  /** Overdue timers fire first, as in Node after SIGCONT; then it reads what has arrived. */
+  /**
+   * Resumes the peer. As in Node after SIGCONT, overdue timers fire first, and then pending input is read.
+   */
   resume(): void {
     this.runtime.resume();
     this.thread?.runtime.resume();

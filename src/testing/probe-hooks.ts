@@ -3,12 +3,16 @@ import type { Fault } from './call-faults.js';
 import type { Peer } from './peer.js';
 
 export interface ProbeAim {
-  /** Only there. @default all */
+  /**
+   * Restricts the hook to this peer.
+   *
+   * @default all peers
+   */
   readonly peer: Peer | undefined;
   readonly callback: (peer: Peer) => void;
 }
 
-/** The callbacks that a test has set at probe points of the library. */
+/** The callbacks that a test has attached to the library's probe points. */
 export class ProbeHooks {
   readonly #hooks = new Set<(peer: Peer, passed: Probe) => void>();
 
@@ -38,9 +42,10 @@ export class ProbeHooks {
 }
 
 /**
- * For names that the compiler has not checked: a callback at a misspelled point would never run, and the test would pass.
+ * Validates a probe name at run time. A callback on a misspelled probe would never run, and the test would
+ * pass.
  *
- * @throws TypeError if there is no such point
+ * @throws TypeError if the probe does not exist
  */
 export function checkProbe(name: string): void {
   const known: readonly string[] = probes;

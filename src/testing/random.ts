@@ -1,7 +1,8 @@
 /**
- * Chance that a seed repeats: sfc32 ("small fast counter", Chris Doty-Humphrey, PractRand), seeded through splitmix32.
+ * A seeded pseudorandom number generator: sfc32 ("small fast counter" by Chris Doty-Humphrey, from
+ * PractRand), seeded through splitmix32.
  *
- * Not for secrets.
+ * It is not cryptographically secure.
  */
 export class Random {
   readonly #seed: number;
@@ -10,17 +11,17 @@ export class Random {
   #c: number;
   #counter = 1;
 
-  /** @param seed any whole number; its low 32 bits count */
+  /** @param seed any integer. Only the low 32 bits are used */
   constructor(seed: number) {
     this.#seed = seed | 0;
     const next = splitmix32(this.#seed);
     this.#a = next();
     this.#b = next();
     this.#c = next();
-    for (let i = 0; i < 12; i++) this.uint32(); // as its author does: the state is mixed before first use
+    for (let i = 0; i < 12; i++) this.uint32(); // mix the state before first use, as the reference implementation does
   }
 
-  /** An independent generator for `index`: drawing from one does not change what the others draw. */
+  /** Returns an independent generator for `index`. Drawing from one generator does not affect the others. */
   split(index: number): Random {
     return new Random(Math.imul(this.#seed ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(index + 1, 0xc2b2ae35));
   }
@@ -34,18 +35,18 @@ export class Random {
     return sum >>> 0;
   }
 
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   next(): number {
     return this.uint32() / 2 ** 32;
   }
 
-  /** Uniform in [low, high). */
+  /** Returns a uniformly distributed number in [low, high). */
   between(low: number, high: number): number {
     return low + this.next() * (high - low);
   }
 }
 
-/** Sebastiano Vigna's splitmix, 32 bits wide: turns seeds that are near each other into states that are not. */
+/** A 32-bit version of Sebastiano Vigna's splitmix. It maps similar seeds to dissimilar states. */
 function splitmix32(seed: number): () => number {
   let state = seed;
   return () => {

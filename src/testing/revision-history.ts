@@ -5,7 +5,7 @@ interface DatedRevision {
   readonly revision: bigint;
 }
 
-/** The store's revision at each time: a member that lags behind shows an earlier one. */
+/** Records the cluster's revision over time, so that a lagging member can serve an earlier one. */
 export class RevisionHistory {
   readonly #clock: VirtualClock;
   readonly #revisions: DatedRevision[] = [];
@@ -14,14 +14,14 @@ export class RevisionHistory {
     this.#clock = clock;
   }
 
-  /** To be called with each new revision. */
+  /** Records a new revision. Call it for every revision. */
   record(revision: bigint): void {
     const at = this.#clock.now();
     if (this.#revisions.at(-1)?.at === at) this.#revisions.pop();
     this.#revisions.push({ at, revision });
   }
 
-  /** The revision `ms` ago. */
+  /** Returns the revision that was current `ms` ago. */
   ago(ms: number): bigint {
     const then = this.#clock.now() - ms;
     return this.#revisions.findLast(({ at }) => at <= then)?.revision ?? 1n;

@@ -3,41 +3,44 @@ import type { CatchUp } from './catch-up.js';
 import { type Obstacle, Path } from './path.js';
 import type { VirtualClock } from './virtual-clock.js';
 
-/** Which of the two directions of a connection. */
+/** One or both directions of a connection. */
 export type Direction = 'requests' | 'replies' | 'both';
 
-/** The client's side of a call or stream under way. */
+/** The client side of a call or stream in flight. */
 export interface Interruptible {
-  /** Ends it with an error that the client is told. */
+  /** Ends the call or stream with an error that the client receives. */
   interrupt(error: TransportError): void;
-  /** The client's process is gone: the kernel closes its sockets, and nobody is told. */
+  /**
+   * Ends the call or stream without notifying the client. Its process is gone, and the kernel closes its
+   * sockets.
+   */
   sever(): void;
 }
 
-/** How far a member is behind the others. */
+/** How far a member lags behind the others. */
 export interface Lag {
   readonly ms: number;
-  /** It answers linearizable reads from what it has, too. */
+  /** Whether the member also serves linearizable reads from its stale state. */
   readonly readsStale: boolean;
 }
 
-/** The connection between one client and one member, with what is under way on it. */
+/** The connection between one client and one member, including its calls and streams in flight. */
 export class Route {
   readonly endpoint: string;
   readonly toMember: Path;
   readonly toClient: Path;
-  /** Delays events of watches, after `memberLag` and before `toClient`. */
+  /** Delays watch events, after `memberLag` and before `toClient`. */
   readonly watchLag: Path;
-  /** Delays events of watches until the member has applied what they tell. */
+  /** Delays watch events until the member has applied the changes that they report. */
   readonly memberLag: Path;
-  /** New calls fail at once, and surely were not sent. */
+  /** Whether new calls fail immediately, with an error that guarantees they were not sent. */
   isRefusing = false;
-  /** Renewals are answered in this raft term, which is over, and have no effect. */
+  /** If set, renewals have no effect, and their responses carry this outdated Raft term. */
   staleTerm: bigint | undefined;
-  /** undefined: the member is up to date. */
+  /** The member's lag, or undefined if it is up to date. */
   lag: Lag | undefined;
   #lateCopies = 0;
-  /** Streams that the member serves. */
+  /** The number of streams that the member is serving on this route. */
   streamsServed = 0;
   readonly #clock: VirtualClock;
   readonly #catchUp: CatchUp;
@@ -54,22 +57,22 @@ export class Route {
     this.memberLag.setDelay(() => this.lateMs);
   }
 
-  /** True if requests and answers get through at the moment. */
+  /** Whether requests and responses can currently get through. */
   get isOpen(): boolean {
     return !this.isRefusing && !this.toMember.isBlocked && !this.toClient.isBlocked;
   }
 
-  /** How long the member takes to apply what is written. */
+  /** How long the member takes to apply a write. */
   get lateMs(): number {
     return Math.max(this.lag?.ms ?? 0, this.#catchUp.leftMs(this.endpoint));
   }
 
-  /** True if nothing that was sent is still on its way. */
+  /** Whether nothing is in flight. */
   get isQuiet(): boolean {
     return this.#paths.every(({ inFlight }) => inFlight === 0) && this.#lateCopies === 0;
   }
 
-  /** Makes something happen at the member after `ms`, even if the connection has ended. */
+  /** Runs a callback on the member after `ms`, even if the connection has closed. */
   later(ms: number, happen: () => void): void {
     this.#lateCopies++;
     this.#clock.setTimer(ms, () => {
@@ -96,12 +99,12 @@ export class Route {
     this.toClient.unblock(obstacle);
   }
 
-  /** Ends all calls and streams, as the client sees it. What they have sent may still arrive. */
+  /** Fails all calls and streams on the client side. Data that they already sent may still arrive. */
   interruptAll(error: TransportError): void {
     for (const each of [...this.#underWay]) each.interrupt(error);
   }
 
-  /** Ends the connection for good, without telling the client's side. */
+  /** Closes the connection permanently without notifying the client side. */
   crash(): void {
     for (const path of this.#paths) path.close();
     for (const each of [...this.#underWay]) each.sever();

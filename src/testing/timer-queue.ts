@@ -4,9 +4,9 @@ export interface QueuedTimer {
   readonly callback: () => void;
 }
 
-/** Timers in the order in which they fire: by due time, then as they were set. */
+/** A queue of timers in firing order: by due time, then by creation order. */
 export class TimerQueue {
-  /** The next timer is the last element, where removing it is cheap. */
+  /** Sorted so that the next timer is the last element, which is cheap to remove. */
   readonly #timers: QueuedTimer[] = [];
   #lastSequence = 0;
 
@@ -20,18 +20,21 @@ export class TimerQueue {
     return timer;
   }
 
-  /** Does nothing if it has been taken already. */
+  /** Removes a timer. Does nothing if it was already removed. */
   remove(timer: QueuedTimer): void {
     const index = this.#indexOf(timer);
     if (this.#timers[index] === timer) this.#timers.splice(index, 1);
   }
 
-  /** Takes the next timer out if it is due by `end`. */
+  /** Removes and returns the next timer if it is due by `end`. */
   takeDue(end: number): QueuedTimer | undefined {
     return this.first !== undefined && this.first.at <= end ? this.#timers.pop() : undefined;
   }
 
-  /** The index of the timer, or where to insert it: the first place whose timer does not fire after it. */
+  /**
+   * Returns the timer's index or insertion point, which is the first position whose timer does not fire after
+   * it.
+   */
   #indexOf(timer: QueuedTimer): number {
     let low = 0;
     let high = this.#timers.length;

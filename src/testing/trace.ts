@@ -1,18 +1,18 @@
 import { createHash } from 'node:crypto';
 
-/** How many of the latest lines are kept for people to read. */
+/** The number of recent lines that are kept for display. */
 const linesKept = 200;
 
 /**
- * What happened, line by line, and a hash over all of it: two runs with the same hash sent and delivered the same things
- * in the same order at the same times.
+ * A line-by-line log of events, with a hash of the whole log. Two runs with the same hash sent and delivered
+ * the same messages in the same order at the same times.
  */
 export class Trace {
   readonly #hash = createHash('sha256');
   readonly #now: (() => number) | undefined;
   #lines: string[] = [];
 
-  /** @param now undefined: nothing is kept */
+  /** @param now the clock, or undefined to disable tracing */
   constructor(now: (() => number) | undefined) {
     this.#now = now;
   }
@@ -21,7 +21,7 @@ export class Trace {
     return this.#now !== undefined;
   }
 
-  /** The latest lines, oldest first. */
+  /** The most recent lines, oldest first. */
   get tail(): readonly string[] {
     return this.#lines.slice(-linesKept);
   }
@@ -39,7 +39,10 @@ export class Trace {
   }
 }
 
-/** Written by hand since it runs for everything sent: JSON.stringify with a replacer takes more than twice as long. */
+/**
+ * Formats a value. This runs for every message, and JSON.stringify with a replacer takes more than twice as
+ * long.
+ */
 function wordOf(word: unknown): string {
   if (typeof word !== 'object' || word === null) return String(word);
   if (word instanceof Uint8Array)

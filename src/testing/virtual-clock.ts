@@ -1,61 +1,66 @@
 import type { Timer } from '../base/runtime.js';
 import { TimerQueue } from './timer-queue.js';
 
-/** Lets everything run that can run without time passing. */
+/** A function that runs everything that can run without time passing. */
 export type Drain = () => Promise<void>;
 
-/** Read when this file is loaded: a test may replace the global by a fake later. */
+/** Captured at import, because a test may replace the global with a fake later. */
 const realSetImmediate = setImmediate;
 
-/** A turn of the real event loop begins only when no microtask is left. */
+/** The real event loop starts its next turn only when the microtask queue is empty. */
 const drainMicrotasks: Drain = () => new Promise((resolve) => realSetImmediate(resolve));
 
 /**
- * Delays are rounded up to whole ticks. Code that waits for a point in time would otherwise set timers for a rest too small to
- * move the clock (1e-13 ms, from rounding), again and again. A power of two keeps sums exact.
+ * Delays are rounded up to whole ticks. Otherwise, code that waits for a point in time would repeatedly set
+ * timers for a rounding remainder (1e-13 ms) too small to move the clock. A power of two keeps sums exact.
  */
 const ticksPerMs = 1_024;
 
-/** More timers in a row than this without any time passing are an endless loop. */
+/** If more timers than this fire without any time passing, it is treated as an infinite loop. */
 const maxStepsAtOneTime = 100_000;
 
 /**
- * Time that passes only when told to.
+ * A clock that advances only when instructed.
  *
- * Guarantees: timers fire in the order of their due times, those of one time in the order they were set; all promises
- * are settled between two of them. The same calls give the same order.
+ * Guarantees: timers fire in order of due time, and timers with the same due time fire in the order in which
+ * they were set. All microtasks run between any two timers. The same calls always produce the same order.
  */
 export class VirtualClock {
   readonly #queue = new TimerQueue();
   readonly #drain: Drain;
   #now = 0;
-  /** Settles with the latest call that moves time: such calls run one after the other. */
+  /** Settles when the latest call that advances time does. Those calls run sequentially. */
   #turn: Promise<unknown> = Promise.resolve();
   #isSettlingSoon = false;
 
-  /** @param drain how to wait until no promise is left to settle @default one turn of the real event loop */
+  /** @param drain waits until no microtasks are left. @default one turn of the real event loop */
   constructor(drain: Drain = drainMicrotasks) {
     this.#drain = drain;
   }
 
-  /** Milliseconds since the clock was made. */
+  /** Returns the milliseconds since the clock was created. */
   now(): number {
     return this.#now;
   }
 
-  /** When the next timer is due; undefined if none is set. */
+  /** The due time of the next timer, or undefined if there is none. */
   get nextAt(): number | undefined {
     return this.#queue.first?.at;
   }
 
-  /** @param delayMs 0 or less means at the present time, but never inside this call */
+  /**
+   * @param delayMs the delay. With 0 or less, the timer fires at the current time, but never synchronously
+   */
   setTimer(delayMs: number, callback: () => void): Timer {
     const ticks = Math.ceil(Math.max(0, delayMs) * ticksPerMs);
     const entry = this.#queue.add(this.#now + ticks / ticksPerMs, callback);
     return { cancel: () => this.#queue.remove(entry) };
   }
 
-  /** Runs `callback` at the present time, after what is due before it; nobody has to move the clock for it. */
+  /**
+   * Runs `callback` at the current time, after the timers that are already due. The clock does not need to be
+   * advanced.
+   */
   soon(callback: () => void): void {
     this.setTimer(0, callback);
     if (this.#isSettlingSoon) return;
@@ -67,21 +72,21 @@ export class VirtualClock {
   }
 
   /**
-   * Lets `ms` pass: runs everything that falls due, each at its own time, and settles.
+   * Advances the clock by `ms`. Fires each timer at its due time and runs the resulting microtasks.
    *
-   * @throws RangeError unless `ms` is finite and 0 or more; what a timer's callback throws
+   * @throws RangeError if `ms` is negative or not finite; any error thrown by a timer callback
    */
   advance(ms: number): Promise<void> {
     if (!Number.isFinite(ms) || ms < 0) throw new RangeError(`time cannot advance by ${ms} ms`);
     return this.#inTurn(() => this.#advanceTo(this.#now + ms));
   }
 
-  /** Runs everything that is due now. */
+  /** Runs everything that is due at the current time. */
   settle(): Promise<void> {
     return this.advance(0);
   }
 
-  /** Lets time pass up to the next timer, if it is due by `limit`. Resolves with whether it was. */
+  /** Advances to the next timer if it is due by `limit`. Resolves to whether there was such a timer. */
   step(limit: number): Promise<boolean> {
     return this.#inTurn(async () => {
       await this.#drain();

@@ -21,44 +21,75 @@ import { Trace } from './trace.js';
 import { type Drain, VirtualClock } from './virtual-clock.js';
 
 export interface WorldOptions {
-  /** Everything left to chance follows from it. A whole number. @default 1 */
+  /**
+   * An integer that determines all randomness in the world.
+   *
+   * @default 1
+   */
   readonly seed?: number;
-  /** How many members the cluster has: `member-1` and so on. @default 3 */
+  /**
+   * The number of cluster members, which are named `member-1`, `member-2` and so on.
+   *
+   * @default 3
+   */
   readonly members?: number;
-  /** How to wait until no promise is left to settle. @default one turn of the real event loop */
+  /**
+   * Waits until no microtasks are left.
+   *
+   * @default one turn of the real event loop
+   */
   readonly drain?: Drain;
   /**
-   * False: `timeline()` is empty, `traceHash()` always the same, and a leaked timer does not tell who set it; thousands of
-   * runs take a sixth less time. Repeat with a trace the one that fails. @default true
+   * Whether to record a trace. If false, `timeline()` is empty, `traceHash()` is constant, and a leaked timer
+   * does not report where it was set. Disabling it saves about a sixth of the time over thousands of runs.
+   * Rerun a failing seed with tracing enabled.
+   *
+   * @default true
    */
   readonly trace?: boolean;
 }
 
 export interface PeerSettings {
-  /** In traces and messages. @default 'client-1' and so on */
+  /**
+   * The name used in traces and messages.
+   *
+   * @default 'client-1' and so on
+   */
   readonly name?: string;
-  /** How fast its clocks go, compared with the store's: 1.1 gains six seconds a minute. @default 1 */
+  /**
+   * The speed of the peer's clocks relative to the cluster's clock. At 1.1, they gain six seconds per minute.
+   *
+   * @default 1
+   */
   readonly clockRate?: number;
-  /** Its keys; what is left below it is a leak. @default 'conclave' */
+  /**
+   * The namespace of the peer's keys. Keys left in it are reported as leaks.
+   *
+   * @default 'conclave'
+   */
   readonly namespace?: string;
-  /** With a keep-alive thread. @internal */
+  /**
+   * Whether the peer has a keep-alive thread.
+   *
+   * @internal
+   */
   readonly hasThread?: boolean;
 }
 
 export interface ClientOptions extends Omit<ConclaveOptions, 'runtime'>, PeerSettings {}
 
-/** Longest time `run` waits, unless told otherwise. */
+/** The default time limit of `run`. */
 const defaultLimitMs = 60_000;
-/** How long clients may take to close, with every fault undone. */
+/** How long clients may take to close after all faults are undone. */
 const closeLimitMs = 120_000;
-/** How long a request can be late when the world ends. */
+/** How long disposal waits for delayed requests to arrive. */
 const latenessLimitMs = 3_600_000;
-/** Beyond a lease's time: the server's scan, and retries. */
+/** Extra time beyond a lease's TTL, for the server's expiry scan and for retries. */
 const graceMs = 10_000;
 
 /**
- * A cluster and its clients in one process, on virtual time, with a network that breaks on demand: for deterministic
- * tests of code that uses Conclave.
+ * A simulated cluster and its clients in one process, with virtual time and fault injection. Use it for
+ * deterministic tests of code that uses Conclave.
  *
  * ```ts
  * await using world = await World.open();
@@ -70,15 +101,15 @@ const graceMs = 10_000;
  * ```
  *
  * Guarantees:
- * - Time passes only in `advance` and `run`. Without a fault a request is answered without any, so `await` works in
- *   between; what waits for a time-out or a retry needs `run`.
- * - The same seed and the same calls give the same run, byte for byte, on the same version of Node.
- * - Disposing fails if a client has left anything behind (`LeakError`).
+ * - Time passes only in `advance` and `run`. Without faults, requests take no time, so a plain `await` works.
+ *   Use `run` for anything that waits for a timeout or a retry.
+ * - The same seed and the same calls produce the same run, byte for byte, on the same Node version.
+ * - Disposal fails with `LeakError` if a client left anything behind.
  *
- * Not modelled: disks; authentication.
+ * Disks and authentication are not simulated.
  */
 export class World extends Faults implements AsyncDisposable {
-  /** For the test itself, to look into the store: no fault hits it. */
+  /** A store client that lets the test inspect the data. Faults do not affect it. */
   readonly store: Store;
   readonly #clock: VirtualClock;
   readonly #random: Random;
@@ -127,7 +158,7 @@ export class World extends Faults implements AsyncDisposable {
     this.store = new Store(new MemoryTransport(this.engine), { runtime: runtimeOf(1) });
   }
 
-  /** Opens a client in a process of its own. The world closes it in the end. */
+  /** Opens a client in its own simulated process. The world closes the client on disposal. */
   client({ name, clockRate, ...options }: ClientOptions = {}): Promise<Conclave> {
     const { namespace } = options;
     const peer = this.peer({
@@ -141,17 +172,20 @@ export class World extends Faults implements AsyncDisposable {
       ...options,
       runtime: peer.runtime,
       startThread: peer.thread?.start.bind(peer.thread),
-      process: { host: peer.name, pid: this.peers.length }, // the same on every machine
+      process: { host: peer.name, pid: this.peers.length }, // identical on every machine
     });
     this.clients.set(client, peer);
     return Promise.resolve(client);
   }
 
-  /** A process without a client, for tests of lower layers. The test closes what it opens on it. */
+  /**
+   * Creates a simulated process without a client, for tests of lower layers. The test must close anything
+   * that it opens on the peer.
+   */
   peer(settings: PeerSettings = {}): Peer {
     const number = this.peers.length + 1;
     const { name = `client-${number}`, namespace = 'conclave', ...options } = settings;
-    const index = number + 1; // after the engine and the world's own store
+    const index = number + 1; // the engine and the world's own store use the first two indexes
     const peer = new Peer(this.#inner, {
       ...options,
       name,
@@ -173,43 +207,45 @@ export class World extends Faults implements AsyncDisposable {
 
   // Time
 
-  /** Milliseconds since the world began. */
+  /** Returns the virtual milliseconds since the world was opened. */
   now(): number {
     return this.#clock.now();
   }
 
   /**
-   * Lets `ms` pass: everything that falls due runs at its own time, with all promises settled in between. Calls run one after
-   * the other: one that is made while time is passing has its turn after that.
+   * Advances virtual time by `ms`. Each timer fires at its due time, and all microtasks run in between. Calls
+   * run sequentially, so a call made while time is advancing waits for its turn.
    */
   advance(ms: number): Promise<void> {
     return this.#clock.advance(ms);
   }
 
   /**
-   * Replaces timers in code under test: resolves when `ms` have passed on the client's own clock. It waits while the client is
-   * paused, and never resolves for one that has crashed. A sleep that has not ended when the world ends is a leak.
+   * Resolves after `ms` on the client's own clock. Use it instead of timers in the code under test. It does
+   * not resolve while the client is paused, and never resolves if the client has crashed. A sleep that is
+   * still pending when the world is disposed is a leak.
    *
-   * @param options `signal`: rejects with its reason as soon as it aborts
-   * @throws RangeError unless `ms` is finite and 0 or more
+   * @param options `signal` rejects the sleep with its reason as soon as it aborts
+   * @throws RangeError if `ms` is negative or not finite
    */
   async sleep(client: Party, ms: number, { signal }: { signal?: AbortSignal } = {}): Promise<void> {
     checkMs('ms', ms);
     return sleep(this.peerOf(client).runtime, ms, { signal });
   }
 
-  /** Lets everything run that can run without time passing. */
+  /** Runs everything that can run without time passing. */
   override settle(): Promise<void> {
     return this.#clock.settle();
   }
 
   /**
-   * Lets time pass, timer by timer, until `promise` settles, and settles as it does. It does not see real I/O: while the code
-   * waits for a socket, a file or `setTimeout`, virtual time runs on to the limit.
+   * Advances virtual time, one timer at a time, until `promise` settles, and returns its result. It cannot
+   * detect real I/O, so while the code waits for a socket, a file or `setTimeout`, virtual time runs on to
+   * the limit.
    *
-   * @param options `limitMs`: at most so much time. @default 60000
-   * @throws DeadlockError if the limit is reached, or if nothing is left that could ever happen
-   * @throws TypeError if it is no promise: a function is to be called first
+   * @param options `limitMs` is the maximum virtual time to advance. @default 60000
+   * @throws DeadlockError if the limit is reached or no timers are left
+   * @throws TypeError if the argument is not a promise, such as a function that was not called
    */
   async run<T>(promise: Promise<T>, { limitMs = defaultLimitMs }: { limitMs?: number } = {}): Promise<T> {
     checkWait(promise, limitMs);
@@ -223,61 +259,62 @@ export class World extends Faults implements AsyncDisposable {
     return promise;
   }
 
-  // What can be seen
+  // Inspection
 
-  /** The store's revision: it rises by one with each write. */
+  /** The cluster's current revision, which increases by one with each write. */
   get revision(): bigint {
     return this.engine.execute('status', {}).header.revision;
   }
 
-  /** Everything the client has sent so far, in order. */
+  /** Returns everything that the client has sent so far, in order. */
   calls(client: Party): readonly Sent[] {
     return [...this.peerOf(client).transport.sent];
   }
 
-  /** The watches it has at the moment. */
+  /** Returns the client's active watches. */
   watches(client: Party): readonly WatchRequest[] {
     return this.peerOf(client).transport.watches;
   }
 
   /**
-   * Calls `callback` whenever code under test passes a probe point of this name: the place to aim a fault. docs/guide/testing.md
-   * lists them.
+   * Calls `callback` whenever the code under test passes the named probe point. Use it to inject a fault at a
+   * precise moment. docs/guide/testing.md lists the probes.
    *
-   * @param options `client`: only there
-   * @returns whether it was ever called, and what removes it again
-   * @throws TypeError if there is no such point
+   * @param options `client` restricts the callback to that client
+   * @returns a handle that reports whether the callback was called, and can remove it
+   * @throws TypeError if the probe does not exist
    */
   onProbe(name: Probe, callback: (peer: Peer) => void, { client }: { client?: Party } = {}): Fault {
     checkProbe(name);
     return this.#probes.add(name, { callback, peer: client && this.peerOf(client) });
   }
 
-  /** A hash of everything sent and delivered so far: equal for equal runs. */
+  /** Returns a hash of everything sent and delivered so far. Identical runs have the same hash. */
   traceHash(): string {
     return this.trace.hash;
   }
 
-  /** The latest of it, for people. */
+  /** Returns the most recent lines of the trace in human-readable form. */
   timeline(): readonly string[] {
     return this.trace.tail;
   }
 
   /**
-   * Keys that begin with `start` are meant to outlive their clients, and are no leak. Needed only for keys below a client's
-   * namespace or with a lease: no others are looked at.
+   * Declares that keys with the prefix `start` are meant to outlive their clients, so they are not reported
+   * as leaks. This is needed only for keys that are in a client's namespace or attached to a lease, because
+   * no other keys are checked.
    */
   allowKeys(start: string): void {
     this.#remaining.push(start);
   }
 
-  // The end
+  // Disposal
 
   /**
-   * Undoes every fault, closes all clients (but those that crashed) and lets every late request arrive.
+   * Undoes all faults, closes all clients that have not crashed, and waits for delayed requests to arrive.
    *
-   * @throws LeakError if a key, lease, watch, stream or timer is left. What was left by a client that a fault has hit has one
-   * lease's time to go away.
+   * @throws LeakError if a key, lease, watch, stream or timer remains. Resources of a client that was
+   *   affected by a fault have one lease TTL to disappear
    */
   [Symbol.asyncDispose](): Promise<void> {
     this.#disposed ??= this.#dispose();
@@ -317,7 +354,7 @@ export class World extends Faults implements AsyncDisposable {
   }
 }
 
-/** @throws TypeError, RangeError if it is nothing that could be waited for: a function, for example, that was not called */
+/** @throws TypeError, RangeError for an invalid promise or limit, such as a function that was not called */
 function checkWait(promise: unknown, limitMs: number): void {
   const isThenable = typeof promise === 'object' && promise !== null && 'then' in promise;
   if (!isThenable) throw new TypeError(`run waits for a promise, got ${typeof promise}`);
