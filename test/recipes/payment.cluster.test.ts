@@ -90,9 +90,9 @@ it('an order is charged once, and its first holder writes nothing more: neither 
   provider.close();
 });
 
-it('the fence of docs/guide/locks.md lets the first write through, and refuses a smaller token', async (context) => {
+it('the fence of docs/guide/fencing.md lets the first write through, and refuses a smaller token', async (context) => {
   if (postgres === undefined) return context.skip(missing);
-  const [addColumn, update] = sqlIn('guide/locks').split(/(?<=;)\n/) as [string, string];
+  const [addColumn, update] = sqlIn('guide/fencing').split(/(?<=;)\n/) as [string, string];
   await db.query('drop table orders');
   await db.query('create table orders (id int, state text)');
   await db.query('insert into orders values (42)');

@@ -1,5 +1,5 @@
 import { cpSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { basename, join, relative } from 'node:path';
 import { ConclaveProgram, until } from '../cli/conclave-program.js';
 import { programFolder, root } from '../project/program.js';
 import { asJavaScript } from '../project/snippet-runner.js';
@@ -34,7 +34,7 @@ interface Service {
   readonly url: string;
 }
 
-/** The programs of docs/recipes, each to be run as often as its page says, on an etcd of the test. */
+/** Runs the applications in the manual's recipes against the test's etcd. */
 export class RecipePrograms implements AsyncDisposable {
   readonly #folder = programFolder();
   readonly #surroundings: Surroundings;
@@ -50,7 +50,7 @@ export class RecipePrograms implements AsyncDisposable {
   }
 
   /**
-   * @param program its page, and its number there if it is not the only one: `shutdown#2`
+   * @param program a page in docs/recipes or a path below docs, plus the block number if the page has several: `guide/shutdown#2`
    * @param changes what stands in the program, and what takes its place
    */
   start(
@@ -60,7 +60,7 @@ export class RecipePrograms implements AsyncDisposable {
     ...args: readonly string[]
   ): ConclaveProgram {
     // A file for each process: one that is starting would find it empty while it is written again.
-    const path = join(this.#folder, `${program}-${this.#running.length}.mjs`);
+    const path = join(this.#folder, `${basename(program)}-${this.#running.length}.mjs`);
     writeFileSync(path, this.#code(program, changes));
     const started = new ConclaveProgram(args, env, relative(root, path));
     this.#running.push(started);
@@ -107,10 +107,14 @@ export function commandsOf(page: string): Snippet {
 
 function nth(page: string, number: number, isMeant: (snippet: Snippet) => boolean): Snippet {
   const found = snippetsOf(page, recipe(page)).filter(isMeant)[number - 1];
-  if (found === undefined) throw new Error(`docs/recipes/${page}.md has no such block ${number}`);
+  if (found === undefined) throw new Error(`${fileOf(page)} has no block ${number}`);
   return found;
 }
 
 function recipe(page: string): string {
-  return readFileSync(join(root, `docs/recipes/${page}.md`), 'utf8');
+  return readFileSync(join(root, fileOf(page)), 'utf8');
+}
+
+function fileOf(page: string): string {
+  return page.includes('/') ? `docs/${page}.md` : `docs/recipes/${page}.md`;
 }

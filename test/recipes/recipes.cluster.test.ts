@@ -167,11 +167,11 @@ describe('while processes come and go', () => {
       const answering = new Set<string>();
       await until(async () => {
         answering.add(await ask().catch(() => ''));
-        return pids.every((pid) => answering.has(`250 cents, says ${pid}`));
+        return pids.every((pid) => answering.has(`250 cents, from ${pid}`));
       }, 'all three answer');
 
       instances[2]!.child.kill('SIGKILL');
-      for (let turn = 0; turn < 10; turn++) expect(await ask()).toMatch(/^250 cents, says \d+$/);
+      for (let turn = 0; turn < 10; turn++) expect(await ask()).toMatch(/^250 cents, from \d+$/);
       await revokeSessions(conclave, instances[2]!);
       instances[1]!.child.kill('SIGTERM');
       expect(await instances[1]!.ended).toMatchObject({ status: 0, stderr: '' });
@@ -179,7 +179,7 @@ describe('while processes come and go', () => {
         async () => expect((await conclave.group('prices').members()).members).toHaveLength(1),
         patience,
       );
-      expect(await ask()).toBe(`250 cents, says ${pids[0]}`);
+      expect(await ask()).toBe(`250 cents, from ${pids[0]}`);
       instances[0]!.child.kill('SIGTERM');
       expect(await instances[0]!.ended).toMatchObject({ status: 0, stderr: '' });
     },

@@ -28,9 +28,9 @@ afterAll(async () => {
 });
 
 it.concurrent.each([
-  { name: 'Express', program: 'shutdown#1', status: 0 },
-  { name: 'Fastify', program: 'shutdown#2', status: 0 },
-  { name: 'NestJS', program: 'shutdown#3', status: null }, // it sends itself the signal again
+  { name: 'Express', program: 'guide/shutdown#1', status: 0 },
+  { name: 'Fastify', program: 'guide/shutdown#2', status: 0 },
+  { name: 'NestJS', program: 'guide/shutdown#3', status: null }, // it sends itself the signal again
 ])(
   '$name answers a request that waits for its lock when the SIGTERM comes, and ends although its clients keep their connections',
   { timeout: 60_000 },

@@ -24,8 +24,8 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-// operations.md: shutdown
-it('the program of docs/reference/operations.md ends by itself after a SIGTERM, and gives back by delete, before its lease is revoked', async () => {
+// shutdown.md: shutdown
+it('the program of docs/guide/shutdown.md ends by itself after a SIGTERM, and gives back by delete, before its lease is revoked', async () => {
   const { header } = await conclave.store.get('any');
   const program = join(folder, 'program.mjs');
   const endpoint = cluster.endpoints[0] ?? '';
@@ -35,14 +35,14 @@ it('the program of docs/reference/operations.md ends by itself after a SIGTERM, 
   for (const pipe of [child.stdout, child.stderr])
     pipe.setEncoding('utf8').on('data', (text: string) => (printed += text));
   const ended = once(child, 'close');
-  await vi.waitFor(() => expect(printed).toMatch(/leads with token \d+/), patience);
+  await vi.waitFor(() => expect(printed).toMatch(/leading with token \d+/), patience);
   const { id } = await conclave.queue('receipts').enqueue('x', { id: 'x' });
   await conclave.queue('receipts').waitFor(id);
 
   child.kill('SIGTERM');
 
   expect(await ended).toEqual([0, null]);
-  expect(printed).toMatch(/\nhas put things in order, while it still leads: true\nclosed\n$/);
+  expect(printed).toMatch(/\ncleaned up, still the leader: true\nclosed\n$/);
   const deletedAt = await deletions(header.revision + 1n);
   const session = [...deletedAt].find(([key]) => key.startsWith('conclave/session/'));
   const ticket = [...deletedAt].find(([key]) => key.startsWith('conclave/election/scheduler/'));
