@@ -29,7 +29,7 @@ const ticket = (name: string): object => ({
   holder: { name, host: expect.any(String) as string, pid: process.pid, ns: 'conclave' },
 });
 
-// operations.md: inspection
+// runbooks.md: inspection
 it('ls shows who holds what, since when, with which token, and how many wait', async () => {
   const { status, stdout, stderr } = await cli.run('ls');
   expect([status, stderr]).toEqual([0, '']);
@@ -84,7 +84,7 @@ it('on a terminal ls also says for how long', async () => {
   expect(terminal.shown).toMatch(/ WAITERS +[A-Z][A-Z ]+\s+mutex .* \d+ s\s*$/);
 });
 
-// operations.md: inspection
+// runbooks.md: inspection
 it('inspect shows the holder, then who waits, in order', async () => {
   const { status, stdout } = await cli.run('inspect', 'orders/42');
   const lines = stdout.trimEnd().split('\n');
@@ -194,7 +194,7 @@ describe('with something of every kind', () => {
   });
 });
 
-// operations.md: inspection
+// runbooks.md: inspection
 it('prints a line for a ticket that another program has put', async () => {
   await cli.cluster.etcdctl('put', 'conclave/lock/foreign/694d', '');
   const { stdout } = await cli.run('ls');

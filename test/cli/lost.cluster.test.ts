@@ -52,7 +52,7 @@ async function revokeLeaseOf(key: string): Promise<void> {
 }
 
 // guarantees.md: force-release
-// operations.md: runbooks
+// runbooks.md: runbooks
 it('kills the command at once when its lease is revoked: somebody else may hold the lock', async () => {
   await using held = await holdUnder(stubborn);
   const { program, pid, key } = held;

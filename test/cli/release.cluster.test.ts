@@ -13,7 +13,7 @@ function release(...options: readonly string[]): Promise<Ended> {
 const asLine = (kind: string): RegExp =>
   new RegExp(`^${kind}: other \\(.+:\\d+\\), token \\d+, conclave/.+-\\d+\n`);
 
-// operations.md: runbooks
+// runbooks.md: runbooks
 it('asks, prints whom, and ends with 0 when they have gone', async () => {
   const hold = await cli.other.mutex(cli.name).acquire();
   hold.releaseRequested.addEventListener('abort', () => void hold.release());
@@ -85,7 +85,7 @@ it('prints JSON if asked to', async () => {
   });
 });
 
-// operations.md: runbooks
+// runbooks.md: runbooks
 it('with --force takes it away, says whom it hit, and the holder is told why', async () => {
   const hold = await cli.other.mutex(cli.name).acquire();
   const { status, stdout, stderr } = await release('--force', '--reason', 'stuck since noon');

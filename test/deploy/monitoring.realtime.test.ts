@@ -95,7 +95,7 @@ describe('alerts.yml', () => {
     expect(parse(applied)).toMatchObject({ kind: 'PrometheusRule', spec: { groups } });
   });
 
-  // operations.md: observability
+  // monitoring.md: observability
   it('has the alerts for which the manual names a runbook', () => {
     const documented = documentedTable('alert-table').flatMap(([names = '']) => names.match(/\w+/g) ?? []);
     expect(rules.map(({ alert }) => alert)).toEqual(expect.arrayContaining(documented));

@@ -518,7 +518,7 @@ describe('lead, when the leadership is lost,', () => {
   });
 
   // guarantees.md: one-leader-callback
-  // operations.md: runbooks
+  // runbooks.md: runbooks
   it('goes on after its store was away for minutes', async () => {
     await using world = await World.open();
     const client = await world.client();

@@ -197,7 +197,7 @@ describe('a password that is not given', () => {
     expect(ends[0]!.detail).toMatch(/authentication.*\b50\b/);
   });
 
-  // operations.md: credentials
+  // security.md: credentials
   it('since its function fails, is reported with the reason, and asked for again by the next call', async () => {
     let calls = 0;
     const password = (): string => {

@@ -107,7 +107,7 @@ describe('with TLS', () => {
     expect(await client.call('get', get('k'))).toMatchObject({ count: 0 });
   });
 
-  // operations.md: credentials
+  // security.md: credentials
   it('a function is asked for certificates at each new connection, so that they can be replaced', async () => {
     await using proxy = await Proxy.start(endpoint);
     const authorities = [theirs.authority.cert, ours.authority.cert, ours.authority.cert];

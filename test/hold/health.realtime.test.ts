@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { connect } from '../../src/index.js';
 
-// operations.md: probes
+// monitoring.md: probes
 it('reports how long a computation blocked the event loop', async () => {
   await using conclave = await connect('memory:');
   const asked = conclave.health();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 
-// operations.md: probes
+// monitoring.md: probes
 it('of a Conclave without a session: connected, to which member, and no session', async () => {
   await using world = await World.open();
   const client = await world.client();
@@ -14,7 +14,7 @@ it('of a Conclave without a session: connected, to which member, and no session'
   expect(world.calls(client)).toMatchObject([{ method: 'get' }]);
 });
 
-// operations.md: probes
+// monitoring.md: probes
 it('tells how long its session can go without a renewal, and nothing once it is lost', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 10_000 });

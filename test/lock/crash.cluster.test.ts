@@ -26,7 +26,7 @@ const client = (): Promise<Client> => Client.connect({ endpoints: cluster.endpoi
 
 describe('a holder', () => {
   // guarantees.md: process-crash
-  // operations.md: shutdown
+  // shutdown.md: shutdown
   it(
     'that is killed leaves the lock to the next one, when its lease ends',
     { timeout: guardMs },

@@ -55,7 +55,7 @@ describe('on three members, a waiter keeps its place in line', () => {
   }
 
   // guarantees.md: etcd-leader-change
-  // operations.md: upgrades
+  // upgrades.md: upgrades
   it('when the leader is killed, and comes back', { timeout: 3 * guardMs }, async () => {
     await expectOrderKept(async () => {
       const leader = await cluster.leader();

@@ -115,7 +115,7 @@ describe('a waiter', () => {
   });
 
   // guarantees.md: one-holder
-  // operations.md: versions
+  // versions.md: versions
   it('is not granted the lock by a view from before its ticket', async () => {
     await using world = await World.open();
     const a = await world.client();
@@ -351,7 +351,7 @@ describe('a release', () => {
 
 describe('a holder', () => {
   // guarantees.md: process-pause
-  // operations.md: ttl
+  // ttl.md: ttl
   it('that was stopped past its deadline finds out at the first look, before any answer is read #lock-37', async () => {
     await using world = await World.open();
     const stopped = await world.client({ sessionTtlMs: 3_000 });
@@ -430,8 +430,8 @@ describe('a holder', () => {
   });
 
   // guarantees.md: clock-jump
-  // operations.md: ttl
-  // operations.md: runbooks
+  // ttl.md: ttl
+  // runbooks.md: runbooks
   it('keeps quiet but is not held while the wall clock says that the machine slept, until a renewal tells #lock-41', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 9_000 });
@@ -496,7 +496,7 @@ describe('a holder', () => {
 
   // guarantees.md: etcd-leader-change
   // guarantees.md: force-release
-  // operations.md: versions
+  // versions.md: versions
   it('learns of a revoked lease from its watch although keep-alives go on being answered #lock-44', async () => {
     await using world = await World.open();
     const client = await world.client();
@@ -509,7 +509,7 @@ describe('a holder', () => {
   });
 
   // guarantees.md: force-release
-  // operations.md: versions
+  // versions.md: versions
   it('learns by the slow look that its ticket was removed #lock-45', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });

@@ -42,7 +42,7 @@ async function renewals(leaseId: bigint, count: number): Promise<void> {
 
 describe('while etcd is over its quota', () => {
   // guarantees.md: etcd-quota
-  // operations.md: runbooks
+  // runbooks.md: runbooks
   it('a hold is renewed and released, and new ones are refused without a trace', async () => {
     await using session = await conclave.withSession({ ttlMs: 9_000 });
     const hold = await session.mutex('held').acquire();

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { manual } from './documents.js';
 import { root } from './program.js';
 
 /**
@@ -21,20 +22,47 @@ function idsIn(page: string, pattern: RegExp): string[] {
   return [...page.matchAll(pattern)].map(([text, id]) => id ?? text);
 }
 
-const read = (page: string): string => readFileSync(join(root, 'docs/reference', page), 'utf8');
+const pages = manual();
+
+/** Returns the text of the only page in docs/ that has this file name. */
+function read(name: string): string {
+  const [page, ...others] = pages.filter(({ file }) => file.endsWith(`/${name}`));
+  if (!page || others.length > 0) throw new Error(`expected exactly one page named ${name} in docs/`);
+  return page.text;
+}
+
 const citations = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
   .filter((file) => file.endsWith('.ts'))
   .flatMap((file) => citationsIn(readFileSync(join(root, 'test', file), 'utf8')));
 
+const isCited = (page: string, id: string): boolean =>
+  citations.some((each) => each.page === page && each.id === id);
+
 it.each<[string, RegExp, readonly string[]]>([
   ['guarantees.md', guarantee, []],
-  ['operations.md', section, []],
   ['migration.md', section, ['from-redis', 'from-bullmq']],
 ])('every guarantee of %s has a unique id and a test', (page, pattern, untested) => {
   const ids = idsIn(read(page), pattern);
   expect(ids).toEqual([...new Set(ids)]);
-  const cited = new Set(citations.filter((each) => each.page === page).map(({ id }) => id));
-  expect(ids.filter((id) => !cited.has(id))).toEqual(untested);
+  expect(ids.filter((id) => !isCited(page, id))).toEqual(untested);
+});
+
+it.each([
+  ['versions.md', 'versions'],
+  ['limits.md', 'limits'],
+  ['limits.md', 'costs'],
+  ['etcd-setup.md', 'etcd-setup'],
+  ['upgrades.md', 'upgrades'],
+  ['ttl.md', 'ttl'],
+  ['monitoring.md', 'probes'],
+  ['monitoring.md', 'observability'],
+  ['shutdown.md', 'shutdown'],
+  ['runbooks.md', 'inspection'],
+  ['runbooks.md', 'runbooks'],
+  ['security.md', 'credentials'],
+])('%s has the section %s, and a test cites it', (page, id) => {
+  expect(read(page)).toContain(`<!-- id: ${id} -->`);
+  expect(isCited(page, id)).toBe(true);
 });
 
 it('every citation names an id of its page', () => {

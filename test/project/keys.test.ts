@@ -328,7 +328,7 @@ it('barriers, gates and latches put what docs/reference/keys.md says, and leave 
   expect(rest.filter((key) => !/session|did/.test(key))).toEqual(['/g']);
 });
 
-// operations.md: limits
+// limits.md: limits
 it('a process that holds a lock has put its session and its ticket, and nothing else', async () => {
   const conclave = await connect({ endpoints: ['memory:'], namespace: 'team/shop', holder: 'me' });
   const hold = await conclave.mutex('orders/42').acquire();

@@ -187,7 +187,7 @@ describe('what an operation of a queue costs', () => {
     expect(many.requests).toBeLessThan(25);
   });
 
-  // operations.md: etcd-setup
+  // etcd-setup.md: etcd-setup
   it('waiting: nothing is written, and what is read is a look now and then', async () => {
     await using world = await World.open();
     const client = await ready(world);

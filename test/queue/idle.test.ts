@@ -9,7 +9,7 @@ function requests(world: World, clients: readonly Conclave[]): number {
     .filter(({ method }) => method !== 'watch' && method !== 'keepAlive').length;
 }
 
-// operations.md: costs
+// limits.md: costs
 it('who waits for jobs of many queues looks no more often than who waits for those of one', async () => {
   await using world = await World.open({ trace: false });
   const clients = [await world.client(), await world.client()];
@@ -45,7 +45,7 @@ function work(client: Conclave, queues: readonly string[], signal: AbortSignal):
   return count;
 }
 
-// operations.md: costs
+// limits.md: costs
 it('20 processes that wait for 1,000 idle queues of 10,000 tenants send less than ten requests a second', async () => {
   await using world = await World.open({ trace: false });
   // Who came first to a queue looks after it. So `few` and `many` tell what a queue costs, and `other` what one more process does.

@@ -356,7 +356,7 @@ describe('jobs that are put at once', () => {
     },
   );
 
-  // operations.md: versions
+  // versions.md: versions
   it('are found within 15 s if the store loses the event of the first one #queue-22', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];

@@ -467,7 +467,7 @@ describe('each instant is fired once', () => {
   });
 
   // guarantees.md: schedule-clock-jump
-  // operations.md: runbooks
+  // runbooks.md: runbooks
   it('though the clock of the one that does it goes back', async () => {
     await world.advance(10_000);
     world.jumpWall(first, -15_000);
@@ -531,7 +531,7 @@ describe('what was missed while nobody was there', () => {
 
   // guarantees.md: schedule-catch-up
   // guarantees.md: schedule-clock-jump
-  // operations.md: runbooks
+  // runbooks.md: runbooks
   it('includes what the clock has jumped over', async () => {
     await using world = await World.open();
     const client = await world.client();

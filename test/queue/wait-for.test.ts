@@ -313,7 +313,7 @@ describe('waitFor', () => {
   });
 
   // guarantees.md: etcd-lost-event
-  // operations.md: versions
+  // versions.md: versions
   it('finds out within 15 s if the store loses the event', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];

@@ -34,7 +34,7 @@ afterAll(async () => {
 });
 
 // guarantees.md: process-crash
-// operations.md: shutdown
+// shutdown.md: shutdown
 it(
   'a process with 50 holds that gets SIGTERM and closes releases all of them by delete, and ends by itself',
   { timeout: 2 * guardMs },
@@ -111,7 +111,7 @@ it('a process whose only callback awaits close lives until it has given back its
   expect((await store.get(prefix(namespace))).count).toBe(0);
 });
 
-// operations.md: shutdown
+// shutdown.md: shutdown
 it(
   'a process without holds, and one whose etcd is away, end by themselves too',
   { timeout: 2 * guardMs },

@@ -80,7 +80,7 @@ describe('connect to where no etcd is', { timeout: guardMs }, () => {
     expect(said[0]).toContain('ECONNREFUSED');
   });
 
-  // operations.md: upgrades
+  // upgrades.md: upgrades
   it('a member that is alive is found behind dead and silent ones', async () => {
     await using cluster = await Cluster.start();
     const [port] = await freePorts(1);

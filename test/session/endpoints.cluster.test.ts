@@ -69,7 +69,7 @@ describe('another member takes over', () => {
   );
 
   // guarantees.md: network-partition
-  // operations.md: upgrades
+  // upgrades.md: upgrades
   it('from one behind a network that swallows everything', { timeout: 2 * guardMs }, async () => {
     const proxies = await Promise.all(cluster.endpoints.map((endpoint) => Proxy.start(endpoint)));
     try {

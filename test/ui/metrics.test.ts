@@ -114,7 +114,7 @@ it('describes each metric, and names it as Prometheus wants it', async () => {
   }
 });
 
-// operations.md: observability
+// monitoring.md: observability
 it('has the metrics and labels of the manual', async () => {
   const metrics = parseMetrics(await new Metrics(MadeUpStore.withOneOfEach()).text());
   const actual = [...metrics].map(([name, { samples }]) => [name, Object.keys(samples[0]!.labels)] as const);

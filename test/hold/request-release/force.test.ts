@@ -23,7 +23,7 @@ const named = {
 
 describe('a release by force', () => {
   // guarantees.md: force-release
-  // operations.md: runbooks
+  // runbooks.md: runbooks
   it('hits the holder at once, who is told by whom and why, and the next one has the lock #hold-13', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);

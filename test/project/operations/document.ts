@@ -1,19 +1,25 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { root } from '../program.js';
+import { manual } from '../documents.js';
 import { type Snippet, snippetsOf } from '../snippets.js';
 import { tableIn } from '../tables.js';
 
-const file = 'docs/reference/operations.md';
-const text = readFileSync(join(root, file), 'utf8');
+const pages = manual();
 
+/** Returns the rows of the table marked `<!-- id: ID -->`, on any page of the manual. */
 export function documentedTable(id: string): readonly (readonly string[])[] {
-  return tableIn(file, id);
+  const found = pages.filter(({ text }) => text.split('\n').includes(`<!-- id: ${id} -->`));
+  return tableIn(only(found, `table with the id ${id}`).file, id);
 }
 
-/** The snippet beside which a comment says just this. */
+/** Returns the snippet marked `<!-- COMMENT -->`, on any page of the manual. */
 export function documentedSnippet(comment: string): Snippet {
-  const [found, ...others] = snippetsOf(file, text).filter(({ comments }) => comments.includes(comment));
-  if (!found || others.length > 0) throw new Error(`${file} has not exactly one block "${comment}"`);
-  return found;
+  const snippets = pages.flatMap(({ file, text }) => snippetsOf(file, text));
+  const found = snippets.filter(({ comments }) => comments.includes(comment));
+  return only(found, `snippet marked "${comment}"`);
+}
+
+function only<T>(found: readonly T[], what: string): T {
+  const [first] = found;
+  if (first === undefined || found.length > 1)
+    throw new Error(`expected exactly one ${what} in the manual, found ${found.length}`);
+  return first;
 }

@@ -25,8 +25,8 @@ const uses: Readonly<Record<string, (client: Conclave, count: number) => unknown
     client.store.txn({ then: names(count).map((name) => put(`k/${name}`, '')) }),
 };
 
-// operations.md: limits
-it('each limit of docs/reference/operations.md is one: that much is taken, and one more is refused', async () => {
+// limits.md: limits
+it('each limit of docs/reference/limits.md is one: that much is taken, and one more is refused', async () => {
   await using world = await World.open();
   world.allowKeys('k/');
   const client = await world.client();
@@ -49,7 +49,7 @@ it('each limit of docs/reference/operations.md is one: that much is taken, and o
   }
 });
 
-// operations.md: limits
+// limits.md: limits
 it('a TTL below two seconds, or of half seconds, is refused', async () => {
   await using world = await World.open();
   for (const sessionTtlMs of [1_000, 1_999, 2_500])

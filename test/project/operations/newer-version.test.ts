@@ -35,7 +35,7 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   return found;
 }
 
-// operations.md: upgrades
+// upgrades.md: upgrades
 describe('what a newer version has written', () => {
   it('keeps its place in the line of a mutex: order alone counts there', async () => {
     const waited = await planted(`conclave/lock/m/${ticket}`, (client) =>

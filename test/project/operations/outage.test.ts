@@ -3,7 +3,7 @@ import { compare, put, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
 
-// operations.md: runbooks
+// runbooks.md: runbooks
 it('after an outage that has cost every session locks are to be had again, leaders lead and workers work, without a restart', async () => {
   await using world = await World.open();
   const clients = await Promise.all([1, 2, 3].map(() => world.client()));

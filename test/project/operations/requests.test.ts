@@ -69,8 +69,8 @@ const byOthers: Readonly<Record<string, number>> = {
   'acquire-contended': 1,
 };
 
-// operations.md: costs
-it('each operation costs what docs/reference/operations.md says', async () => {
+// limits.md: costs
+it('each operation costs what docs/reference/limits.md says', async () => {
   const rows = documentedTable('cost-table');
   expect(rows.map(idOf)).toEqual(['open-session', ...Object.keys(operations)]);
   for (const row of rows) {
@@ -105,7 +105,7 @@ function isRequest({ method }: { readonly method: string }): boolean {
   return method !== 'watch' && method !== 'keepAlive';
 }
 
-// operations.md: costs
+// limits.md: costs
 it('a process has one session, and one watch on a lock however many of its tasks wait for it', async () => {
   await using world = await World.open();
   const [holder, client] = [await world.client(), await world.client()];

@@ -56,7 +56,7 @@ async function restored(
 }
 
 // guarantees.md: etcd-restore
-// operations.md: upgrades
+// upgrades.md: upgrades
 it('after a restore what was released is held again until its lease ends, and tokens begin below those given since', async () => {
   await restored({ version: 'installed', flags: [] }, async (conclave) => {
     expect((await conclave.mutex('m').inspect()).holder).toMatchObject({ key: hold.key });
@@ -69,7 +69,7 @@ it('after a restore what was released is held again until its lease ends, and to
 });
 
 // guarantees.md: etcd-restore
-// operations.md: upgrades
+// upgrades.md: upgrades
 it('after a restore with --bump-revision tokens go on above all that were given before', async (context) => {
   const reason = lacks('3.5');
   if (reason !== undefined) context.skip(reason);

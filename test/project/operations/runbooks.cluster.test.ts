@@ -8,7 +8,7 @@ import { Cluster } from '../../support/rig/cluster.js';
 import { patience } from '../../support/rig/patience.js';
 import { documentedSnippet } from './document.js';
 
-/** Those that docs/reference/operations.md recommends. */
+/** The flags that docs/operations/etcd-setup.md recommends. */
 const flags = documentedSnippet('flags')
   .code.split(/\s+/)
   .filter((word) => word.startsWith('--'));
@@ -24,13 +24,13 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-// operations.md: etcd-setup
+// etcd-setup.md: etcd-setup
 it('etcd starts with the flags that are recommended, and serves', async () => {
   expect(flags).toHaveLength(3);
   await conclave.mutex('m').run((hold) => expect(hold.isHeld()).toBe(true));
 });
 
-// operations.md: etcd-setup
+// etcd-setup.md: etcd-setup
 it('the doctor finds no problem with an etcd that was set up like that', async () => {
   const { status, stdout } = await program(['doctor', '--ttl', '15s'], {
     CONCLAVE_ENDPOINTS: cluster.endpoints.join(','),
@@ -38,7 +38,7 @@ it('the doctor finds no problem with an etcd that was set up like that', async (
   expect({ status, problems: stdout.match(/^problem.*/gm) }).toEqual({ status: 0, problems: null });
 });
 
-// operations.md: etcd-setup
+// etcd-setup.md: etcd-setup
 it('who holds, who waits and a queue go on while etcd is compacted and defragmented', async () => {
   const other = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
   try {
@@ -65,7 +65,7 @@ it('who holds, who waits and a queue go on while etcd is compacted and defragmen
   }
 });
 
-// operations.md: limits
+// limits.md: limits
 it('a request that is too large for etcd is refused as such, and nothing is done', async () => {
   const put = outcome(conclave.store.put('large', 'x'.repeat(1.5 * 1024 * 1024)));
   expect(await put).toMatchObject({ code: 'INVALID_REQUEST' });
@@ -73,8 +73,8 @@ it('a request that is too large for etcd is refused as such, and nothing is done
   await conclave.store.put('large', 'x'.repeat(1_500_000));
 });
 
-// operations.md: runbooks
-it('an etcd that is over its quota serves again after the commands of docs/reference/operations.md, and the hold from before still stands', async () => {
+// runbooks.md: runbooks
+it('an etcd that is over its quota serves again after the commands of docs/operations/runbooks.md, and the hold from before still stands', async () => {
   await using full = await Cluster.start({ flags: ['--quota-backend-bytes=4000000'] });
   const client = await connect({ endpoints: full.endpoints, sessionTtlMs: 60_000 });
   const folder = programFolder();

@@ -84,8 +84,8 @@ const symptoms: Readonly<Record<string, Symptom>> = {
   },
 };
 
-// operations.md: runbooks
-it('a queue that does not move shows why, in each of the ways of docs/reference/operations.md', async () => {
+// runbooks.md: runbooks
+it('a queue that does not move shows why, in each of the ways of docs/operations/runbooks.md', async () => {
   const rows = documentedTable('stuck-queue-table');
   expect(rows.map(idOf)).toEqual(Object.keys(symptoms));
   for (const { cause, shows } of Object.values(symptoms)) {

@@ -89,8 +89,8 @@ async function replacedAfter(sessionTtlMs: number, meanwhile?: (world: World) =>
   return world.now() - crashedAt;
 }
 
-// operations.md: ttl
-it('a hold is told of its loss, survives pauses, and is replaced as the table of docs/reference/operations.md says', async () => {
+// ttl.md: ttl
+it('a hold is told of its loss, survives pauses, and is replaced as the table of docs/operations/ttl.md says', async () => {
   const rows = documentedTable('ttl-table');
   expect(rows.length).toBeGreaterThan(3);
   for (const row of rows) {
@@ -105,8 +105,8 @@ it('a hold is told of its loss, survives pauses, and is replaced as the table of
   }
 });
 
-// operations.md: ttl
-it('pauses in a row cost no hold if each is as long as the table of docs/reference/operations.md says, or half as long without time between them', async () => {
+// ttl.md: ttl
+it('pauses in a row cost no hold if each is as long as the table of docs/operations/ttl.md says, or half as long without time between them', async () => {
   for (const row of documentedTable('ttl-table')) {
     const [ttl, , , pause] = row.map(toMs) as [number, number, number, number];
     expect(await survivesInARow(ttl, pause - 20, 50)).toBe(true);
@@ -120,7 +120,7 @@ it('pauses in a row cost no hold if each is as long as the table of docs/referen
   expect(await survivesInARow(15_000, 3_000)).toBe(true);
 });
 
-// operations.md: ttl
+// ttl.md: ttl
 it.each([
   [200, 'expired'],
   [300, 'stalled'],
@@ -139,7 +139,7 @@ it.each([
   },
 );
 
-// operations.md: ttl
+// ttl.md: ttl
 it('a process that ends in order keeps nobody waiting, whatever the TTL', async () => {
   for (const [ttl] of documentedTable('ttl-table')) {
     await using world = await World.open();
@@ -155,7 +155,7 @@ it('a process that ends in order keeps nobody waiting, whatever the TTL', async 
   }
 });
 
-// operations.md: ttl
+// ttl.md: ttl
 it("a change of etcd's leader makes the takeover from a crashed process wait for another TTL", async () => {
   const ttl = 10_000;
   const took = await replacedAfter(ttl, (world) => world.leaderChange());
@@ -163,7 +163,7 @@ it("a change of etcd's leader makes the takeover from a crashed process wait for
   expect(took).toBeLessThanOrEqual(ttl * 2.5);
 });
 
-// operations.md: versions
+// versions.md: versions
 it('a process that was frozen for a minute has lost what it held, and takes it anew', async () => {
   await using world = await World.open();
   const client = await world.client();

@@ -22,7 +22,7 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-// operations.md: upgrades
+// upgrades.md: upgrades
 it('who holds, who waits and a queue go on while etcd is upgraded member by member, from 3.4 to 3.5', async () => {
   const hold = await holder.mutex('m').acquire();
   let isIn = false;

@@ -7,7 +7,7 @@ import { root } from '../program.js';
 import { idOf } from '../tables.js';
 import { documentedTable } from './document.js';
 
-// operations.md: versions
+// versions.md: versions
 it('the versions that are said to be tested are those that the tests run on', () => {
   const rows = documentedTable('version-table');
   const testedWith = new Map(rows.map(([what, , tested]) => [what, tested]));
@@ -20,8 +20,8 @@ it('the versions that are said to be tested are those that the tests run on', ()
   expect(`>=${oldest.get('Node') ?? ''}`).toBe(engines.node);
 });
 
-// operations.md: versions
-it('the doctor knows of the same bugs as docs/reference/operations.md, and of none in what is recommended', () => {
+// versions.md: versions
+it('the doctor knows of the same bugs as docs/operations/versions.md, and of none in what is recommended', () => {
   const bugs = documentedTable('etcd-bug-table')
     .filter((row) => idOf(row) !== 'watch-progress') // of no interest to primitives
     .map(([what = '', mended = '']) => ({
