@@ -21,14 +21,14 @@ export function extremes({ uses, waiters, idleMs }) {
     ...[1, waiters].map((locks) => ({
       name: locks === 1 ? 'waiters' : 'waiters-apart',
       async measure({ etcd }) {
-        const what = `${count(waiters)} tasks of a process wait for ${locks === 1 ? 'one lock' : `a lock each`}`;
+        const what = `${count(waiters)} tasks in one process wait for ${locks === 1 ? 'the same lock' : 'separate locks'}`;
         const args = ['--expose-gc', waiting, etcd.address, waiters, locks, idleMs].map(String);
         const { stdout } = await promisify(execFile)(process.execPath, args);
         const { granted, blockMs, bytesEach, idleCpu } = JSON.parse(stdout);
         if (granted > 0) throw new Error(`${granted} were let into a lock that another session holds`);
         return {
           what,
-          figures: `${inShort(bytesEach / 1_000)} kB each; the event loop is blocked for ${inShort(blockMs)} ms at most; while nothing happens, ${inShort(100 * idleCpu)} % of a core`,
+          figures: `${inShort(bytesEach / 1_000)} kB per task; event loop blocked for at most ${inShort(blockMs)} ms; ${inShort(100 * idleCpu)} % of a core while idle`,
           goals: [
             { what: `${what}: bytes each`, value: bytesEach, atMost: 3_000 },
             { what: `${what}: ms that the event loop is blocked`, value: blockMs, atMost: 50 },
@@ -41,18 +41,18 @@ export function extremes({ uses, waiters, idleMs }) {
       name: 'impatient',
       async measure() {
         const what =
-          'a service whose requests wait for 1.5 s at most, beside three others that always want the lock';
+          'A service with a 1.5 s wait timeout competes with three clients that always want the lock';
         const share = await shareOfTheImpatient();
-        const figures = `gets ${inShort(100 * share)} % of its fair share`;
+        const figures = `${inShort(100 * share)} % of its fair share`;
         return { what, figures, goals: [{ what: `${what}: share`, value: share, atLeast: 0.9 }] };
       },
     },
     {
       name: 'long-use',
       async measure({ sides }) {
-        const what = `what a use of a lock costs etcd after ${count(uses)} uses without a compaction, beside the first ones`;
+        const what = `etcd CPU time per lock after ${count(uses)} acquisitions without compaction`;
         const factor = await growth(sides.conclave, uses);
-        const figures = factor === undefined ? 'not measured' : `${factor.toFixed(2)} times as much`;
+        const figures = factor === undefined ? 'not measured' : `${factor.toFixed(2)} times the initial cost`;
         return { what, figures, goals: [{ what, value: factor, atMost: 1.2 }] };
       },
     },

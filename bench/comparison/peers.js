@@ -17,5 +17,5 @@ export const peers = {
       return [process.execPath, worker, 'redis'];
     },
   },
-  writes: { title: 'bare writes', server: 'etcd', command: () => [process.execPath, worker, 'writes'] },
+  writes: { title: 'Raw writes', server: 'etcd', command: () => [process.execPath, worker, 'writes'] },
 };

@@ -38,9 +38,14 @@ export function plot(compared, peers) {
     }
   }
   const open = `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${y}" viewBox="0 0 ${width} ${y}" role="img">`;
-  return [open, '<title>How many a second</title>', `<style>${style}</style>`, ...lines, '</svg>', ''].join(
-    '\n',
-  );
+  return [
+    open,
+    '<title>Operations per second</title>',
+    `<style>${style}</style>`,
+    ...lines,
+    '</svg>',
+    '',
+  ].join('\n');
 }
 
 const escape = (text) => text.replaceAll('&', '&amp;').replaceAll('<', '&lt;');

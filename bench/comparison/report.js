@@ -26,25 +26,31 @@ export function report({
       ]),
     ]);
   const faults = [...new Set(Object.values(sides))].flatMap((side) => side.faults ?? []);
-  const notes = [...missing.map((each) => `Left out: ${each}.`), ...faults];
+  const notes = [...missing.map((each) => `Skipped: ${each}.`), ...faults];
   return {
     [`${marks}machine`]: [machine(versions), ...notes].join('\n'),
-    [`${marks}rates`]: matrix('a second', ({ rate }) => `${inShort(rate.value)} ± ${rate.spread} %`),
-    [`${marks}costs`]: matrix('of each', costs),
+    [`${marks}rates`]: matrix(
+      'Operations per second',
+      ({ rate }) => `${inShort(rate.value)} ± ${rate.spread} %`,
+    ),
+    [`${marks}costs`]: matrix('Cost per operation', costs),
     ...(extremes.length > 0 && {
-      [`${marks}extremes`]: table([['', ''], ...extremes.map(({ what, figures }) => [what, figures])]),
+      [`${marks}extremes`]: table([
+        ['Scenario', 'Result'],
+        ...extremes.map(({ what, figures }) => [what, figures]),
+      ]),
     }),
   };
 }
 
 /** Processor time of client and server, then what etcd had to do. */
 function costs({ cpuMs, serverCpuMs, commits, requests }) {
-  const counted = { writes: commits, requests };
+  const counted = { write: commits, request: requests };
   return [
     `${inShort(cpuMs.value)}${Number.isFinite(serverCpuMs.value) ? ` + ${inShort(serverCpuMs.value)}` : ''} ms`,
     ...Object.entries(counted)
       .filter(([, count]) => Number.isFinite(count?.value))
-      .map(([what, { value }]) => `${inShort(value)} ${what}`),
+      .map(([unit, { value }]) => `${inShort(value)} ${inShort(value) === '1' ? unit : `${unit}s`}`),
   ].join(', ');
 }
 

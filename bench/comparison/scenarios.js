@@ -36,7 +36,7 @@ export function scenarios({ forMs, tasks, processes }) {
   const whoeverWaits = { conclave: {}, go: {}, redis: {} };
   const free = (inFlight, goals) => ({
     name: `free-${inFlight}`,
-    title: inFlight === 1 ? 'free locks, one after the other' : `free locks, ${inFlight} at a time`,
+    title: inFlight === 1 ? 'Uncontended locks, sequential' : `Uncontended locks, concurrency ${inFlight}`,
     task: { use: 'lock', sessions: 1, tasks: inFlight, forMs },
     peers: everybody,
     goals,
@@ -50,14 +50,14 @@ export function scenarios({ forMs, tasks, processes }) {
     free(256, { go: 1.4 }),
     {
       name: 'one-process',
-      title: 'one lock that 8 sessions of a process want',
+      title: 'One lock, 8 sessions in one process',
       task: { use: 'lock', name: 'wanted by a process', sessions: 8, tasks: 1, forMs },
       peers: whoeverWaits,
       goals: { go: 2 },
     },
     {
       name: 'processes',
-      title: `one lock that ${processes} processes want, with 4 sessions each`,
+      title: `One lock, ${processes} processes with 4 sessions each`,
       task: { use: 'lock', name: 'wanted by processes', sessions: 4, tasks: 1, forMs },
       processes,
       peers: whoeverWaits,
@@ -65,14 +65,14 @@ export function scenarios({ forMs, tasks, processes }) {
     },
     {
       name: 'tasks',
-      title: `one lock that ${tasks.toLocaleString('en')} tasks of a session want`,
+      title: `One lock, ${tasks.toLocaleString('en')} tasks in one session`,
       task: { use: 'lock', name: 'wanted by tasks', sessions: 1, tasks, times: 1, forMs: minute },
       peers: { ...whoeverWaits, writes: { use: 'put', tasks: 1, times: tasks } },
       goals: { writes: 0.7, commits: 1.01 },
     },
     {
       name: 'semaphore',
-      title: `a semaphore of ${permits} for ${tasks.toLocaleString('en')} tasks of ${workMs} ms; ${idealRate} at best`,
+      title: `Semaphore with ${permits} permits, ${tasks.toLocaleString('en')} tasks of ${workMs} ms (ideal: ${idealRate})`,
       task: {
         use: 'semaphore',
         name: 'permits',
@@ -88,7 +88,7 @@ export function scenarios({ forMs, tasks, processes }) {
     },
     {
       name: 'election',
-      title: 'elections without another candidate: campaign, resign',
+      title: 'Uncontested election, campaign and resign',
       task: { use: 'election', sessions: 1, tasks: 1, forMs },
       peers: { conclave: {}, go: {} },
       goals: {},

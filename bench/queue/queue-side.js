@@ -46,7 +46,7 @@ export class QueueSide extends Side {
 
   /** What the page has to say of it. @returns {string[]} */
   get faults() {
-    return this.#doneTwice > 0 ? [`${this.#peer} has done ${this.#doneTwice} jobs twice.`] : [];
+    return this.#doneTwice > 0 ? [`${this.#peer} processed ${this.#doneTwice} jobs twice.`] : [];
   }
 
   get #left() {

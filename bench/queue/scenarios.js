@@ -27,7 +27,7 @@ export function scenarios({ forMs, processes, backlogs, warmUp }) {
     return [
       {
         name: `many-${workers}-${waiting}`,
-        title: `${jobs}, ${many} jobs at a time each`,
+        title: `${jobs}, concurrency ${many}`,
         task: { ...task, atATime: many, perCall: many },
         processes: workers,
         peers: { ...unbatched, ...batched },
@@ -35,7 +35,7 @@ export function scenarios({ forMs, processes, backlogs, warmUp }) {
       },
       {
         name: `one-${workers}-${waiting}`,
-        title: `${jobs}, one job at a time`,
+        title: `${jobs}, concurrency 1`,
         task: { ...task, atATime: 1, perCall: 1 },
         processes: workers,
         peers: unbatched,
@@ -55,8 +55,8 @@ export function scenarios({ forMs, processes, backlogs, warmUp }) {
   });
   return [
     ...backlogs.flatMap((waiting) => [1, processes].flatMap((workers) => worked(workers, waiting))),
-    put('put-one', 'put one after the other', 1, 1),
-    put('put-many', `put ${many} at a time`, many, 1),
-    put('put-batches', `put in batches of ${many}`, 1, many),
+    put('put-one', 'Enqueue, sequential', 1, 1),
+    put('put-many', `Enqueue, concurrency ${many}`, many, 1),
+    put('put-batches', `Enqueue, batches of ${many}`, 1, many),
   ];
 }

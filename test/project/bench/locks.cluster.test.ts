@@ -10,5 +10,5 @@ it('the bench plays each scenario, and counts the writes of each lock', { timeou
   expect(rates).toHaveLength(8);
   for (const [, rate] of rates) expect(rate).toMatch(/^[1-9][\d,.]* ± 0 %$/);
   expect(costs[0]?.[1], 'an uncontended lock').toMatch(/, 2 writes$/);
-  expect(said, 'the table of extremes, which has no headings').toMatch(/^\| +\| +\|\n.+\n\| .+ \| \d/m);
+  expect(said, 'the table of extremes').toMatch(/^\| Scenario \| Result \|\n.+\n\| .+ \| \d/m);
 });

@@ -12,7 +12,7 @@ it('the bench plays each scenario of queues with all who are there', { timeout: 
   expect(rates).toHaveLength(7);
   for (const [, rate] of rates) expect(rate).toMatch(/^[1-9][\d,.]* ± 0 %$/);
   expect(costs).not.toHaveLength(0);
-  for (const [, cost] of costs) expect(cost).toMatch(/, [\d.]+ requests$/);
+  for (const [, cost] of costs) expect(cost).toMatch(/, [\d.]+ requests?$/);
   const [, heading = ''] = /^\| .+? \| Conclave \|(.*)$/m.exec(said) ?? [];
   for (const peer of ['BullMQ', 'pg-boss', 'graphile-worker'])
     expect(heading.includes(peer), peer).toBe(!said.includes(`: ${peer}: `));
