@@ -23,46 +23,71 @@ import type { Transport } from './store/transport.js';
 import { Primitives } from './primitives.js';
 
 export interface ConclaveOptions extends KeepAliveOptions {
-  /** First part of every key. @default 'conclave' */
+  /** The prefix of every key that Conclave creates. @default 'conclave' */
   readonly namespace?: string;
   /**
-   * How long the store keeps what a crashed process held, milliseconds, whole seconds from 2000. Shorter means faster
-   * takeover and less patience with a slow network. @default 15000
+   * The TTL of the session's lease, in milliseconds. This is how long etcd keeps the holds of a crashed
+   * process. It must be a multiple of 1000 and at least 2000. A shorter TTL gives faster failover, but
+   * tolerates less network delay.
+   *
+   * @default 15000
    */
   readonly sessionTtlMs?: number;
-  /** How long an unreachable store is tried before a call that does not wait gives up, milliseconds. @default 5000 */
+  /**
+   * How long a non-blocking call keeps retrying while etcd is unreachable, in milliseconds.
+   *
+   * @default 5000
+   */
   readonly dialTimeoutMs?: number;
-  /** Shown to others as who holds or waits. @default host name and process id */
+  /**
+   * The name that identifies this client to others as a holder or waiter.
+   *
+   * @default host name and process ID
+   */
   readonly holder?: string;
-  /** Time and chance; for tests. @default the system's */
+  /**
+   * The source of time and randomness. Override it in tests.
+   *
+   * @default the system's clocks and randomness
+   */
   readonly runtime?: Runtime;
 }
 
-/** What `Conclave.over` needs besides. */
+/** The options of `Conclave.over`. */
 export interface FoundationOptions extends ConclaveOptions {
   readonly runtime: Runtime;
-  /** An open Conclave keeps the process alive. @default false */
+  /** If true, the Conclave keeps the process alive until it is closed. @default false */
   readonly keepsAlive?: boolean;
-  /** The host and process that others are shown. @default this host and process */
+  /** The host name and process ID that other clients see. @default this host and process */
   readonly process?: { readonly host: string; readonly pid: number };
-  /** For `keepAlive: 'thread'`. @internal */
+  /** Starts the thread for `keepAlive: 'thread'`. @internal */
   readonly startThread?: StartThread | undefined;
 }
 
 /**
- * A connection to a store, and the primitives on it. One per process is enough: all share one session, opened by the
- * first call that creates something, kept alive in the background, and opened anew after a loss.
+ * A client for an etcd cluster, and the entry point to all primitives. One instance per process is enough.
  *
- * Close it, or dispose of it: an open Conclave on etcd keeps the process alive.
+ * All primitives share one session. The session opens on the first call that creates something, is kept alive
+ * in the background, and is replaced if it is lost.
+ *
+ * Close or dispose of the client when you are done. While it is connected to etcd, it keeps the process
+ * alive.
  */
 export class Conclave extends Primitives implements AsyncDisposable {
-  /** The key-value store below: read, write, watch, and guard transactions with `hold.guard()`. */
+  /**
+   * The underlying key-value client. Use it to read, write and watch keys, and to run transactions guarded by
+   * `hold.guard()`.
+   */
   readonly store: Store;
-  /** Closes what was opened for this Conclave alone. */
+  /** Closes the resources that only this Conclave uses. */
   readonly #closeStore: () => Promise<void>;
   #closed: Promise<void> | undefined;
 
-  /** For `connect` and for simulations: over any transport. No I/O. @throws TypeError, RangeError for bad options */
+  /**
+   * Creates a Conclave over any transport, without performing I/O. Used by `connect` and by simulations.
+   *
+   * @throws TypeError, RangeError for invalid options
+   */
   static over(transport: Transport, options: FoundationOptions): Conclave {
     const { runtime, namespace = 'conclave', sessionTtlMs = 15_000, dialTimeoutMs = 5_000 } = options;
     checkNamespace(namespace);
@@ -91,13 +116,14 @@ export class Conclave extends Primitives implements AsyncDisposable {
     this.#closeStore = closeStore;
   }
 
-  /** First part of every key. */
+  /** The prefix of every key that this Conclave creates. */
   get namespace(): string {
     return this.connection.namespace;
   }
 
   /**
-   * All locks, elections and other lines of this namespace that are held or waited for, by kind and name. Reads page by page.
+   * Lists the locks, semaphores and elections in this namespace that have a holder or a waiter, ordered by
+   * kind and name. Results are read from etcd in pages.
    *
    * @throws TypeError for an unknown kind
    */
@@ -106,16 +132,18 @@ export class Conclave extends Primitives implements AsyncDisposable {
   }
 
   /**
-   * Asks all present holders to release: each sees `hold.releaseRequested` abort, and decides for itself. A holder is asked once
-   * for each hold, and a later holder is never asked in place of an earlier one. The request stands until the holder has
-   * released, or until the session of this Conclave ends.
+   * Asks all current holders to release. Each holder sees `hold.releaseRequested` abort and decides whether
+   * to comply.
    *
-   * @returns the holders that were asked; empty if there are none
-   * @throws UnsupportedError if a holder is another program (Go, etcdctl), which cannot be asked: then no holder is; see
-   * `forceRelease`
-   * @throws UnavailableError if the store does not answer within `dialTimeoutMs`; OutcomeUnknownError, SessionLostError:
-   * some may have been asked. Asking again does no harm
-   * @throws TypeError, RangeError for bad arguments, before any I/O
+   * A hold is notified only once, and a request never carries over to a later holder. The request remains in
+   * etcd until the holder releases or the session of this Conclave ends.
+   *
+   * @returns the holders that were asked, or an empty array if there are none
+   * @throws UnsupportedError if any holder is another kind of client (Go, etcdctl), which cannot receive the
+   *   request. No holder is asked in that case; see `forceRelease`.
+   * @throws UnavailableError (etcd did not respond within `dialTimeoutMs`), OutcomeUnknownError or
+   *   SessionLostError. Some holders may have been asked, and it is safe to retry.
+   * @throws TypeError, RangeError for invalid arguments, before any I/O
    */
   async requestRelease(
     kind: LineKind,
@@ -126,16 +154,18 @@ export class Conclave extends Primitives implements AsyncDisposable {
   }
 
   /**
-   * Removes a ticket without asking its owner: the last resort, when a holder neither answers nor dies. The next in line has
-   * the lock at once. The owner learns of it from its watch. It may write until then, and later if its process stands still:
-   * only a fence in the data path (`guard()`, `fencingToken`) prevents that.
+   * Removes a ticket without its owner's consent. Use this as a last resort, when a holder is hung but its
+   * session is still alive. The next waiter acquires the lock immediately.
    *
-   * Removes the ticket that it has read, never one that has taken its place.
+   * The owner finds out through its watch. It may keep writing until then, or even later if its process is
+   * paused. Only fencing (`guard()` or `fencingToken`) prevents those writes.
    *
-   * @returns the ticket that was removed; undefined if there was none, or if it had gone already
-   * @throws OutcomeUnknownError if it could not be found out in time whether it was done, or if the store is over its quota;
-   * UnavailableError, SessionLostError, AuthError: nothing was done
-   * @throws TypeError, RangeError for bad arguments, before any I/O
+   * This removes only the ticket that it read, never a newer ticket that replaced it.
+   *
+   * @returns the removed ticket, or undefined if there was none or it was already gone
+   * @throws OutcomeUnknownError if the outcome could not be determined in time, or if etcd is over quota
+   * @throws UnavailableError, SessionLostError or AuthError, in which case nothing was removed
+   * @throws TypeError, RangeError for invalid arguments, before any I/O
    */
   async forceRelease(
     kind: LineKind,
@@ -146,21 +176,24 @@ export class Conclave extends Primitives implements AsyncDisposable {
   }
 
   /**
-   * For probes: whether the store answers, and how this process is doing. Never rejects because of either; after `close`
-   * it sends nothing.
+   * Reports whether etcd is reachable, and the state of the session and the event loop. Intended for health
+   * probes: problems appear in the result and never cause a rejection. After `close`, it sends no request.
    *
-   * @throws TypeError, RangeError for bad options
+   * @throws TypeError, RangeError for invalid options
    */
   async health(options: HealthOptions = {}): Promise<Health> {
     return healthOf(this.connection, options);
   }
 
   /**
-   * A Conclave over the same store with a session of its own, open when this resolves. If that session is lost, no new one is
-   * opened: for work that must all stand or fall together, or needs another TTL. Closing it ends only its session; closing
-   * this one closes it too.
+   * Creates a Conclave that shares this connection but has its own session, which is open when the promise
+   * resolves. If that session is lost, it is not replaced. Use it for holds that must all be lost together,
+   * or that need a different TTL.
    *
-   * @throws UnavailableError after `dialTimeoutMs`; RangeError for a bad TTL, before any I/O
+   * Closing the new Conclave ends only its session. Closing this Conclave closes both.
+   *
+   * @throws UnavailableError if the session cannot be opened within `dialTimeoutMs`
+   * @throws RangeError for an invalid TTL, before any I/O
    */
   async withSession(options: { readonly ttlMs?: number } = {}): Promise<SessionConclave> {
     checkOptions(options, ['ttlMs'], 'withSession');
@@ -171,26 +204,33 @@ export class Conclave extends Primitives implements AsyncDisposable {
   }
 
   /**
-   * A Conclave over the same connection in another namespace: for tools that look after several programs. No I/O. It has a session of its
-   * own, opened by the first call that needs it. Closing it ends only that; closing this one closes it too.
+   * Creates a Conclave that shares this connection but uses another namespace, for tools that manage several
+   * applications. Performs no I/O. The new Conclave opens its own session on the first call that needs one.
    *
-   * @throws TypeError for a bad name; ClosedError
+   * Closing the new Conclave ends only its session. Closing this Conclave closes both.
+   *
+   * @throws TypeError for an invalid namespace
+   * @throws ClosedError if this Conclave is closed
    */
   inNamespace(namespace: string): Conclave {
     return new Conclave(this.connection.inNamespace(checkNamespace(namespace)), async () => {});
   }
 
   /**
-   * Refuses new calls (`ClosedError`), rejects waiters, tells running callbacks to stop while their keys still stand, waits
-   * for them, gives everything back by delete. What still runs after `drainTimeoutMs` keeps its key until its lease ends.
-   * Leaves no timer that keeps the process alive, and no socket but of a dial that the network swallows: the kernel gives it
-   * up after about two minutes. Idempotent.
+   * Shuts down gracefully. New calls and pending waits reject with `ClosedError`. Running callbacks are
+   * signaled to stop and keep their holds while `close` waits for them. All holds are then released by
+   * deleting their keys. A callback that is still running after `drainTimeoutMs` keeps its key until the
+   * lease expires. Idempotent.
    *
-   * A callback (of `run` or `lead`, the handler of a queue) may await it: there it resolves when all is done but for what such
-   * callbacks hold. That is given back as soon as they have ended, and then the rest is closed. The same goes for code that a
-   * callback has started, for as long as the callback runs. Any other caller waits for everything.
+   * Afterward, no timer keeps the process alive and no socket remains open. The exception is a connection
+   * attempt that the network silently drops, which the kernel abandons after about two minutes.
    *
-   * @throws RangeError for a bad `drainTimeoutMs`; then nothing is closed
+   * You can await `close` inside a callback (`run`, `lead` or a queue handler), or in code that a
+   * still-running callback started. There, it resolves once only the holds of such callbacks remain. Those
+   * holds are released when the callbacks return, and shutdown then completes. For any other caller, it
+   * resolves when shutdown is complete.
+   *
+   * @throws RangeError for an invalid `drainTimeoutMs`, in which case nothing is closed
    */
   async close(options: CloseOptions = {}): Promise<void> {
     checkOptions(options, ['drainTimeoutMs'], 'close');
@@ -204,10 +244,13 @@ export class Conclave extends Primitives implements AsyncDisposable {
   }
 }
 
-/** A Conclave bound to one session. After its loss every call that needs it rejects with `SessionLostError`. */
+/**
+ * A Conclave that is bound to a single session. Once that session is lost, every call that needs it rejects
+ * with `SessionLostError`.
+ */
 export class SessionConclave extends Conclave {
   readonly leaseId: bigint;
-  /** Aborts with `SessionLostError` when the session is over. */
+  /** Aborts with `SessionLostError` when the session ends. */
   readonly signal: AbortSignal;
   readonly #session: Session;
 
@@ -218,7 +261,10 @@ export class SessionConclave extends Conclave {
     this.signal = session.signal;
   }
 
-  /** Judged locally, by the clock, on the safe side. */
+  /**
+   * Checks whether the session is still valid. This is a conservative check against the local clock, with no
+   * request to etcd.
+   */
   isValid(): boolean {
     return this.#session.isValid();
   }
@@ -239,10 +285,10 @@ function threadFor(
   return new KeepAliveThread(store, { startThread, maxStallMs, watchHeartbeatMs });
 }
 
-/** A year: what is longer was given in another unit. */
+/** One year. A larger value was probably given in the wrong unit. */
 const maxTtlMs = 31_536_000_000;
 
-/** @throws TypeError unless it is a number, RangeError unless it is whole seconds */
+/** @throws TypeError if the TTL is not a number; RangeError unless it is whole seconds within range */
 export function checkTtl(ttlMs: number, what: string): number {
   checkNumber(ttlMs, what);
   if (!Number.isInteger(ttlMs) || ttlMs % 1_000 !== 0 || ttlMs < 2_000 || ttlMs > maxTtlMs) {
@@ -252,8 +298,8 @@ export function checkTtl(ttlMs: number, what: string): number {
 }
 
 /**
- * How long watches may be quiet: a silent member is given up within a third of the TTL, as long as that is not sooner than a
- * busy one answers.
+ * Returns how long a watch may stay silent before it is checked. An unresponsive member is abandoned within a
+ * third of the TTL, subject to a minimum that gives a busy member time to respond.
  */
 export function heartbeatOf(sessionTtlMs: number): number {
   return Math.min(1_000, Math.max(400, sessionTtlMs / 12));

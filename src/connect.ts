@@ -29,22 +29,32 @@ const knownOptions = [
 ];
 const memoryScheme = 'memory:';
 const defaultDialTimeoutMs = 5_000;
-/** Of the embedded engine, some megabytes. Each use of a lock makes two. */
+/**
+ * How many revisions the embedded engine retains, which takes a few megabytes. Each acquire and release pair
+ * creates two.
+ */
 const keptRevisions = 10_000;
 
 /**
- * Connects, and resolves once the store has answered. With `connectTimeoutMs: Infinity` that may take as long as it likes.
+ * Connects to etcd and resolves once it responds. With `connectTimeoutMs: Infinity`, it waits indefinitely.
  *
- * Targets: `host:port`, `http://host:port[,host:port...]` or `https://...` for etcd, `unix:///path` or `unixs://...` for its socket on
- * this machine; `memory:` for an embedded engine of one's own,
- * `memory:<name>` for one shared by name within this process, from its first to its last open Conclave. Other copies of this
- * package share it, too. Worker threads do not: each has its own, and two of them can hold one lock.
+ * The target can be:
  *
- * @throws TypeError, RangeError for bad options, before any I/O
- * @throws UnavailableError naming the endpoints, if none has answered within `connectTimeoutMs`
- * @throws UnsupportedError if another version of this package in this process shares `memory:<name>` in another way; for
- * `keepAlive: 'thread'` on `memory:`, or where the thread cannot start, as in a bundle
- * @throws AuthError for a wrong password, an untrusted certificate, or a role that does not cover the namespace
+ * - `host:port`, `http://host:port[,host:port...]` or `https://...` for an etcd cluster.
+ * - `unix:///path` or `unixs://...` for a local etcd socket.
+ * - `memory:` for a private embedded engine.
+ * - `memory:<name>` for an embedded engine that is shared by name within this process, including with other
+ *   copies of this package. It exists as long as at least one Conclave is connected to it. Worker threads do
+ *   not share it: each thread gets its own engine, so two threads can hold the same lock.
+ *
+ * @throws TypeError, RangeError for invalid options, before any I/O
+ * @throws UnavailableError if no endpoint responds within `connectTimeoutMs`. The message lists the
+ *   endpoints.
+ * @throws UnsupportedError if an incompatible version of this package in the same process shares
+ *   `memory:<name>`, or if `keepAlive: 'thread'` is used with `memory:` or where the thread cannot start,
+ *   such as in a bundle
+ * @throws AuthError for a wrong password, an untrusted certificate, or a role that does not cover the
+ *   namespace
  */
 export function connect(target: string | ConnectOptions): Promise<Conclave>;
 export async function connect(target: string | ConnectOptions, ...ignored: unknown[]): Promise<Conclave> {
@@ -76,7 +86,10 @@ export async function connect(target: string | ConnectOptions, ...ignored: unkno
   return connectEtcd(runtime, options);
 }
 
-/** Neither refused nor honoured: a program that runs so would stop, or move to other keys than its older replicas. */
+/**
+ * Warns about options passed as a second argument. Rejecting them would break an application that runs this
+ * way, and honoring them would move it to different keys than its older replicas use.
+ */
 function warnOfIgnored(second: unknown): void {
   const names = typeof second === 'object' && second !== null ? Object.keys(second).join(', ') : '';
   if (names === '') return;
@@ -126,7 +139,7 @@ async function opened(
   }
 }
 
-/** Closes the transport if the options are bad. */
+/** Creates the Conclave, and closes the transport if the options are invalid. */
 async function over(transport: Transport, options: FoundationOptions): Promise<Conclave> {
   try {
     return Conclave.over(transport, options);
@@ -146,7 +159,8 @@ async function connectMemory(target: string, runtime: Runtime, options: ConnectO
     engines.delete(name);
     shared.engine.close();
   };
-  // Counted only once nothing can fail any more but the opening, which then closes the transport.
+  // Count the user only here. The one step that can still fail is opening, which closes the transport on
+  // failure.
   shared.users++;
   engines.set(name, shared);
   const { dialTimeoutMs = defaultDialTimeoutMs, connectTimeoutMs = defaultDialTimeoutMs } = options;
@@ -154,7 +168,10 @@ async function connectMemory(target: string, runtime: Runtime, options: ConnectO
   return opened(embedded(transport, runtime, endEngine), settled);
 }
 
-/** The transport to an engine in this process, which lets the event loop turn. `onClosed` is called once. */
+/**
+ * Wraps the transport of an embedded engine so that it does not starve the event loop. `onClosed` is called
+ * once.
+ */
 function embedded(transport: Transport, runtime: Runtime, onClosed: () => void): Transport {
   let isClosed = false;
   return {

@@ -3,7 +3,7 @@ import type { BarrierRound } from './barrier/cyclic-barrier.js';
 import type { MemberList } from './membership/member-list.js';
 import type { JobEvent, QueueChange } from './queue/job-events.js';
 
-/** Former names, kept for programs that use them. */
+/** Deprecated aliases, kept for backward compatibility. */
 
 /** @deprecated Use `MemberList`. */
 export type Roll<Value = string> = MemberList<Value>;

@@ -5,16 +5,23 @@ import { checkTimeout } from './base/wait.js';
 import type { Conclave } from './conclave.js';
 import { TransportError } from './store/transport.js';
 
-/** What `connect` does while no member of the store answers. */
+/** Options that control how `connect` waits for the first response from etcd. */
 export interface FirstAnswerOptions {
   /**
-   * How long `connect` goes on trying, milliseconds. `Infinity` waits until the store answers: for a process that may start before
-   * its etcd. Wrong passwords and certificates are refused at once all the same. @default `dialTimeoutMs`
+   * How long `connect` keeps retrying, in milliseconds. Use `Infinity` if the process may start before etcd
+   * does. A wrong password or certificate still fails immediately.
+   *
+   * @default `dialTimeoutMs`
    */
   readonly connectTimeoutMs?: number;
-  /** Ends a `connect` that still waits: it rejects with the signal's reason, and leaves nothing open. Means nothing after that. */
+  /**
+   * Aborts a pending `connect`, which then closes everything and rejects with the signal's reason. Has no
+   * effect once `connect` has resolved.
+   */
   readonly signal?: AbortSignal | undefined;
-  /** Called each time another `dialTimeoutMs` has passed without an answer, with what is wrong: for a log. */
+  /**
+   * Called with the current error each time `dialTimeoutMs` elapses without a response. Intended for logging.
+   */
   readonly onUnavailable?: ((error: UnavailableError) => void) | undefined;
 }
 
@@ -24,7 +31,7 @@ export const firstAnswerOptions: readonly (keyof FirstAnswerOptions)[] = [
   'onUnavailable',
 ];
 
-/** With a `dialTimeoutMs` of next to nothing there would be no pause between two reports. */
+/** Prevents a tiny `dialTimeoutMs` from calling `onUnavailable` in a tight loop. */
 const shortestAttemptMs = 1_000;
 
 /** @throws TypeError, RangeError */
@@ -42,9 +49,10 @@ export function checkFirstAnswerOptions(options: FirstAnswerOptions): void {
 }
 
 /**
- * Resolves once the store has answered, and let us into the namespace: to one linearizable read of a key that never exists.
+ * Resolves once etcd responds and grants access to the namespace. The check is a linearizable read of a key
+ * that never exists.
  *
- * @throws UnavailableError naming the endpoints, AuthError, the signal's reason
+ * @throws UnavailableError that lists the endpoints; AuthError; the signal's reason
  */
 export async function firstAnswer(
   { store, namespace }: Conclave,
@@ -77,7 +85,7 @@ function explained(error: unknown, where: string): unknown {
   return new UnavailableError(text, { cause: error });
 }
 
-/** What is heard if one side speaks TLS and the other does not. */
+/** Returns a hint for errors that suggest a wrong address, such as when only one side uses TLS. */
 function schemeAdvice(why: string): string {
   if (why.includes('before secure TLS connection was established') || why.includes('wrong version number'))
     return ' Perhaps it speaks no TLS: then the address begins with http://.';

@@ -1,17 +1,18 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
- * {@link connect} resolves to a {@link Conclave}, whose methods give the rest:
+ * Call {@link connect} to get a {@link Conclave}, whose methods create all primitives:
  *
- * - locks: {@link Mutex}, {@link RwLock}, {@link Semaphore}, {@link MultiLock}, and the {@link Hold} on each
- * - leader election: {@link Election}, {@link Leadership}
- * - waiting for each other: {@link DoubleBarrier}, {@link CyclicBarrier}, {@link CountDownLatch}, {@link Gate}
- * - job queues: {@link Queue}, {@link Delivery}
- * - who is there, and who does what: {@link Group}, {@link Membership}, {@link Shards}
- * - configuration: {@link LiveValue}, {@link LiveSettings}
- * - numbers: {@link Counter}, {@link Ids}
- * - etcd itself: {@link Store}, {@link atomically}
+ * - Locks: {@link Mutex}, {@link RwLock}, {@link Semaphore} and {@link MultiLock}, each of which grants a
+ *   {@link Hold}
+ * - Leader election: {@link Election}, {@link Leadership}
+ * - Barriers: {@link DoubleBarrier}, {@link CyclicBarrier}, {@link CountDownLatch}, {@link Gate}
+ * - Job queues: {@link Queue}, {@link Delivery}
+ * - Group membership and sharding: {@link Group}, {@link Membership}, {@link Shards}
+ * - Configuration: {@link LiveValue}, {@link LiveSettings}
+ * - Counters and unique IDs: {@link Counter}, {@link Ids}
+ * - Direct access to etcd: {@link Store}, {@link atomically}
  *
- * All errors are a {@link ConclaveError}.
+ * Operational errors extend {@link ConclaveError}. Invalid arguments throw `TypeError` or `RangeError`.
  *
  * @module conclave
  */

@@ -31,12 +31,15 @@ import type { AtomicOptions } from './store/atomically/atomically.js';
 import type { Transaction } from './store/atomically/staged.js';
 import type { Connection } from './hold/client-context.js';
 
-/** A method for each primitive. They only make objects: I/O is done by the objects' methods. */
+/**
+ * The factory methods for all primitives. They only construct objects; I/O starts when you call a method on
+ * the result.
+ */
 export abstract class Primitives {
   /** @internal */
   protected readonly connection: Connection;
 
-  /** @internal For primitives that have an entry of their own in the package. */
+  /** @internal For primitives that have their own package entry point. */
   static connectionOf(primitives: Primitives): Connection {
     return primitives.connection;
   }
@@ -45,52 +48,94 @@ export abstract class Primitives {
     this.connection = connection;
   }
 
-  /** A fair mutual-exclusion lock. No I/O. @throws TypeError, RangeError for a bad name or option */
+  /**
+   * Creates a fair distributed mutex. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or option
+   */
   mutex(place: Place, options: LockOptions = {}): Mutex {
     return new Mutex(this.connection, place, options);
   }
 
-  /** A fair read/write lock: readers share, a writer is alone. No I/O. @throws TypeError, RangeError for a bad name or option */
+  /**
+   * Creates a fair read/write lock, which admits either many readers or one writer. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or option
+   */
   rwLock(place: Place, options: ReentrantOptions = {}): RwLock {
     return new RwLock(this.connection, place, options);
   }
 
-  /** A fair, weighted semaphore. No I/O. @throws TypeError, RangeError for a bad name or limit */
+  /**
+   * Creates a fair, weighted semaphore. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or limit
+   */
   semaphore(place: Place, options: SemaphoreOptions = {}): Semaphore {
     return new Semaphore(this.connection, place, options);
   }
 
-  /** Several mutexes at once, all or nothing; up to 60. No I/O. @throws TypeError, RangeError for bad names or options */
+  /**
+   * Creates a lock that acquires up to 60 mutexes atomically. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for invalid names or options
+   */
   multiLock(places: readonly Place[], options: LockOptions = {}): MultiLock {
     return new MultiLock(this.connection, places, options);
   }
 
-  /** An election: one of many candidates leads. No I/O. @throws TypeError, RangeError for a bad name */
+  /**
+   * Creates a leader election. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name
+   */
   election(place: Place): Election {
     return new Election(this.connection, place);
   }
 
-  /** A gate, at which all wait while it is closed. With `{ path }` the path is the key, as for etcd's Barrier. No I/O. @throws TypeError, RangeError for a bad name */
+  /**
+   * Creates a gate, which blocks all waiters while it is closed. With `{ path }`, the path is used as the
+   * key, as in etcd's Barrier recipe. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name
+   */
   gate(place: Place): Gate {
     return new Gate(this.connection, place);
   }
 
-  /** A barrier whose parties enter and leave together. No I/O. @throws TypeError, RangeError for a bad name or number of parties */
+  /**
+   * Creates a barrier that all parties enter together and leave together. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or number of parties
+   */
   doubleBarrier(place: Place, options: BarrierOptions): DoubleBarrier {
     return new DoubleBarrier(this.connection, place, options);
   }
 
-  /** A barrier whose parties wait for each other, round after round. No I/O. @throws TypeError, RangeError for a bad name or number of parties */
+  /**
+   * Creates a reusable barrier at which the parties wait for each other in every round. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or number of parties
+   */
   cyclicBarrier(place: Place, options: BarrierOptions): CyclicBarrier {
     return new CyclicBarrier(this.connection, place, options);
   }
 
-  /** A latch: it opens once `count` have arrived, and stays open. No I/O. @throws TypeError, RangeError for a bad name or count */
+  /**
+   * Creates a countdown latch, which opens after `count` arrivals and stays open. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or count
+   */
   latch(place: Place, options: LatchOptions): CountDownLatch {
     return new CountDownLatch(this.connection, place, options);
   }
 
-  /** A group of members, whose values a schema checks; without one they are text. No I/O. @throws TypeError, RangeError for a bad name */
+  /**
+   * Creates a membership group. Member values are validated by the schema, or are strings if there is no
+   * schema. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name
+   */
   group<Schema extends StandardSchema = StandardSchema<string>>(
     name: string,
     options: GroupOptions<Schema> = {},
@@ -98,14 +143,22 @@ export abstract class Primitives {
     return new Group(this.connection, name, options);
   }
 
-  /** A value of configuration, kept up to date; a path is the key itself. No I/O. @throws TypeError, RangeError, InvalidValueError for a bad place or option */
+  /**
+   * Creates a live configuration value that is validated by a schema. With `{ path }`, the path is used as
+   * the key. Performs no I/O.
+   *
+   * @throws TypeError, RangeError, InvalidValueError for an invalid name, path or option
+   */
   config<Schema extends StandardSchema>(
     place: Place,
     options: ConfigOptions<Schema, InferInput<Schema>> & { readonly schema: Schema },
   ): LiveValue<InferOutput<Schema>, InferInput<Schema>>;
-  /** The same; `Value` is what its programs have agreed on, nothing checks it. */
+  /** Creates a live configuration value without a schema. The `Value` type is not checked at runtime. */
   config<Value extends Json<Value>>(place: Place, options?: { readonly fallback?: Value }): LiveValue<Value>;
-  /** @deprecated JSON changes such a value: a Date arrives as a text, a Map as `{}`, an object without its methods. */
+  /**
+   * @deprecated This type does not survive JSON serialization: a `Date` becomes a string, a `Map` becomes
+   *   `{}`, and an object loses its methods.
+   */
   config<Value extends NotJson<Value>>(
     place: Place,
     options?: { readonly fallback?: Value },
@@ -114,57 +167,90 @@ export abstract class Primitives {
     return new LiveValue(this.connection, place, options);
   }
 
-  /** A tree of settings, a key for each. No I/O. @throws TypeError, RangeError for a bad place or option */
+  /**
+   * Creates a live tree of settings, with one key per setting, validated by a schema. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name, path or option
+   */
   settings<Schema extends StandardSchema>(
     place: Place,
     options: SettingsOptions<Schema> & { readonly schema: Schema },
   ): LiveSettings<InferOutput<Schema>, InferInput<Schema>>;
-  /** The same; nothing checks them. */
+  /** Creates a live tree of settings without a schema. The `Value` type is not checked at runtime. */
   settings<Value extends Json<Value>>(place: Place): LiveSettings<Value>;
-  /** @deprecated JSON changes such a value: a Date arrives as a text, a Map as `{}`, an object without its methods. */
+  /**
+   * @deprecated This type does not survive JSON serialization: a `Date` becomes a string, a `Map` becomes
+   *   `{}`, and an object loses its methods.
+   */
   settings<Value extends NotJson<Value>>(place: Place): LiveSettings<Value>;
   settings(place: Place, options: SettingsOptions = {}): LiveSettings<unknown> {
     return new LiveSettings(this.connection, place, options);
   }
 
-  /** A counter that all programs add to. No I/O. @throws TypeError, RangeError for a bad name */
+  /**
+   * Creates a distributed counter. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name
+   */
   counter(name: string): Counter {
     return new Counter(this.connection, name);
   }
 
-  /** A limit on how often something is done, for all processes together. No I/O. @throws TypeError, RangeError for a bad name or rate */
+  /**
+   * Creates a rate limiter whose limit applies across all processes. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or rate
+   */
   rateLimiter(name: string, rate: Rate): RateLimiter {
     return new RateLimiter(this.connection, name, rate);
   }
 
-  /** Unique ids: no number is given out twice. No I/O. @throws TypeError, RangeError for a bad name or option */
+  /**
+   * Creates a generator of unique integer IDs. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or option
+   */
   ids(name: string, options: IdsOptions = {}): Ids {
     return new Ids(this.connection, name, options);
   }
 
-  /** A queue of jobs whose values a schema checks. No I/O. @throws TypeError, RangeError for a bad name or option */
+  /**
+   * Creates a job queue whose values are validated by a schema. Performs no I/O.
+   *
+   * @throws TypeError, RangeError for an invalid name or option
+   */
   queue<Schema extends StandardSchema>(
     name: string,
     options: QueueOptions<Schema> & { readonly schema: Schema },
   ): Queue<Schema>;
-  /** A queue of jobs whose type is known from elsewhere: `const mails: Queue<Mail> = conclave.queue('mails')`. */
+  /**
+   * Creates a job queue whose type is inferred from context, as in
+   * `const mails: Queue<Mail> = conclave.queue('mails')`.
+   */
   queue<T, Schema extends StandardSchema>(
     name: string,
     options?: Omit<QueueOptions<Schema>, 'schema'>,
   ): Queue<T>;
-  /** A queue of jobs; `Value` is what its programs have agreed on, nothing checks it. */
+  /** Creates a job queue without a schema. The `Value` type is not checked at runtime. */
   queue<Value extends Json<Value>>(
     name: string,
     options?: Omit<QueueOptions, 'schema'>,
   ): Queue<StandardSchema<Value>>;
-  /** @deprecated JSON changes such a value: a Date arrives as a text, a Map as `{}`, an object without its methods. */
+  /**
+   * @deprecated This type does not survive JSON serialization: a `Date` becomes a string, a `Map` becomes
+   *   `{}`, and an object loses its methods.
+   */
   queue<Value extends NotJson<Value>>(
     name: string,
     options?: Omit<QueueOptions, 'schema'>,
   ): Queue<StandardSchema<Value>>;
-  /** A queue shared with programs in Go (`recipes.Queue`), at most once. No I/O. @throws TypeError for a bad path */
+  /**
+   * Creates an at-most-once queue that is compatible with Go's `recipes.Queue`. Performs no I/O.
+   *
+   * @throws TypeError for an invalid path
+   */
   queue(place: { readonly path: string }, options?: { readonly prioritized?: false }): RecipeQueue;
-  /** The same with priorities (`recipes.PriorityQueue`). */
+  /** Creates an at-most-once priority queue that is compatible with Go's `recipes.PriorityQueue`. */
   queue(place: { readonly path: string }, options: { readonly prioritized: true }): RecipePriorityQueue;
   queue(
     place: Place,
@@ -178,16 +264,22 @@ export abstract class Primitives {
       : new RecipeQueue(connection, place.path);
   }
 
-  /** The names of all queues that have something in etcd. Reads one key for each. @throws UnavailableError, ClosedError, AuthError */
+  /**
+   * Lists the names of all job queues that have data in etcd. Reads one key per queue.
+   *
+   * @throws UnavailableError, ClosedError, AuthError
+   */
   queues(): AsyncGenerator<string, void, undefined> {
     return listQueues(this.connection);
   }
 
   /**
-   * As `atomically(conclave.store, body)`, but done exactly once also if an answer is lost: with a receipt, under the session.
+   * Runs a transaction like `atomically(conclave.store, body)`, but commits it exactly once even if a
+   * response is lost. To detect the outcome, it writes a receipt under the session.
    *
-   * @throws as that; OutcomeUnknownError only if it could not be found out in time whether it was done, or if the store is
-   * over its quota; SessionLostError in `withSession`
+   * @throws OutcomeUnknownError only if the outcome could not be determined in time, or if etcd is over quota
+   * @throws SessionLostError on a Conclave created by `withSession`
+   * @throws any other error that the `atomically` function throws
    */
   atomically<T>(body: (txn: Transaction) => T | Promise<T>, options: AtomicOptions = {}): Promise<T> {
     return atomicallyExactlyOnce(this.connection, body, options);
