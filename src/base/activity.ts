@@ -2,11 +2,11 @@ import { type Channel, channel } from 'node:diagnostics_channel';
 import { outsideCallbacks } from './outside-callbacks.js';
 import type { Runtime } from './runtime.js';
 
-/** A lock or an election, as the program has named it. */
+/** Identifies a lock or an election by the name that the application gave it. */
 export interface LockFacts {
   readonly kind: 'mutex' | 'rwLock' | 'semaphore' | 'multiLock' | 'election' | 'shard';
   readonly namespace: string;
-  /** Or its path. Of a multi-lock all of them, with commas. */
+  /** The name or path. For a multi-lock, all names separated by commas. */
   readonly name: string;
 }
 
@@ -15,32 +15,38 @@ export interface QueueFacts {
   readonly queue: string;
 }
 
-/** Of an activity within which a callback of the program may run. */
+/** The part of an activity that lets an application callback run inside it. */
 export interface Scope {
-  /** What the program has got for it; undefined for a job that the schema has refused. */
+  /** The handle that the application received. Undefined for a job that failed schema validation. */
   readonly hold: object | undefined;
-  /** Set by a subscriber, to run the callback in a context of its own. */
+  /** Set by a subscriber to run the callback in the subscriber's own context. */
   around?: <T>(callback: () => T) => T;
 }
 
-/** What takes time, and what is known of it. Between the library and `conclave/otel`: not public. */
+/**
+ * Timed operations and their attributes. This is an internal contract between the library and
+ * `conclave/otel`.
+ */
 export interface Activities {
-  /** From the call to the hold. `isGranted` is set at the end. */
+  /** Spans from the call until the hold is granted. `isGranted` is set at the end. */
   wait: LockFacts & { isGranted: boolean };
-  /** From the grant until it is released or lost. */
+  /** Spans from the grant until the hold is released or lost. */
   hold: LockFacts & Scope & { readonly key: string; readonly fencingToken: bigint };
-  /** Jobs that are put together. What a subscriber writes into `trace` at the start is stored with each. */
+  /**
+   * A batch of jobs being enqueued. Whatever a subscriber writes to `trace` at the start is stored with each
+   * job.
+   */
   enqueue: QueueFacts & { readonly ids: readonly string[]; readonly trace: Record<string, string> };
-  /** From when the program gets a job until it is settled or lost. */
+  /** Spans from when the application receives a job until the job is settled or lost. */
   delivery: QueueFacts &
     Scope & {
       readonly id: string;
       readonly attempt: number;
-      /** A worker has had the job before, whether that counted as an attempt or not. */
+      /** True if the job was delivered before, whether or not that counted as an attempt. */
       readonly isRepeated: boolean;
       readonly trace: Readonly<Record<string, string>>;
     };
-  /** Begins in the scope of its `delivery`. */
+  /** Starts in the scope of its `delivery`. */
   settle: QueueFacts & {
     readonly id: string;
     readonly how: 'ack' | 'retry' | 'fail' | 'postpone' | 'release' | 'cancel';
@@ -48,18 +54,18 @@ export interface Activities {
 }
 
 export interface ActivityEnd {
-  /** The very object that was published at the start. */
+  /** The same object that was published at the start. */
   readonly facts: object;
   readonly durationMs: number;
-  /** In an object, since anything can be thrown, undefined too. */
+  /** Wraps the error, because any value can be thrown, including undefined. */
   readonly failure: { readonly error: unknown } | undefined;
 }
 
 /**
- * Each gets the facts of an activity that begins.
+ * Channels that receive the facts of each activity when it starts.
  *
- * Not Node's `tracingChannel`: it gives a callback a context only by an `AsyncLocalStorage`, and OpenTelemetry keeps its own to
- * itself. Think again if its API hands that out.
+ * Node's `tracingChannel` does not fit: it can only propagate context through an `AsyncLocalStorage`, and
+ * OpenTelemetry does not expose its instance. Reconsider this if the OpenTelemetry API ever does.
  */
 const starts: Readonly<Record<keyof Activities, Channel>> = {
   wait: channel('conclave:activity:wait'),
@@ -69,10 +75,10 @@ const starts: Readonly<Record<keyof Activities, Channel>> = {
   settle: channel('conclave:activity:settle'),
 };
 
-/** Gets one `ActivityEnd` for each start. */
+/** Receives one `ActivityEnd` for each started activity. */
 const ends = channel('conclave:activity:end');
 
-/** Something that has begun, and whose end somebody wants to hear of. */
+/** An operation in progress whose end is reported to subscribers. */
 export class Activity<Facts extends object> {
   readonly facts: Facts;
   readonly #runtime: Runtime;
@@ -80,7 +86,11 @@ export class Activity<Facts extends object> {
   #failure: ActivityEnd['failure'];
   #isOver = false;
 
-  /** @returns undefined without subscribers: `facts` is not even called */
+  /**
+   * Starts an activity.
+   *
+   * @returns undefined, without calling `facts`, if there are no subscribers
+   */
   static begin<Name extends keyof Activities>(
     name: Name,
     runtime: Runtime,
@@ -102,13 +112,13 @@ export class Activity<Facts extends object> {
     return this.#isOver;
   }
 
-  /** It will end as failed. The first error counts. */
+  /** Marks the activity as failed. Only the first error is kept. */
   fail(error: unknown): this {
     this.#failure ??= { error };
     return this;
   }
 
-  /** Idempotent. */
+  /** Publishes the end of the activity. Idempotent. */
   end(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -118,9 +128,10 @@ export class Activity<Facts extends object> {
   }
 
   /**
-   * Ends when `work` does. It listens beside the caller, not before it, so all runs in the order in which it would unobserved.
+   * Ends the activity when `work` settles. It observes the promise without chaining onto the caller's path,
+   * so instrumentation does not change the order of execution.
    *
-   * @param work must be awaited by the caller: its rejection counts as handled
+   * @param work must be awaited by the caller, because this method marks its rejection as handled
    */
   endWith<T>(work: Promise<T>, onResult?: (result: T) => void): void {
     void work.then(
@@ -133,7 +144,7 @@ export class Activity<Facts extends object> {
   }
 }
 
-/** Runs the callback in the context that a subscriber has given to the activity, if any. */
+/** Runs the callback in the context that a subscriber attached to the activity, if any. */
 export function within<T>(activity: Activity<Scope> | undefined, callback: () => T): T {
   const around = activity?.facts.around;
   return around ? around(callback) : callback();

@@ -2,12 +2,13 @@ const aroundIt = /^[\s"']+|[\s"']+$/g;
 const schemes = /^(https?:\/\/|unixs?:)/i;
 
 /**
- * Addresses as people type them and as env files keep them: a list with commas or spaces, in quotes, with a final `/`, with a
- * scheme in capitals or with none. One without a scheme has that of the first, or else the one for `hasTls`.
+ * Normalizes addresses as they appear on command lines and in env files. Accepts lists separated by commas or
+ * spaces, surrounding quotes, a trailing `/`, and an uppercase or missing scheme. An address without a scheme
+ * inherits the scheme of the first address, or else the scheme implied by `hasTls`.
  *
- * The name of an embedded engine, `memory:NAME`, may have commas.
+ * The name of an embedded engine (`memory:NAME`) may contain commas.
  *
- * @returns each as `scheme://host:port`, as far as it is an address at all
+ * @returns each address as `scheme://host:port`, if it is well formed
  */
 export function readAddresses(given: string | readonly string[], hasTls = false): readonly string[] {
   const parts = [given].flat().flatMap(partsOf);
@@ -25,6 +26,6 @@ function partsOf(text: string): readonly string[] {
   return whole
     .split(',')
     .map((part) => part.replace(aroundIt, ''))
-    .flatMap((part) => (/^unixs?:/i.test(part) ? part : part.split(/\s+/))) // the path of a socket may have spaces
+    .flatMap((part) => (/^unixs?:/i.test(part) ? part : part.split(/\s+/))) // a socket path may contain spaces
     .filter((part) => part !== '');
 }

@@ -1,36 +1,41 @@
-/** Keys and values are byte strings, as in etcd. Text is taken as UTF-8. */
+/** A key or value. As in etcd, both are byte strings. Strings are encoded as UTF-8. */
 export type Bytes = string | Uint8Array;
 
 const encoder = new TextEncoder();
-/** For the bytes of a short text, while they are copied. */
+/** A reusable buffer for encoding short strings. */
 const scratch = new Uint8Array(256);
-// Otherwise a leading U+FEFF would be dropped, and two different keys read as one.
+// Without `ignoreBOM`, a leading U+FEFF is dropped, and two different keys decode to the same string.
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
- * A copy: the caller may use its buffer again while a repeated request or a resumed watch still needs the bytes.
+ * Converts a key or value to bytes. Always returns a copy, because the caller may reuse its buffer while a
+ * retried request or a resumed watch still needs the bytes.
  *
- * @param minLength of a key 1
- * @throws TypeError for anything but a string without lone surrogates, or a `Uint8Array`.
+ * @param minLength 1 for keys
+ * @throws TypeError unless the value is a `Uint8Array` or a string without lone surrogates
  */
 export function toBytes(value: Bytes, what = 'value', minLength = 0): Uint8Array {
   if (typeof value !== 'string' && !(value instanceof Uint8Array))
     throw new TypeError(`${what} must be a string or Uint8Array`);
   if (value.length < minLength) throw new TypeError(`${what} must not be empty`);
   if (typeof value !== 'string') return new Uint8Array(value);
-  // A lone surrogate would silently become U+FFFD, and two different keys would be one.
+  // A lone surrogate would silently become U+FFFD, so two different keys could collide.
   if (!value.isWellFormed()) throw new TypeError(`${what} contains a lone surrogate`);
-  // Short ones by way of `scratch`: `encode` takes memory outside the heap each time, which costs four times as much.
+  // Short strings go through `scratch`. `encode` allocates off-heap memory on every call, which is four times
+  // slower.
   const { read, written } = encoder.encodeInto(value, scratch);
   return read === value.length ? scratch.slice(0, written) : encoder.encode(value);
 }
 
-/** The bytes as UTF-8 text; malformed sequences become U+FFFD. */
+/** Decodes bytes as UTF-8. Malformed sequences become U+FFFD. */
 export function toText(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
 
-/** Negative, zero or positive, in etcd's key order (unsigned bytes, shorter first). */
+/**
+ * Compares two keys in etcd's order (unsigned bytes, shorter first). Returns a negative number, zero or a
+ * positive number.
+ */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);
   for (let i = 0; i < length; i++) {

@@ -1,26 +1,26 @@
 import { setMaxListeners } from 'node:events';
 import { PublicAbortController } from './outside-callbacks.js';
 
-/** Whether something is over, and why. */
+/** Reports whether an operation was aborted, and why. */
 export type Signal = AbortSignal | Cancellation;
 
 /**
- * An `AbortController` for the library itself, which ends thousands of calls a second and rarely aborts one: a real one costs
- * more than a request. Listen with `whenAborted`.
+ * A lightweight `AbortController` for internal use. The library completes thousands of calls per second and
+ * rarely aborts one, and a real controller costs more than a request. Subscribe with `whenAborted`.
  */
 export class Cancellation {
-  // Fields, not accessors: each step of each call asks for them.
+  // These are fields instead of accessors, because every step of every call reads them.
   aborted = false;
   reason: unknown;
-  /** Rarely more than one or two. */
+  /** Rarely holds more than one or two listeners. */
   #reactions: (() => void)[] | undefined;
   #controller: PublicAbortController | undefined;
 
-  /** For users, and for Node: made when one of them looks. */
+  /** A real `AbortSignal` for users and Node APIs, created on first access. */
   get signal(): AbortSignal {
     if (!this.#controller) {
       this.#controller = new PublicAbortController();
-      setMaxListeners(0, this.#controller.signal); // many may listen: that is no leak
+      setMaxListeners(0, this.#controller.signal); // many listeners are expected and do not indicate a leak
       if (this.aborted) this.#controller.abort(this.reason);
     }
     return this.#controller.signal;
@@ -30,17 +30,22 @@ export class Cancellation {
     if (this.aborted) throw this.reason;
   }
 
-  /** The first reason counts. */
+  /** Aborts with `reason`. Later calls have no effect. */
   abort(reason: unknown): void {
     if (this.aborted) return;
     this.aborted = true;
     this.reason = reason;
-    // One by one: a reaction may have another one forgotten.
+    // Dequeue one listener at a time, because a listener may unsubscribe another.
     for (let react = this.#reactions?.shift(); react; react = this.#reactions?.shift()) react();
     this.#controller?.abort(reason);
   }
 
-  /** For `whenAborted`. @param react not called if it has aborted @returns forgets it */
+  /**
+   * Adds a listener. Used by the `whenAborted` function.
+   *
+   * @param react never called if this is already aborted
+   * @returns a function that removes the listener
+   */
   whenAborted(react: () => void): () => void {
     if (this.#reactions) this.#reactions.push(react);
     else this.#reactions = [react];

@@ -2,43 +2,51 @@ import { type Channel, channel } from 'node:diagnostics_channel';
 import { outsideCallbacks } from './outside-callbacks.js';
 
 /**
- * What the library reports through `node:diagnostics_channel`. Nothing is computed for a channel without subscribers. Names and
- * payloads are public and kept stable; times are milliseconds.
+ * The events that Conclave publishes through `node:diagnostics_channel`, by channel name. A channel without
+ * subscribers computes no payload. Channel names and payloads are public and stable. Times are in
+ * milliseconds.
  */
 export interface DiagnosticEvents {
-  /** A hold was granted. `waitedMs` counts from the call, local queue and session opening included. */
+  /**
+   * A hold was granted. `waitedMs` is measured from the call and includes local queuing and opening the
+   * session.
+   */
   'conclave:acquired': { key: string; fencingToken: bigint; waitedMs: number };
-  /** A hold was given back by the program. */
+  /** The application released a hold. */
   'conclave:released': { key: string; fencingToken: bigint; heldMs: number };
-  /** A hold was lost, or had to be taken as lost. */
+  /** A hold was lost, or must be assumed lost. */
   'conclave:lost': { key: string; fencingToken: bigint; heldMs: number; error: Error };
   /**
-   * A handler of `queue.work` has thrown or taken too long, or the schema has refused a value: the job is tried again, or is a
-   * dead letter.
+   * A `queue.work` handler threw or timed out, or a job failed schema validation. The job is retried or
+   * dead-lettered.
    */
   'conclave:job-failed': { queue: string; id: string; attempt: number; error: unknown };
-  /** A value of configuration, or a setting, has changed. `revision` is 0n if the fallback counts now. */
+  /** A configuration value or setting changed. `revision` is 0n if the fallback is in effect. */
   'conclave:config-changed': { key: string; revision: bigint };
-  /** What is stored cannot be used, and the last good value stays; or it cannot be watched, and that is tried again. */
+  /**
+   * Either the stored value is unusable and the last good value stays in effect, or the watch failed and will
+   * be retried.
+   */
   'conclave:config-failed': { key: string; error: unknown };
   'conclave:session-opened': { leaseId: bigint; ttlMs: number };
   'conclave:session-lost': { leaseId: bigint; reason: string };
-  /** A lease renewal was answered. */
+  /** etcd responded to a lease renewal. */
   'conclave:keep-alive': { leaseId: bigint; endpoint: string; latencyMs: number };
-  /** A request, a stream or a whole step is tried again. */
+  /** A request, a stream or a whole protocol step is being retried. */
   'conclave:retry': { what: string; attempt: number; error: unknown };
   /**
-   * The store is another one than before: etcd was made anew, or restored from a snapshot. All that was held is lost or looked
-   * after anew, and watches begin again. `known` is the revision at which it was before.
+   * The etcd cluster was re-created or restored from a snapshot. Every hold is lost or re-established, and
+   * watches restart. `known` is the last revision seen before the change.
    */
   'conclave:other-store': { revision: bigint; known: bigint };
-  /** A timer ran late: the event loop was blocked or the process stopped. */
+  /** A timer fired late because the event loop was blocked or the process was paused. */
   'conclave:event-loop-lag': { lagMs: number };
 }
 
 /**
- * Held for as long as the program runs. Node lets go of a channel without subscribers, and when the garbage collector comes at a wrong
- * moment it forgets those who subscribe next.
+ * Keeps strong references to the channels for the life of the process. Node holds a channel without
+ * subscribers weakly, and a badly timed garbage collection makes it drop subscribers that are added
+ * afterward.
  */
 const channels: Readonly<Record<keyof DiagnosticEvents, Channel>> = {
   'conclave:acquired': channel('conclave:acquired'),

@@ -1,6 +1,8 @@
 /**
- * One class per different reaction of a caller. `code` is a literal, facts are fields, the original error is `cause`.
- * Bad arguments are `TypeError` or `RangeError`, thrown before any I/O, and are not listed here.
+ * The `code` of a {@link ConclaveError}. There is one error class for each way a caller might react. Details
+ * are available as fields, and the underlying error is the `cause`.
+ *
+ * Invalid arguments have no code. They throw `TypeError` or `RangeError` before any I/O.
  */
 export type ErrorCode =
   | 'WAIT_TIMEOUT'
@@ -35,7 +37,10 @@ export abstract class ConclaveError extends Error {
   }
 }
 
-/** True for errors of this library, also of another copy of it in the same process; with codes, only for these kinds. */
+/**
+ * Checks whether a value is a Conclave error. Unlike `instanceof`, this also recognizes errors from another
+ * copy of the package in the same process. If you pass codes, the error must have one of them.
+ */
 export function isConclaveError<Code extends ErrorCode = ErrorCode>(
   error: unknown,
   ...codes: readonly (Code | undefined)[]
@@ -45,10 +50,13 @@ export function isConclaveError<Code extends ErrorCode = ErrorCode>(
   return codes.every((each) => each === undefined) || codes.some((each) => each === code);
 }
 
-/** The wait ended by its own `timeoutMs`. Nothing is held; a ticket left in the line is removed in the background. */
+/**
+ * A wait exceeded its `timeoutMs`. Nothing is held, and any ticket left in the wait queue is removed in the
+ * background.
+ */
 export class WaitTimeoutError extends ConclaveError {
   readonly code = 'WAIT_TIMEOUT';
-  /** Milliseconds. */
+  /** How long the call waited, in milliseconds. */
   readonly waitedMs: number;
 
   constructor(message: string, waitedMs: number, options?: ErrorOptions) {
@@ -57,13 +65,13 @@ export class WaitTimeoutError extends ConclaveError {
   }
 }
 
-/** Which hold an error is about. */
+/** Identifies the hold that an error refers to. */
 export interface HoldFacts {
   readonly key: string;
   readonly fencingToken: bigint;
 }
 
-/** The hold is lost, or may be: do no more work under it. `cause` says why. */
+/** The hold was lost, or may have been. Stop the work that it protects. `cause` gives the reason. */
 export class HoldLostError extends ConclaveError {
   readonly code = 'HOLD_LOST';
   readonly key: string;
@@ -77,14 +85,17 @@ export class HoldLostError extends ConclaveError {
 }
 
 /**
- * - `expired`: no renewal was answered in time
- * - `revoked`: the store removed the lease (an administrator, or a stalled leader)
- * - `stalled`: this process did not run past its deadline (event loop blocked, process stopped, machine suspended)
- * - `closed`: the program closed it
+ * The reason a session ended:
+ *
+ * - `expired`: no lease renewal was confirmed in time.
+ * - `revoked`: etcd removed the lease (because of an administrator or a stalled etcd leader).
+ * - `stalled`: this process did not run until after its deadline (blocked event loop, paused process or
+ *   suspended machine).
+ * - `closed`: the application closed the session.
  */
 export type SessionLostReason = 'expired' | 'revoked' | 'stalled' | 'closed';
 
-/** The lease behind the call is gone; everything under it is lost. New calls open a new session. */
+/** The session's lease is gone, and everything held under it is lost. New calls open a new session. */
 export class SessionLostError extends ConclaveError {
   readonly code = 'SESSION_LOST';
   readonly reason: SessionLostReason;
@@ -95,23 +106,26 @@ export class SessionLostError extends ConclaveError {
   }
 }
 
-/** The store could not be reached or did not serve the request. Surely not done: safe to try again. */
+/**
+ * etcd was unreachable or did not serve the request. The request was definitely not applied, so it is safe to
+ * retry.
+ */
 export class UnavailableError extends ConclaveError {
   readonly code = 'UNAVAILABLE';
 }
 
 /**
- * The request was sent and no answer came, or an answer that leaves it open. It may have been applied, and it may still
- * be applied at any later time. Re-send only what is a no-op when it runs twice.
+ * The request was sent, but the response was lost or inconclusive. The request may have been applied, and may
+ * still be applied at any later time. Retry only if it is idempotent.
  */
 export class OutcomeUnknownError extends ConclaveError {
   readonly code = 'OUTCOME_UNKNOWN';
 }
 
-/** The revision asked for has been compacted away; read again from the present. */
+/** The requested revision has been compacted. Read again at the current revision. */
 export class CompactedError extends ConclaveError {
   readonly code = 'COMPACTED';
-  /** The oldest revision still there; 0n when the server did not say. */
+  /** The oldest revision that is still available, or 0n if the server did not report it. */
   readonly compactRevision: bigint;
 
   constructor(message: string, compactRevision: bigint, options?: ErrorOptions) {
@@ -120,30 +134,36 @@ export class CompactedError extends ConclaveError {
   }
 }
 
-/** Wrong password, untrusted certificate, or missing permission; the message says which. */
+/**
+ * Authentication or authorization failed because of a wrong password, an untrusted certificate or a missing
+ * permission. The message says which.
+ */
 export class AuthError extends ConclaveError {
   readonly code = 'AUTH';
 }
 
-/** For want of something: the store's space quota, the size of a message. */
+/** A resource limit was exceeded, such as etcd's space quota or the maximum message size. */
 export class ResourceExhaustedError extends ConclaveError {
   readonly code = 'RESOURCE_EXHAUSTED';
 }
 
-/** What is stored contradicts what the caller assumes. */
+/** The data in etcd conflicts with what the caller expects. */
 export class ConflictError extends ConclaveError {
   readonly code = 'CONFLICT';
 }
 
-/** Which party has broken a round, as far as that is known. */
+/** Identifies the party that broke a barrier round, if known. */
 export interface BreakingParty {
-  /** The key of its ticket. */
+  /** The key of the party's ticket. */
   readonly key: string;
-  /** Its holder, as given to `connect`. */
+  /** The party's `holder` name, as passed to `connect`. */
   readonly party: string;
 }
 
-/** A party of the round is gone without having left: it has crashed, was cut off, or has given up. The next round is clean. */
+/**
+ * A party disappeared from a barrier round without leaving it: the party crashed, lost its connection or gave
+ * up. The next round is not affected.
+ */
 export class BrokenBarrierError extends ConclaveError {
   readonly code = 'BROKEN_BARRIER';
   readonly key: string;
@@ -157,8 +177,8 @@ export class BrokenBarrierError extends ConclaveError {
 }
 
 /**
- * The callback that asks holds it already: it would wait for itself. Nothing was sent. Hand the hold on to whoever needs
- * it, or name the lock `reentrant`.
+ * The enclosing callback already holds this lock, so acquiring it again would deadlock. No request was sent.
+ * Pass the existing hold to the code that needs it, or create the lock with `reentrant: true`.
  */
 export class AlreadyHeldError extends ConclaveError {
   readonly code = 'ALREADY_HELD';
@@ -172,7 +192,7 @@ export class AlreadyHeldError extends ConclaveError {
   }
 }
 
-/** A guarded transaction was refused: the hold it was guarded with is gone. Nothing was written. */
+/** etcd rejected a guarded transaction because the hold that guards it is gone. Nothing was written. */
 export class FencedOutError extends ConclaveError {
   readonly code = 'FENCED_OUT';
   readonly key: string;
@@ -185,25 +205,25 @@ export class FencedOutError extends ConclaveError {
   }
 }
 
-/** One thing that is wrong with a value. */
+/** A single validation problem in a value. */
 export interface ValueIssue {
   readonly message: string;
-  /** Where in the value; left out if that is the value itself. */
+  /** The location of the problem within the value. Omitted if the problem concerns the whole value. */
   readonly path?: readonly PropertyKey[];
 }
 
-/** Where a value stands in the store. */
+/** The location of a value in etcd. */
 export interface StoredAt {
   readonly key: string;
-  /** Of its last change. */
+  /** The revision at which the value was last modified. */
   readonly revision: bigint;
 }
 
-/** A value is not what its schema asks for. Of a value to be written: nothing was. */
+/** A value failed schema validation. If the value was being written, nothing was written. */
 export class InvalidValueError extends ConclaveError {
   readonly code = 'INVALID_VALUE';
   readonly issues: readonly ValueIssue[];
-  /** Where it was read; undefined of a value that was to be written. */
+  /** The location that the value was read from. Undefined if the value was being written. */
   readonly storedAt: StoredAt | undefined;
 
   constructor(
@@ -217,37 +237,40 @@ export class InvalidValueError extends ConclaveError {
   }
 }
 
-/** This store cannot do that (for example: cluster administration on the embedded engine). */
+/** The operation is not supported here, for example cluster administration on the embedded engine. */
 export class UnsupportedError extends ConclaveError {
   readonly code = 'UNSUPPORTED';
 }
 
-/** The object was closed by the program. */
+/** The application has closed this object. */
 export class ClosedError extends ConclaveError {
   readonly code = 'CLOSED';
 }
 
-/** The thing named does not exist: usually a lease that has expired or was revoked. Nothing was written. */
+/** The resource does not exist. This is usually a lease that expired or was revoked. Nothing was written. */
 export class NotFoundError extends ConclaveError {
   readonly code = 'NOT_FOUND';
 }
 
-/** The thing to be created exists (for example: a lease id). */
+/** The resource to be created already exists, for example a lease with the same ID. */
 export class AlreadyExistsError extends ConclaveError {
   readonly code = 'ALREADY_EXISTS';
 }
 
-/** The store refuses the request as malformed: too many operations, a key written twice. Surely not done. */
+/**
+ * etcd rejected the request as malformed, for example because it has too many operations or writes a key
+ * twice. The request was definitely not applied.
+ */
 export class InvalidRequestError extends ConclaveError {
   readonly code = 'INVALID_REQUEST';
 }
 
-/** The revision asked for is newer than the member that answered has seen. */
+/** The requested revision is newer than the latest revision of the member that responded. */
 export class FutureRevisionError extends ConclaveError {
   readonly code = 'FUTURE_REVISION';
 }
 
-/** Every error of the library, told apart by `code`. */
+/** The union of all Conclave errors, discriminated by `code`. */
 export type AnyConclaveError =
   | WaitTimeoutError
   | HoldLostError

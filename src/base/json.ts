@@ -2,14 +2,15 @@ import { toText } from './bytes.js';
 import { ConflictError } from './errors.js';
 
 /**
- * What a type extends if its values are the same after a way through JSON: `<Value extends Json<Value>>`. A Date, for example, is
- * a text then. A type that is not known yet, in generic code, extends it.
+ * A constraint for types that survive a JSON round trip unchanged, used as `<Value extends Json<Value>>`.
+ * `Date` does not qualify, for example, because it comes back as a string. An unresolved type parameter in
+ * generic code satisfies the constraint.
  */
 export type Json<T> = ([T] extends [Same<T>] ? { readonly type: unknown } : { readonly type: never })['type'];
-/** What all other types extend. */
+/** A constraint for types that do not survive a JSON round trip. This is the opposite of {@link Json}. */
 export type NotJson<T> = [T] extends [Same<T>] ? never : unknown;
 
-/** `T`, with `never` in place of what JSON changes. */
+/** `T`, with `never` in place of every part that JSON would change. */
 type Same<T> = unknown extends T
   ? T
   : T extends string | number | boolean | null | undefined
@@ -20,13 +21,17 @@ type Same<T> = unknown extends T
         ? { readonly [index: number]: SameItem<Item> }
         : { readonly [Name in keyof T]: Same<T[Name]> };
 
-/** JSON makes null of undefined in an array. */
+/** In an array, JSON turns undefined into null. */
 type SameItem<T> = unknown extends T ? T : [Extract<T, undefined>] extends [never] ? Same<T> : never;
 
-/** The largest value, as JSON: the server refuses requests of more than 1.5 MB. */
+/** The maximum size of a value as JSON. etcd rejects requests larger than 1.5 MB. */
 const maxJsonBytes = 900_000;
 
-/** @returns the value @throws TypeError unless JSON can carry it, RangeError if that is too large */
+/**
+ * Checks that a value can be stored as JSON, and returns it.
+ *
+ * @throws TypeError if it cannot be serialized; RangeError if it is too large
+ */
 export function checkJson(value: unknown): unknown {
   const text = asJson(value);
   if (text === undefined) throw new TypeError(`JSON cannot carry this value: ${typeof value}`);
@@ -46,10 +51,12 @@ function asJson(value: unknown): string | undefined {
 }
 
 /**
- * What is stored names its format, so that programs of different versions can share it.
+ * Checks the format version of stored data. The data records its format so that clients of different versions
+ * can share it.
  *
- * @param format what stands at `key` @param known the newest that this version reads
- * @throws ConflictError if it is newer
+ * @param format the format version stored at `key`
+ * @param known the newest format version that this client can read
+ * @throws ConflictError if the stored format is newer
  */
 export function checkFormat(key: Uint8Array, format: number, known: number): void {
   if (format <= known) return;

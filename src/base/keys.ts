@@ -1,6 +1,8 @@
 /**
- * Where things are stored. `docs/reference/keys.md` describes the layout for administrators and other programs; a golden test
- * keeps it, since clients of different versions share it during a rolling deploy.
+ * The key segment under which each kind of wait queue is stored.
+ *
+ * `docs/reference/keys.md` describes the key layout for operators and other clients. A golden test pins the
+ * layout, because clients of different versions share it during a rolling deploy.
  */
 export type LineFolder =
   | 'lock'
@@ -14,12 +16,17 @@ export type LineFolder =
   | 'group'
   | 'rate';
 
-/** A name within the namespace, or a raw prefix shared with other programs (Go's layout: `<path>/<ticket>`). */
+/**
+ * Identifies a primitive: either a name within the namespace, or a raw key prefix that is shared with other
+ * etcd clients (using the Go client's layout, `<path>/<ticket>`).
+ */
 export type Place = string | { readonly path: string };
 
 const maxNameBytes = 512;
 
-/** @throws TypeError unless it is a non-empty, well-formed string without "/" at either end */
+/**
+ * @throws TypeError unless the namespace is a non-empty, well-formed string without a leading or trailing "/"
+ */
 export function checkNamespace(namespace: string): string {
   if (typeof namespace !== 'string' || namespace === '')
     throw new TypeError('namespace must be a non-empty string');
@@ -30,80 +37,104 @@ export function checkNamespace(namespace: string): string {
   return namespace;
 }
 
-/** The key of a session. Messages to it stand below. */
+/** Returns the key of a session. Messages to the session are stored under this key. */
 export function sessionKey(namespace: string, leaseId: bigint): string {
   return `${namespace}/session/${leaseId.toString(16).padStart(16, '0')}`;
 }
 
-/** Messages to a session about one of its tickets: `ask`, release it; `forced`, it was removed. */
+/**
+ * The kind of message that a session receives about one of its tickets. `ask` requests a release, and
+ * `forced` reports a force-release.
+ */
 export type MessageKind = 'ask' | 'forced';
 
-/** The key of a message about a ticket. @param session the key of the session that has the ticket */
+/**
+ * Returns the key of a message about a ticket.
+ *
+ * @param session the key of the session that owns the ticket
+ */
 export function messageKey(session: string, kind: MessageKind, ticket: string): string {
   return `${session}/${kind}/${ticket}`;
 }
 
-/** What the key of a message says; undefined for any other key. @param session the key of the session it is for */
+/**
+ * Parses a message key. Returns undefined for any other key.
+ *
+ * @param session the key of the receiving session
+ */
 export function messageIn(session: string, key: string): { kind: MessageKind; ticket: string } | undefined {
   if (!key.startsWith(`${session}/`)) return undefined;
   const [, kind, ticket] = /^(ask|forced)\/([^/]+)$/.exec(key.slice(session.length + 1)) ?? [];
   return ticket === undefined ? undefined : { kind: kind as MessageKind, ticket };
 }
 
-/** Where the receipts of a session stand. */
+/** Returns the key prefix of a session's receipts. */
 export function receiptPrefix(namespace: string, leaseId: bigint): string {
   return `${namespace}/did/${leaseId.toString(16).padStart(16, '0')}/`;
 }
 
-/** Prefix of all lines in a folder. */
+/** Returns the key prefix shared by all wait queues of one kind. */
 export function folderPrefix(namespace: string, folder: LineFolder): string {
   return `${namespace}/${folder}/`;
 }
 
 /**
- * The prefix under which the tickets of a line stand, with its final "/".
+ * Returns the key prefix of a wait queue's tickets, including the trailing "/".
  *
- * Names are escaped, so that `a` and `a/b` are different lines and neither contains the other.
+ * Names are escaped, so `a` and `a/b` are separate wait queues and neither contains the other.
  *
- * @throws TypeError for an empty name or path, or one that is no well-formed text; RangeError for one that is too long
+ * @throws TypeError if the name or path is empty or not a well-formed string; RangeError if the name is too
+ *   long
  */
 export function linePrefix(namespace: string, folder: LineFolder, place: Place): string {
   if (typeof place === 'string') return `${folderPrefix(namespace, folder)}${encodeName(place)}/`;
   return `${pathOf(place)}/`;
 }
 
-/** The key of a gate: a path is the key itself, as for Go's `recipes.Barrier`. @throws TypeError, RangeError as `linePrefix` */
+/**
+ * Returns the key of a gate. A path is used as the key itself, as in Go's `recipes.Barrier`.
+ *
+ * @throws TypeError, RangeError in the same cases as `linePrefix`
+ */
 export function gateKey(namespace: string, place: Place): string {
   return typeof place === 'string' ? `${namespace}/gate/${encodeName(place)}` : pathOf(place);
 }
 
-/** The key of a counter. @throws TypeError, RangeError for a bad name */
+/** Returns the key of a counter. @throws TypeError, RangeError for an invalid name */
 export function counterKey(namespace: string, name: string): string {
   return `${namespace}/counter/${encodeName(name)}`;
 }
 
-/** The key of the next free id. @throws TypeError, RangeError for a bad name */
+/** Returns the key that stores the next free ID. @throws TypeError, RangeError for an invalid name */
 export function idsKey(namespace: string, name: string): string {
   return `${namespace}/ids/${encodeName(name)}`;
 }
 
-/** Where the latest runs of a task of node-cron stand. @throws TypeError, RangeError for a bad name */
+/**
+ * Returns the key prefix of a node-cron task's recent runs.
+ *
+ * @throws TypeError, RangeError for an invalid name
+ */
 export function cronPrefix(namespace: string, task: string): string {
   return `${namespace}/cron/${encodeName(task)}/`;
 }
 
-/** The key of the checkpoint of an outbox. @throws TypeError, RangeError for a bad name */
+/** Returns the key of an outbox checkpoint. @throws TypeError, RangeError for an invalid name */
 export function outboxKey(namespace: string, name: string): string {
   return `${namespace}/outbox/${encodeName(name)}`;
 }
 
-/** The key of a value of configuration: a path is the key itself. @throws TypeError, RangeError as `linePrefix` */
+/**
+ * Returns the key of a configuration value. A path is used as the key itself.
+ *
+ * @throws TypeError, RangeError in the same cases as `linePrefix`
+ */
 export function configKey(namespace: string, place: Place): string {
   return typeof place === 'string' ? `${namespace}/config/${encodeName(place)}` : pathOf(place);
 }
 
 function pathOf(place: Place): string {
-  const path: unknown = (place as { readonly path: string } | null | undefined)?.path; // from plain JavaScript
+  const path: unknown = (place as { readonly path: string } | null | undefined)?.path; // JavaScript callers can pass anything
   if (typeof path !== 'string' || path === '') {
     throw new TypeError('expected a name, or { path } with a non-empty path');
   }
@@ -120,7 +151,10 @@ export function encodeName(name: string): string {
   return encoded;
 }
 
-/** Undoes `encodeName`. Any other text, from another program's key under our prefix, stays as it is. */
+/**
+ * Reverses `encodeName`. A string that cannot be decoded, such as another client's key under our prefix, is
+ * returned as is.
+ */
 export function decodeName(encoded: string): string {
   try {
     return decodeURIComponent(encoded);
@@ -129,12 +163,15 @@ export function decodeName(encoded: string): string {
   }
 }
 
-/** Where the lock delay of a line is marked. @param line its prefix */
+/** Returns the key of a wait queue's lock-delay marker. @param line the prefix of the wait queue */
 export function delayKey(namespace: string, line: string): string {
   return `${namespace}/delay/${encodeURIComponent(line)}`;
 }
 
-/** Keys that mean something without any client: without a lease, or with one that lasts on purpose. */
+/**
+ * Keys that remain meaningful when no client is connected. They have no lease, or a lease that deliberately
+ * outlives the client.
+ */
 const settings: readonly RegExp[] = [
   /\/rate\/[^/]+\//,
   /\/semaphore\/[^/]+\/(limit|before)$/,
@@ -143,33 +180,40 @@ const settings: readonly RegExp[] = [
   /\/cron\/[^/]+\/[^/]+Z$/,
   /\/config\/[^/]+(\/|$)/,
   /\/latch\/[^/]+\/(count$|arrived\/)/,
-  // How a round ended, and that a party has left it: after a crash it may stay until the next round.
+  // The outcome of a round and the record that a party left it. After a crash, these may remain until the
+  // next round.
   /\/(cyclic|double)-barrier\/[^/]+\/((leave\/[^/]+\/)?out(\/|$)|left$)/,
   /\/shards\/[^/]+$/,
   /\/queue\/[^/]+\/(?!workers\/t\/|keepers\/|upkeep\/|permits\/t\/|active\/)/,
 ];
 
-/** Whether a key is meant to stay after all clients have gone: a setting, not a place in a line. */
+/**
+ * Checks whether a key is meant to persist after all clients disconnect, as a setting does and a ticket does
+ * not.
+ */
 export function isSetting(key: string): boolean {
   return settings.some((setting) => setting.test(key));
 }
 
-/** Unique for ever: lease ids are never used again, the counter never within a session. */
+/**
+ * Builds a ticket name. Names are globally unique, because lease IDs are never reused and the counter never
+ * repeats within a session.
+ */
 export function ticketName(leaseId: bigint, counter: number): string {
   return `${leaseId.toString(16)}-${counter}`;
 }
 
-/** The last part of a ticket's key. */
+/** Returns the last segment of a ticket's key. */
 export function ticketNameIn(key: string): string {
   return key.slice(key.lastIndexOf('/') + 1);
 }
 
-/** A name, or the path. */
+/** Returns the name or the path. */
 export function placeName(place: Place): string {
   return typeof place === 'string' ? place : place.path;
 }
 
-/** For messages: a name, or the path. */
+/** Returns the name or the path, quoted for use in messages. */
 export function placeText(place: Place): string {
   return JSON.stringify(placeName(place));
 }

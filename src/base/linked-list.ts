@@ -1,4 +1,4 @@
-/** The place of a value in a `LinkedList`, by which it is taken out. */
+/** A node of a `LinkedList`. Pass it to `remove` to remove the value. */
 export interface Link<T> {
   readonly value: T;
   previous: Link<T> | undefined;
@@ -7,15 +7,16 @@ export interface Link<T> {
 }
 
 /**
- * What is there for a moment, first come first, where thousands a second come and go.
+ * A FIFO list for short-lived entries that are added and removed thousands of times per second.
  *
- * A `Set` would do, but for its garbage: whenever V8 makes a new table for it, the old one, with all that was in it, points to the
- * new one. Once one of them has grown old, whatever has ever been in the set stays until the next full garbage collection.
+ * A `Set` would work, but it retains garbage. Whenever V8 reallocates a set's table, the old table keeps its
+ * entries and points to the new table. Once one table has been promoted to the old generation, everything
+ * that was ever in the set stays alive until the next full garbage collection.
  */
 export class LinkedList<T> {
   #first: Link<T> | undefined;
   #last: Link<T> | undefined;
-  /** A field, not an accessor: each step of each call asks for it. */
+  /** A field instead of an accessor, because every step of every call reads it. */
   isEmpty = true;
 
   get first(): T | undefined {
@@ -31,7 +32,7 @@ export class LinkedList<T> {
     return link;
   }
 
-  /** Idempotent. */
+  /** Removes a node. Idempotent. */
   remove(link: Link<T>): void {
     if (!link.isIn) return;
     const { previous, next } = link;
@@ -51,14 +52,14 @@ export class LinkedList<T> {
     return first?.value;
   }
 
-  /** What is there now. */
+  /** Returns a snapshot of the current nodes. */
   links(): readonly Link<T>[] {
     const links: Link<T>[] = [];
     for (let link = this.#first; link; link = link.next) links.push(link);
     return links;
   }
 
-  /** Calls `visit` with what is there now, but not with what is taken out before its turn. */
+  /** Calls `visit` for each current value, skipping values that are removed before they are reached. */
   forEach(visit: (value: T) => void): void {
     for (const link of this.links()) if (link.isIn) visit(link.value);
   }

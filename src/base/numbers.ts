@@ -1,11 +1,15 @@
 export interface Bounds {
   /** @default 1 */
   readonly min?: number;
-  /** @default as large as a number can be and still be exact */
+  /** @default Number.MAX_SAFE_INTEGER */
   readonly max?: number;
 }
 
-/** @returns the number @throws TypeError unless it is one: what comes from the environment is a text */
+/**
+ * Returns the value if it is a number. This catches values from environment variables, which are strings.
+ *
+ * @throws TypeError otherwise
+ */
 export function checkNumber(value: number, what: string): number {
   if (typeof value === 'number') return value;
   const given: unknown = value;
@@ -13,13 +17,22 @@ export function checkNumber(value: number, what: string): number {
   throw new TypeError(`${what} must be a number, not ${found}`);
 }
 
-/** For milliseconds that no timer waits for: they may be months, or Infinity. @returns them @throws TypeError, RangeError */
+/**
+ * Validates and returns a duration in milliseconds that is never passed to a timer, and so may be months or
+ * Infinity.
+ *
+ * @throws TypeError, RangeError
+ */
 export function checkDuration(ms: number, what: string): number {
   if (checkNumber(ms, what) >= 0) return ms;
   throw new RangeError(`${what} must be 0 or more; got ${ms}`);
 }
 
-/** @returns the number @throws TypeError unless it is one; RangeError unless it is whole and within the bounds */
+/**
+ * Returns the value if it is an integer within the bounds.
+ *
+ * @throws TypeError if it is not a number; RangeError if it is fractional or out of bounds
+ */
 export function checkWholeNumber(
   value: number,
   what: string,
@@ -31,10 +44,14 @@ export function checkWholeNumber(
   throw new RangeError(`${what} must be a whole number${bounds}; got ${value}`);
 }
 
-/** The store's numbers are signed, of 64 bits. A larger one would lose its upper bits on the way, and be another number. */
+/** etcd uses signed 64-bit integers. A larger value would be silently truncated when it is encoded. */
 const maxInt64 = 2n ** 63n - 1n;
 
-/** @returns the number @throws TypeError unless it is a bigint; RangeError if it does not fit into signed 64 bits */
+/**
+ * Returns the value if it fits in a signed 64-bit integer.
+ *
+ * @throws TypeError if it is not a bigint; RangeError if it does not fit
+ */
 export function checkInt64(value: bigint, what: string): bigint {
   if (typeof value !== 'bigint') throw new TypeError(`${what} must be a bigint`);
   if (value > maxInt64 || value < -maxInt64 - 1n)

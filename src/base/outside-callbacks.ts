@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 
 const storages: AsyncLocalStorage<unknown>[] = [];
 
-/** Keeps what the callbacks around some code run under. `outsideCallbacks` leaves it. */
+/** Creates an `AsyncLocalStorage` for the state of enclosing callbacks. `outsideCallbacks` clears it. */
 export function callbackStorage<T>(): AsyncLocalStorage<T | undefined> {
   const storage = new AsyncLocalStorage<T | undefined>();
   storages.push(storage);
@@ -10,14 +10,17 @@ export function callbackStorage<T>(): AsyncLocalStorage<T | undefined> {
 }
 
 /**
- * Runs code of the user that no callback has called, though one may be the cause of it: whoever looks at the clock tells all
- * others of the loss. It must not get into a lock because that one holds it. Contexts of the user's own stay.
+ * Runs user code outside the context of any enclosing Conclave callback.
+ *
+ * A callback can trigger such code without calling it. For example, the first caller to check the clock
+ * notifies all other holders of a lost session. The triggered code must not reenter a lock just because that
+ * callback holds it. The user's own async contexts are preserved.
  */
 export function outsideCallbacks(work: () => void): void {
   storages.reduce((inner, storage) => () => storage.run(undefined, inner), work)();
 }
 
-/** For a signal that users listen to. */
+/** An `AbortController` for signals that users listen to. Its listeners run outside any Conclave callback. */
 export class PublicAbortController extends AbortController {
   override abort(reason?: unknown): void {
     outsideCallbacks(() => super.abort(reason));

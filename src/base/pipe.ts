@@ -1,8 +1,8 @@
 import { whenAborted } from './when-aborted.js';
 
 /**
- * From callbacks to an async iterable, for one reader. Ends by throwing what `fail` was given, after everything pushed
- * before it; or the signal's reason, at once.
+ * Adapts callbacks to an async iterable with a single reader. Iteration ends by throwing the error passed to
+ * `fail`, after all items pushed before it. If the signal aborts, iteration throws its reason immediately.
  */
 export class Pipe<T extends object> implements AsyncIterable<T> {
   readonly #signal: AbortSignal | undefined;
@@ -11,13 +11,13 @@ export class Pipe<T extends object> implements AsyncIterable<T> {
   #failure: { readonly error: unknown } | undefined;
   #wake: (() => void) | undefined;
 
-  /** @param limit how many items may wait: beyond that the oldest are dropped */
+  /** @param limit the maximum number of buffered items; beyond it, the oldest are dropped */
   constructor(signal: AbortSignal | undefined, limit: number = Infinity) {
     this.#signal = signal;
     this.#limit = limit;
   }
 
-  /** How many items the reader has not taken yet. */
+  /** The number of items that the reader has not consumed yet. */
   get backlog(): number {
     return this.#items.length;
   }
@@ -39,7 +39,7 @@ export class Pipe<T extends object> implements AsyncIterable<T> {
     const forget = signal && whenAborted(signal, () => this.fail(signal.reason));
     try {
       while (true) {
-        // An abort does not wait for a slow reader.
+        // An abort takes priority over buffered items.
         if (signal?.aborted) throw signal.reason;
         const item = this.#items.shift();
         if (item) {

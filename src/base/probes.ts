@@ -1,4 +1,4 @@
-/** Named points in the middle of the library's protocols, at which a test can aim a fault. */
+/** Named points within the library's protocols where a test can inject a fault. */
 export const probes = [
   'session.granted',
   'session.recovered',

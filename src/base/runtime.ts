@@ -4,45 +4,55 @@ import type { Probe } from './probes.js';
 import { whenAborted } from './when-aborted.js';
 
 /**
- * Everything the library takes from the outside world besides the network: time, chance, and points where a test may
- * aim a fault. This file and `testing/` are the only places in `src` that touch raw clocks, timers or randomness, so a
- * simulation replaces them all at once.
+ * The library's source of time and randomness, and its hook for fault injection. Apart from the network, this
+ * is everything that Conclave needs from its environment. All clocks, timers and random numbers go through
+ * this interface (except in `conclave/testing`), so a simulation can replace them together.
  */
 export interface Runtime {
-  /** Monotonic milliseconds; only differences mean something. */
+  /** Returns monotonic time in milliseconds. Only differences between values are meaningful. */
   now(): number;
-  /** Wall-clock milliseconds since 1970; may jump. */
+  /** Returns wall-clock time in milliseconds since the Unix epoch. The value may jump. */
   wallNow(): number;
   setTimer(delayMs: number, callback: () => void, options?: TimerOptions): Timer;
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   random(): number;
-  /** A positive, unique 63-bit number: lease ids. */
+  /** Returns a unique, positive 63-bit integer for use as a lease ID. */
   id(): bigint;
-  /** A named point in a protocol; a no-op outside tests. */
+  /** Marks a named point in a protocol. Does nothing outside tests. */
   probe(name: Probe): void;
   /**
-   * What an answer without I/O has to wait for: undefined, unless such answers have kept the event loop from turning for a
-   * while. A loop of them would stop all timers, and so the renewal of the session.
-   * @default nothing ever, as in virtual time
+   * Returns a promise to await before completing a call that needs no I/O, or undefined if there is no need
+   * to wait. It returns a promise only after such calls have starved the event loop for a while. Otherwise, a
+   * loop of them would block all timers, including session renewal.
+   *
+   * @default never waits, as in virtual time
    */
   untilLoopTurns?(): Promise<void> | undefined;
   /**
-   * Calls back when all that has arrived by now was read, and what follows from it has run.
-   * @default at once, as in virtual time
+   * Calls `callback` after all I/O that has already arrived has been read and processed.
+   *
+   * @default calls it immediately, as in virtual time
    */
   afterArrivals?(callback: () => void): void;
-  /** Calls back when all that can run without I/O has run. @default at once */
+  /**
+   * Calls `callback` after everything that can run without I/O has run.
+   *
+   * @default calls it immediately
+   */
   afterThisTurn?(callback: () => void): void;
 }
 
 export type Clock = Pick<Runtime, 'now' | 'setTimer'>;
 
 export interface TimerOptions {
-  /** A background timer does not keep the process alive. @default false */
+  /** If true, the timer does not keep the process alive. @default false */
   readonly background?: boolean;
   /**
-   * The callback gives up on somebody else's answer. After a pause of this process timers come before sockets: so what has
-   * arrived meanwhile is read first, and may cancel this timer. @default false
+   * Marks the timer as a timeout on a response. After the process has been paused, Node runs timers before it
+   * reads sockets. With this option, data that arrived during the pause is read first and can still cancel
+   * the timer.
+   *
+   * @default false
    */
   readonly isLimit?: boolean;
 }
@@ -51,25 +61,25 @@ export interface Timer {
   cancel(): void;
 }
 
-/** The longest delay a Node timer takes; a longer one would fire at once. */
+/** The longest delay that a Node timer accepts. A longer delay would fire immediately. */
 export const maxTimerMs: number = 2 ** 31 - 1;
 
-/** How long answers without I/O may keep the event loop from turning, milliseconds. */
+/** How long calls that need no I/O may starve the event loop, in milliseconds. */
 const longTurnMs = 10;
 
-/** Read when this file is loaded: a test may replace the globals by fakes later. */
+/** Captured at load time, because a test may later replace the globals with fakes. */
 const realSetImmediate = setImmediate;
 const realHrtime = process.hrtime;
 
-/** How many of those who wait for the event loop to turn go on in one turn: all at once would stop it again. */
+/** How many waiting calls resume per event loop turn. Resuming all of them would starve the loop again. */
 const atATime = 100;
 
-/** The present turn of the event loop, from the first answer without I/O on. */
+/** The current event loop turn, tracked from the first call that needs no I/O. */
 let turn: Turn | undefined;
 
 interface Turn {
   readonly startedAt: number;
-  /** Who goes on in a later one, in the order in which they came. */
+  /** The calls to resume in a later turn, in arrival order. */
   readonly waiting: (() => void)[];
 }
 
@@ -112,26 +122,34 @@ export const systemRuntime: Runtime = {
   afterThisTurn: (callback) => void realSetImmediate(callback),
 };
 
-/** When `systemRuntime.now()` of this thread was 0, by the clock that all threads share: some microseconds late, never early. */
+/**
+ * Returns the time on the shared clock at which this thread's `systemRuntime.now()` was 0. The result may be
+ * a few microseconds late, but is never early.
+ */
 export function clockOriginMs(): number {
   const measure = (): number => {
     const now = performance.now();
     return sharedClockMs() - now;
   };
-  return Math.min(measure(), measure(), measure()); // the thread may be interrupted between the two readings
+  return Math.min(measure(), measure(), measure()); // the thread may be preempted between the two readings
 }
 
-/** For a worker thread: its `now()` is that of the thread whose `clockOriginMs()` it is given. */
+/**
+ * Creates a runtime for a worker thread. Its `now()` matches the thread whose `clockOriginMs()` is passed in.
+ */
 export function runtimeFrom(originMs: number): Runtime {
   return { ...systemRuntime, now: () => sharedClockMs() - originMs };
 }
 
-/** Monotonic, and the same for all threads of a process and for its children. */
+/** Reads a monotonic clock that is shared by all threads of a process and by its child processes. */
 export function sharedClockMs(): number {
   return Number(realHrtime.bigint()) / 1e6;
 }
 
-/** With a timer: sockets and background timers do not, and a program that only waits for a signal would end. */
+/**
+ * Keeps the process alive with a timer. Our sockets and background timers do not, so an application that only
+ * waits for a signal would exit.
+ */
 export function keepProcessAlive(runtime: Runtime): Timer {
   let timer = runtime.setTimer(maxTimerMs, renew);
   function renew(): void {
@@ -140,33 +158,39 @@ export function keepProcessAlive(runtime: Runtime): Timer {
   return { cancel: () => timer.cancel() };
 }
 
-/** Whether what was read is a wall-clock time, far enough from the ends of what a date can be to add a delay to it. */
+/**
+ * Checks whether a parsed value is a wall-clock time that is far enough inside the range of `Date` to allow
+ * adding a delay.
+ */
 export function isTime(value: unknown): value is number {
   return typeof value === 'number' && Math.abs(value) <= 8e15;
 }
 
-/** A wall-clock time for people: ISO 8601, UTC. */
+/** Formats a wall-clock time as ISO 8601 in UTC. */
 export function isoTime(wallMs: number): string {
   return new Date(wallMs).toISOString();
 }
 
-/** @returns the milliseconds since 1970 of what `isoTime` has written; NaN for anything else */
+/** Parses the output of `isoTime` into milliseconds since the Unix epoch. Returns NaN for invalid input. */
 export function fromIsoTime(text: string): number {
   return Date.parse(text);
 }
 
-/** A wall-clock time as a Date. */
+/** Converts a wall-clock time to a `Date`. */
 export function toDate(wallMs: number): Date {
   return new Date(wallMs);
 }
 
-/** @returns milliseconds since 1970, NaN for a Date that is none; undefined for anything else */
+/**
+ * Converts a `Date` or number to milliseconds since the Unix epoch. Returns NaN for an invalid `Date`, and
+ * undefined for other types.
+ */
 export function toWallMs(time: unknown): number | undefined {
   if (time instanceof Date) return time.getTime();
   return typeof time === 'number' ? time : undefined;
 }
 
-/** Resolves after `delayMs`; rejects with the signal's reason as soon as it aborts. */
+/** Resolves after `delayMs`. Rejects with the signal's reason as soon as the signal aborts. */
 export function sleep(
   runtime: Runtime,
   delayMs: number,

@@ -1,21 +1,21 @@
 import { InvalidValueError, type ValueIssue } from './errors.js';
 
 /**
- * Describes and checks values, as every library does that follows Standard Schema, version 1 (zod, valibot, arktype and
- * others; https://standardschema.dev): pass a schema of any of them where one is asked for.
+ * A validation schema that implements Standard Schema version 1 (https://standardschema.dev). Wherever
+ * Conclave accepts a schema, you can pass one from zod, valibot, arktype or any other compliant library.
  */
 export interface StandardSchema<Input = unknown, Output = Input> {
   readonly '~standard': {
     readonly version: 1;
-    /** The library's name. */
+    /** The name of the schema library. */
     readonly vendor: string;
     readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>;
-    /** For the compiler only. */
+    /** Used only for type inference. */
     readonly types?: { readonly input: Input; readonly output: Output } | undefined;
   };
 }
 
-/** The answer of a schema's `validate`: the value, perhaps converted, or what is wrong with it. */
+/** The result of a schema's `validate`: either the value, possibly transformed, or a list of issues. */
 export type SchemaResult<Output> =
   { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
@@ -24,31 +24,37 @@ export interface SchemaIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
-/** What a schema takes. */
+/** The input type of a schema. */
 export type InferInput<Schema extends StandardSchema> = NonNullable<Schema['~standard']['types']>['input'];
-/** What a schema gives: may differ, by defaults and conversions. */
+/** The output type of a schema. Defaults and transforms can make it differ from the input type. */
 export type InferOutput<Schema extends StandardSchema> = NonNullable<Schema['~standard']['types']>['output'];
 
-/** What goes into a `Queue<T>`: the input of `T` if that is a schema, and otherwise `T` itself. */
+/** The type that you enqueue in a `Queue<T>`: the input type of `T` if it is a schema, or else `T` itself. */
 export type InputOf<T> = TypesOf<T>['input'];
-/** What comes out of a `Queue<T>`: the output of `T` if that is a schema, and otherwise `T` itself. */
+/**
+ * The type that workers receive from a `Queue<T>`: the output type of `T` if it is a schema, or else `T`
+ * itself.
+ */
 export type OutputOf<T> = [Members<T>] extends [StandardSchema] ? InferOutput<Members<T>> : T;
 
-/** Not one with `OutputOf`: as it stands, functions about any `Schema` may give a `Queue<Schema>` an `InferInput<Schema>`. */
+/**
+ * Kept separate from `OutputOf` so that code that is generic over `Schema` can pass an `InferInput<Schema>`
+ * to a `Queue<Schema>`.
+ */
 type TypesOf<T> = [Members<T>] extends [StandardSchema]
   ? NonNullable<Members<T>['~standard']['types']>
   : { readonly input: T; readonly output: T };
 
 /**
- * The same as `T`. With `T` itself the compiler would take a `Queue<A>` for a `Queue<B>` only if it takes `A` for `B`, and a schema
- * of mails is no mail.
+ * Structurally identical to `T`. If `T` were used directly, a `Queue<A>` would be assignable to a `Queue<B>`
+ * only when `A` is assignable to `B`, which is false for a schema and the type that it describes.
  */
 type Members<T> = { [Name in keyof T]: T[Name] };
 
-/** How many issues a message names: each element of a long list may have one. */
+/** The maximum number of issues listed in a message. Every element of a long array may have its own issue. */
 const namedIssues = 3;
 
-/** @returns the schema @throws TypeError unless it follows Standard Schema, version 1 */
+/** Returns the schema if it implements Standard Schema version 1. @throws TypeError otherwise */
 export function checkSchema<Schema extends StandardSchema>(schema: Schema, what: string): Schema {
   const standard = standardOf(schema);
   if (!isObject(standard) || !('validate' in standard)) {
@@ -61,10 +67,10 @@ export function checkSchema<Schema extends StandardSchema>(schema: Schema, what:
 }
 
 /**
- * Checks a value with a schema, synchronous or not. Resolves with the value as the schema gives it.
+ * Validates a value with a synchronous or asynchronous schema, and resolves with the schema's output.
  *
- * @param what for the message: `job "17"`
- * @throws InvalidValueError if the schema refuses the value, or throws (its error is the `cause`)
+ * @param what describes the value in error messages, such as `job "17"`
+ * @throws InvalidValueError if the schema rejects the value or throws (the thrown error is the `cause`)
  */
 export async function validate<Schema extends StandardSchema>(
   schema: Schema,
@@ -74,7 +80,9 @@ export async function validate<Schema extends StandardSchema>(
   return validateAtOnce(schema, value, what);
 }
 
-/** `validate`, without a promise if the schema is synchronous. @throws as `validate` */
+/**
+ * Like `validate`, and throws the same errors, but returns the result directly if the schema is synchronous.
+ */
 export function validateAtOnce<Schema extends StandardSchema>(
   schema: Schema,
   value: unknown,
@@ -105,7 +113,7 @@ function outputOf(result: SchemaResult<unknown>, what: string): unknown {
   throw new InvalidValueError(`${what} is not valid: ${describe(issues)}`, issues);
 }
 
-/** Some libraries make their schemas functions. */
+/** In some libraries, schemas are functions. */
 function standardOf(schema: unknown): unknown {
   if (!isObject(schema) && typeof schema !== 'function') return undefined;
   return '~standard' in schema ? schema['~standard'] : undefined;
@@ -115,7 +123,9 @@ function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null;
 }
 
-/** Keys only: some libraries put the whole value, secrets included, on the path. */
+/**
+ * Keeps only the keys of the path, because some libraries attach the whole value, which may contain secrets.
+ */
 function toIssue({ message, path }: SchemaIssue): ValueIssue {
   const keys = path?.map((segment) => (typeof segment === 'object' ? segment.key : segment));
   return keys && keys.length > 0 ? { message, path: keys } : { message };
@@ -130,7 +140,7 @@ function describe(issues: readonly ValueIssue[]): string {
   return named.join('; ') + (others > 0 ? `; and ${others} more` : '');
 }
 
-/** A path as in code: `items[0].price`. */
+/** Formats a path in JavaScript notation, such as `items[0].price`. */
 function pathText(path: readonly PropertyKey[]): string {
   const text = path.map((key) => {
     if (typeof key === 'string' && /^[\p{L}_$][\p{L}\p{N}_$]*$/u.test(key)) return `.${key}`;

@@ -6,15 +6,18 @@ import { whenAborted } from './when-aborted.js';
 
 export interface WaitOptions {
   /**
-   * Ends the wait with `WaitTimeoutError`, counted once from the call, everything included (local queue, opening a
-   * session, an unreachable store). 0 means one attempt and no waiting. Milliseconds. @default Infinity
+   * The maximum time to wait, in milliseconds, before rejecting with `WaitTimeoutError`. It is measured from
+   * the call and covers every step, including local queuing, opening a session and waiting for an unreachable
+   * etcd. Pass 0 to make one attempt without waiting.
+   *
+   * @default Infinity
    */
   readonly timeoutMs?: number | undefined;
-  /** Ends the wait with the signal's own reason. */
+  /** Aborts the wait. The call rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** @throws RangeError for NaN, a negative number, or more than 2^31 - 1 other than Infinity. */
+/** @throws RangeError for NaN, a negative number, or a finite number above 2^31 - 1 */
 export function checkTimeout(timeoutMs: number, what = 'timeoutMs'): number {
   checkNumber(timeoutMs, what);
   if (Number.isNaN(timeoutMs) || timeoutMs < 0)
@@ -26,9 +29,9 @@ export function checkTimeout(timeoutMs: number, what = 'timeoutMs'): number {
 }
 
 /**
- * A misspelled option would be ignored without a word.
+ * Rejects unknown options, so that a typo is not silently ignored.
  *
- * @throws TypeError naming what is unknown, or saying that these are no options
+ * @throws TypeError if `options` is not an object or contains an unknown option
  */
 export function checkOptions(options: unknown, known: readonly string[], what: string): void {
   if (typeof options !== 'object' || options === null) {
@@ -42,19 +45,25 @@ export function checkOptions(options: unknown, known: readonly string[], what: s
   }
 }
 
-/** One deadline and one signal for all the steps of a blocking call. End it in `finally`, or its timer stays. */
+/**
+ * The deadline and abort signal shared by all steps of a blocking call. Call `end` in a `finally` block, or
+ * the timer leaks.
+ */
 export class Wait {
   readonly startedAt: number;
-  /** True for `timeoutMs: 0`: try once, do not stand in line. */
+  /** True for `timeoutMs: 0`, which makes one attempt without joining the wait queue. */
   readonly immediate: boolean;
 
-  /** Aborts when the wait is over, with the error to reject with. */
+  /** Aborts when the wait times out or is canceled. Its reason is the error to reject with. */
   readonly over: Cancellation = new Cancellation();
 
-  /** What is being waited for, kept up to date by the caller: the timeout's message ends with it. */
+  /**
+   * Describes what the call is waiting for. The caller keeps it up to date, and it is appended to the timeout
+   * message.
+   */
   obstacle = '';
 
-  /** Somebody may read of the obstacle. */
+  /** False if the wait has no timeout, in which case `waitReason` is never shown. */
   readonly mayTimeOut: boolean;
 
   readonly #clock: Clock;
@@ -64,13 +73,15 @@ export class Wait {
   #forget: readonly (() => void)[] = [];
 
   /**
-   * @param what names the call: the message of the timeout begins with it
-   * @param attemptMs how long the one attempt of `timeoutMs: 0` may take @default as long as it does
-   * @throws RangeError for a bad `timeoutMs`; the signal's reason if it has aborted already
+   * Starts a wait.
+   *
+   * @param what describes the call, as the prefix of the timeout message
+   * @param attemptMs the time limit for the single attempt of `timeoutMs: 0` @default no limit
+   * @throws RangeError for an invalid `timeoutMs`; the signal's reason if it is already aborted
    */
   static start(clock: Clock, options: WaitOptions, what: string, attemptMs: number = Infinity): Wait {
     checkOptions(options, ['timeoutMs', 'signal'], what);
-    const { timeoutMs = Infinity } = options; // null is no number: it would wait for ever
+    const { timeoutMs = Infinity } = options; // null must fail validation instead of waiting forever
     checkTimeout(timeoutMs);
     if (options.signal !== undefined && !(options.signal instanceof AbortSignal)) {
       throw new TypeError(`${what}: signal must be an AbortSignal`);
@@ -94,12 +105,12 @@ export class Wait {
       });
   }
 
-  /** `over` for those who know only the real thing. */
+  /** `ended` as a real `AbortSignal`, for APIs that require one. */
   get signal(): AbortSignal {
     return this.over.signal;
   }
 
-  /** The error of a wait that has taken too long. */
+  /** Creates the timeout error of this wait. */
   timeout(): WaitTimeoutError {
     const waitedMs = Math.round(this.waitedMs());
     this.#timeout = new WaitTimeoutError(
@@ -109,7 +120,10 @@ export class Wait {
     return this.#timeout;
   }
 
-  /** Whether `error` is the timeout of this wait, not that of another wait which has ended this one. */
+  /**
+   * Checks whether `error` is this wait's own timeout, as opposed to the timeout of another wait that aborted
+   * it.
+   */
   isOwnTimeout(error: unknown): error is WaitTimeoutError {
     return error !== undefined && error === this.#timeout;
   }
@@ -118,18 +132,24 @@ export class Wait {
     return this.#clock.now() - this.startedAt;
   }
 
-  /** Settles as `promise` does, unless the wait ends first: then rejects with its reason, and `promise` goes on alone. */
+  /**
+   * Settles like `promise`, unless the wait is aborted first. It then rejects with the abort reason, and
+   * `promise` keeps running.
+   */
   race<T>(promise: Promise<T>): Promise<T> {
     return raceSignal(promise, this.over);
   }
 
-  /** Lets another signal end the wait, with its own reason: a lost session, a closed connection. */
+  /**
+   * Aborts the wait with the reason of `signal` when that signal aborts, for example on session loss or on
+   * close.
+   */
   endsWith(signal: Signal): void {
     const forget = whenAborted(signal, () => this.over.abort(signal.reason));
-    this.#forget = this.#forget.concat(forget); // has no room to spare, as a list that grows would: thousands may wait
+    this.#forget = this.#forget.concat(forget); // unlike `push`, allocates no spare capacity, which matters with thousands of waiters
   }
 
-  /** Forgets its timer and every signal. Idempotent. */
+  /** Cancels the timer and unsubscribes from all signals. Idempotent. */
   end(): void {
     this.#timer?.cancel();
     for (const forget of this.#forget) forget();
@@ -137,12 +157,12 @@ export class Wait {
   }
 }
 
-/** Aborts `controller` as `signal` does; at once if it has. */
+/** Aborts `controller` when `signal` aborts, or immediately if it is already aborted. */
 export function abortWith(controller: AbortController, signal: AbortSignal): void {
   whenAborted(signal, () => controller.abort(signal.reason));
 }
 
-/** Settles as `promise` does, unless `signal` aborts first. What `promise` does after that is not observed. */
+/** Settles like `promise`, unless `signal` aborts first. The later outcome of `promise` is then ignored. */
 export function raceSignal<T>(promise: Promise<T>, signal: Signal): Promise<T> {
   return new Promise((resolve, reject) => {
     const forget = whenAborted(signal, () => reject(signal.reason));
@@ -159,7 +179,7 @@ export function raceSignal<T>(promise: Promise<T>, signal: Signal): Promise<T> {
   });
 }
 
-/** Settles as `start` does. The signal given to `start` aborts with `signal`, and once `start` has settled. */
+/** Runs `start` with a child signal that aborts when `signal` aborts or when `start` settles. */
 export async function withOwnSignal<T>(
   signal: AbortSignal,
   start: (over: AbortSignal) => Promise<T>,
@@ -180,7 +200,7 @@ export interface GraceOptions {
   readonly graceMs: number;
 }
 
-/** Settles as `work` does. The signal given to `work` aborts `graceMs` after `signal`, with its reason. */
+/** Runs `work` with a signal that aborts `graceMs` after `signal` does, with the same reason. */
 export async function withGrace<T>(
   runtime: Runtime,
   { signal, graceMs }: GraceOptions,
@@ -199,7 +219,7 @@ export async function withGrace<T>(
   }
 }
 
-/** Resolves when `work` has resolved or rejected, or when the time is up. */
+/** Resolves when `work` settles or the timeout elapses, whichever comes first. */
 export async function settledWithin(
   runtime: Runtime,
   work: Promise<unknown>,

@@ -1,7 +1,7 @@
 import { Cancellation, type Signal } from './cancellation.js';
 import { LinkedList } from './linked-list.js';
 
-/** What the library wants to do when one signal aborts. To Node it is a single listener. */
+/** The library's listeners for one signal. Node sees them as a single listener. */
 class Reactions extends LinkedList<() => void> {
   readonly onAbort = (): void => this.forEach((react) => react());
 }
@@ -9,13 +9,14 @@ class Reactions extends LinkedList<() => void> {
 const reactionsTo = new WeakMap<AbortSignal, Reactions>();
 
 /**
- * Calls `react` when `signal` aborts; at once if it has.
+ * Calls `listener` when `signal` aborts, or immediately if it is already aborted.
  *
- * Thousands of calls may share a signal: that of the session, or the one for the shutdown of the program. Node walks through all
- * listeners of a signal for each that comes or goes, and warns of a leak from the eleventh on.
+ * Thousands of calls may share one signal, such as the session's signal or the application's shutdown signal.
+ * Node scans all listeners of a signal whenever one is added or removed, and warns about a leak when there
+ * are more than ten.
  *
- * @param react must not throw: others wait behind it
- * @returns forgets it; idempotent
+ * @param listener must not throw, or the remaining listeners are skipped
+ * @returns an idempotent function that removes the listener
  */
 export function whenAborted(signal: Signal, react: () => void): () => void {
   if (signal.aborted) {
