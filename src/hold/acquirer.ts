@@ -21,37 +21,42 @@ import { type Older, readsOf, type TicketRequest, statesOf, type Ticket } from '
 
 export interface AcquirerOptions {
   readonly lines: readonly Line[];
-  /** For messages: `mutex "orders/42"`. */
+  /** Describes the primitive in messages, such as `mutex "orders/42"`. */
   readonly title: string;
-  /** What waits and holds are reported as. @default not as activities: the library takes it for itself */
+  /** The attributes of the `wait` and `hold` activities. @default not reported, as for internal locks */
   readonly lock?: Omit<LockFacts, 'namespace'>;
-  /** Contenders of one process wait for each other here, and the first of them in the store. For one line. @default each waits there */
+  /**
+   * Makes contenders in this process queue locally, so that only the first of them wait in etcd. Requires a
+   * single wait queue.
+   *
+   * @default every contender waits in etcd
+   */
   readonly queuesLocally?: LocalWait;
-  /** By which its lines are followed. @default the connection's */
+  /** The views used to watch the wait queues. @default the views of the client context */
   readonly views?: LineViews;
-  /** A callback that asks for what it holds gets it once more; undefined: there is no such choice. */
+  /** Whether a callback can reacquire a lock that it holds. Undefined if the primitive has no such option. */
   readonly isReentrant?: boolean | undefined;
 }
 
 export type TryOptions = Pick<WaitOptions, 'signal'>;
 
-/** What a callback holds of the lines that it asks for. */
+/** A hold of an enclosing callback that overlaps the requested wait queues. */
 interface HeldHere {
   readonly ticket: Ticket;
-  /** By the same names and in the same mode. */
+  /** True if the hold has the same names and the same mode as the request. */
   readonly isAsAsked: boolean;
-  /** Given once more; only to the reentrant. */
+  /** The grant to share. Set only if the lock is reentrant and the request is the same. */
   readonly again: Grant | undefined;
 }
 
-/** Makes the kind of hold that a primitive gives out. */
+/** Creates the `Hold` subclass that a primitive returns. */
 export type MakeHold<H extends Hold> = (grant: Grant) => H;
 
-/** Leads from a call to a hold. An attempt that fails leaves nothing behind. */
+/** Turns an acquire call into a hold. A failed attempt leaves nothing behind. */
 export class Acquirer {
   readonly connection: Connection;
   readonly #options: AcquirerOptions;
-  /** For messages: what is asked for, and where that stands. */
+  /** Describes the primitive and its key prefixes in messages. */
   readonly #what: string;
   readonly #lock: LockFacts | undefined;
 
@@ -63,16 +68,21 @@ export class Acquirer {
   }
 
   /**
-   * Waits in line until the ticket is admitted.
+   * Joins the wait queue and waits until the ticket is admitted.
    *
-   * If the wait ends otherwise (timeout, abort, session lost) it rejects at once. In the background the ticket goes to the next task
-   * of this process that waits, or is removed, at the latest with the session, also if the request for it was not answered yet.
+   * On timeout, abort or session loss, this rejects immediately. In the background, the ticket is then handed
+   * to the next local waiter or removed, at the latest when the session ends. This also applies if the
+   * request that creates the ticket is still in flight.
    */
   acquire<H extends Hold>(spec: TicketSpec, options: WaitOptions, make: MakeHold<H>): Promise<H> {
     return this.#reported(() => this.#acquire(spec, options, make));
   }
 
-  /** Never waits for others, and never stands in line. @returns undefined if it is not to be had at once */
+  /**
+   * Acquires without waiting for other holders and without queuing.
+   *
+   * @returns undefined if the lock is not immediately available
+   */
   tryAcquire<H extends Hold>(
     spec: TicketSpec,
     options: TryOptions,
@@ -120,7 +130,7 @@ export class Acquirer {
     const { signal } = options;
     const wait = this.#startWait({ signal, timeoutMs: this.connection.store.timeoutMs });
     try {
-      const turning = this.connection.runtime.untilLoopTurns?.(); // what is held or refused here needs no I/O
+      const turning = this.connection.runtime.untilLoopTurns?.(); // a local grant or rejection needs no I/O
       if (turning) await wait.race(turning);
       const held = this.#heldHere(spec);
       if (held) return held.again && (await this.#join(held.again, wait, make));
@@ -141,14 +151,14 @@ export class Acquirer {
     }
   }
 
-  /** Acquires, runs `work` under the hold, and releases in every case. */
+  /** Acquires, runs `work` under the hold, and always releases afterward. */
   async run<H extends Hold, T>(acquire: () => Promise<H>, work: (hold: H) => T | Promise<T>): Promise<T> {
     if (typeof work !== 'function') throw new TypeError('run needs a function');
     const hold = await acquire();
     return this.connection.runCallback(() => hold.during(work));
   }
 
-  /** Starts the clock of a blocking call. @throws ClosedError, RangeError, the signal's reason */
+  /** Starts the timeout of a blocking call. @throws ClosedError, RangeError, the signal's reason */
   #startWait(options: WaitOptions): Wait {
     const wait = Wait.start(this.connection.runtime, options, this.#what);
     wait.endsWith(this.connection.closing);
@@ -214,15 +224,16 @@ export class Acquirer {
   }
 
   /**
-   * Makes a hold of an admitted ticket.
+   * Creates a hold from an admitted ticket.
    *
-   * @throws the reason of the wait, if it has ended since: `close` has told all holds to stop, and would miss this one
+   * @throws the wait's abort reason if it was aborted in the meantime, because `close` has already signaled
+   *   all holds to stop and would miss this one
    */
   async #grant<H extends Hold>(ticket: Ticket, turn: LocalTurn, wait: Wait, make: MakeHold<H>): Promise<H> {
     try {
       if (ticket.spots.some(({ line }) => line.delay)) await wait.race(untilLockDelaysPass(ticket, wait));
       if (!ticket.session.isValid()) wait.obstacle = noAnswer;
-      // Both asked in the same turn in which the hold becomes known.
+      // Both checks must run in the same tick in which the hold is registered.
       while (!ticket.session.isValid()) await ticket.session.untilValid(wait.over);
       wait.over.throwIfAborted();
       let holding = turn;
@@ -235,7 +246,12 @@ export class Acquirer {
     }
   }
 
-  /** One more hold on a ticket, at once: it must not be given back meanwhile. @throws ClosedError */
+  /**
+   * Adds a reentrant hold to a grant. The hold is created synchronously, so that the ticket cannot be
+   * released in between.
+   *
+   * @throws ClosedError
+   */
   async #join<H extends Hold>(held: Grant, wait: Wait, make: MakeHold<H>): Promise<H> {
     wait.over.throwIfAborted();
     const hold = make(held);
@@ -248,12 +264,12 @@ export class Acquirer {
     }
   }
 
-  /** Ends the turn in the background, when it is known what is left of it. */
+  /** Ends the turn in the background, once it is known whether a ticket is left over. */
   #abandon(session: Session, left: Promise<Ticket | undefined>, turn: LocalTurn): void {
     session.runInBackground(left.then((ticket) => turn.end(ticket)));
   }
 
-  /** What a callback around this code holds of these lines. */
+  /** Finds a hold of an enclosing callback on any of these wait queues. */
   #heldHere(spec: TicketSpec): HeldHere | undefined {
     const { lines, isReentrant } = this.#options;
     const held = heldInContext
@@ -276,7 +292,7 @@ export class Acquirer {
     return new AlreadyHeldError(`${title}: the callback that asks holds ${key} already (${hint})`, facts);
   }
 
-  /** The lines as they are now, all at one revision: one linearizable read. */
+  /** Reads all wait queues at one revision, with a single linearizable read. */
   async read(): Promise<readonly LineState[]> {
     const { connection } = this;
     connection.closing.throwIfAborted();
@@ -291,7 +307,10 @@ export class Acquirer {
   }
 }
 
-/** Should the store have no space for a new ticket now, one is taken in the usual way. */
+/**
+ * Moves a ticket to the back of the wait queue. If etcd is over quota and cannot create the new ticket, falls
+ * back to `take`.
+ */
 async function goBehind(ticket: Ticket, take: () => Promise<Ticket>): Promise<Ticket> {
   const { wasThere, next } = await requeueTicket(ticket).catch((error: unknown) => {
     ticket.session.runInBackground(leaveLine(ticket));
@@ -302,8 +321,9 @@ async function goBehind(ticket: Ticket, take: () => Promise<Ticket>): Promise<Ti
 }
 
 /**
- * What an attempt that has failed leaves to the next task of this process: its place in the line, also if the request for it is
- * not answered yet. Nothing if it was not for lack of time: then the place may be worth nothing.
+ * Returns the ticket that a failed attempt passes on to the next local waiter, even if the request that
+ * creates it is still in flight. If the attempt failed for any reason other than a timeout or abort, the
+ * ticket may be unusable and is removed instead.
  */
 async function leftOf(taking: Promise<Ticket | undefined>, { over }: Wait): Promise<Ticket | undefined> {
   const hasGivenUp = over.aborted;
@@ -314,8 +334,9 @@ async function leftOf(taking: Promise<Ticket | undefined>, { over }: Wait): Prom
 }
 
 /**
- * With somebody waiting in this process the ticket is exchanged for one at the end of the line, in one transaction: fair
- * to other processes, and cheaper than releasing and taking again.
+ * Releases a ticket. If another task in this process is waiting, one transaction exchanges the ticket for a
+ * new one at the back of the wait queue. This is fair to other processes and cheaper than a separate release
+ * and acquire.
  */
 async function giveBack(ticket: Ticket, turn: LocalTurn): Promise<boolean> {
   let next: Ticket | undefined;

@@ -4,7 +4,10 @@ import type { Transaction } from '../store/atomically/staged.js';
 import type { Connection } from './client-context.js';
 import { commitExactlyOnceAcrossSessions } from './exactly-once.js';
 
-/** `atomically` with a receipt beside its writes: if the answer is lost, the receipt tells whether they were done. */
+/**
+ * Runs `atomically` and writes a receipt in the same transaction. If the response is lost, the receipt shows
+ * whether the writes were applied.
+ */
 export function atomicallyExactlyOnce<T>(
   connection: Connection,
   body: (txn: Transaction) => T | Promise<T>,

@@ -11,12 +11,12 @@ import { LockDelayClock } from '../line/lock-delay-clock.js';
 import { Session } from '../session/session.js';
 
 export interface CloseOptions {
-  /** How long running callbacks are waited for, milliseconds. @default 10000 */
+  /** How long to wait for running callbacks to finish, in milliseconds. @default 10000 */
   readonly drainTimeoutMs?: number;
 }
 
 interface Origin {
-  /** Closes this one, too. */
+  /** Closing the parent also closes this context. */
   readonly parent?: Connection;
   readonly isForOneSession?: boolean;
 }
@@ -24,45 +24,56 @@ interface Origin {
 const defaultDrainTimeoutMs = 10_000;
 const idleRestMs = 10_000;
 
-/** What `close` waits for: a callback that runs under a hold, or what is to be found out. */
+/**
+ * Work that `close` waits for: a callback running under a hold, or a request whose outcome is being
+ * determined.
+ */
 class Task {
   end = (): void => {};
   standAside = (): void => {};
   readonly ended = new Promise<void>((resolve) => (this.end = resolve));
-  /** Resolves when it calls `close`: it may wait for that, so others that do the same must not wait for it. */
+  /**
+   * Resolves when the task itself calls `close`. The task may await that call, so other tasks that do the
+   * same must not wait for it.
+   */
   readonly isAside = new Promise<void>((resolve) => (this.standAside = resolve));
 }
 
 const tasksInContext = new CallbackContext<Task>();
 
 /**
- * What all primitives of one Conclave share: the store, the session, the views of lines, and the end of it all.
+ * The state shared by all primitives of one Conclave: the store, the session, the wait queue views and the
+ * shutdown logic.
  *
- * The session is opened by the first that needs it, once for all, and anew after a loss. A lost session never comes back.
+ * The first call that needs a session opens one for all callers. A lost session is never revived; the next
+ * call opens a new one.
  */
 export class Connection {
   readonly store: Store;
   readonly options: SessionOptions;
   readonly runtime: Runtime;
   readonly views: LineViews;
-  /** For lines in which whoever waits may do so for days, and in thousands of them: those of queues. */
+  /** The views for job queues, whose idle workers may wait for days and in thousands of wait queues. */
   readonly idleViews: LineViews;
   readonly queues: LocalQueues = new LocalQueues();
   readonly lockDelayClock: LockDelayClock;
-  /** No other session is opened once its own is lost. */
+  /** If true, a lost session is not replaced. */
   readonly isForOneSession: boolean;
-  /** Aborts with `ClosedError` when no new call is accepted any more. */
+  /** Aborts with `ClosedError` when `close` is called and new calls start being rejected. */
   readonly closing: AbortSignal;
-  /** Aborts when `close` has waited for callbacks as long as it does. */
+  /** Aborts when `close` has finished waiting for callbacks. */
   readonly closed: AbortSignal;
 
   readonly #closer = new AbortController();
   readonly #closedController = new AbortController();
   readonly #opening = new Mutex();
-  /** The attempt that has not begun, for all who call before it does: of those who have given up by then nothing is left. */
+  /**
+   * The next attempt to open a session, shared by all calls made before it starts. Sharing it means that
+   * callers that give up leave nothing queued.
+   */
   #nextOpening: Promise<Session> | undefined;
   readonly #parent: Connection | undefined;
-  /** Until they are closed. */
+  /** The child contexts that are still open. */
   readonly #children = new Set<Connection>();
   readonly #tasks = new Set<Task>();
   #session: Session | undefined;
@@ -85,16 +96,16 @@ export class Connection {
     return this.options.namespace;
   }
 
-  /** The living session, if one is open. Looks at the clock. */
+  /** The current session, if one is open and alive. Checks the session's deadline. */
   get openSession(): Session | undefined {
     return this.#session?.isAlive() ? this.#session : undefined;
   }
 
   /**
-   * The living session, opened if there is none.
+   * Returns the current session, and opens one if necessary.
    *
-   * @throws ClosedError; UnavailableError if one cannot be opened in time; SessionLostError if this
-   * connection was made for one session and that is lost
+   * @throws ClosedError; UnavailableError if no session can be opened in time; SessionLostError if this
+   *   context is bound to a single session that was lost
    */
   async session(): Promise<Session> {
     this.closing.throwIfAborted();
@@ -102,7 +113,7 @@ export class Connection {
     if (this.#session && this.isForOneSession) throw this.#session.signal.reason;
     this.#nextOpening ??= this.#opening.runExclusive(async () => {
       this.#nextOpening = undefined;
-      // Those who have called while another attempt was under way share its session.
+      // Calls made while another attempt was in flight share the session from that attempt.
       if (this.#session?.isAlive()) return this.#session;
       this.closing.throwIfAborted();
       this.#session = await Session.open(this.store, this.options, this.closed);
@@ -111,13 +122,18 @@ export class Connection {
     return this.#nextOpening;
   }
 
-  /** A connection over the same store that closes with this one. Its session is opened by the first that needs it. @throws ClosedError */
+  /**
+   * Creates a child context in another namespace. It shares the store, closes with this context, and opens
+   * its own session on demand.
+   *
+   * @throws ClosedError
+   */
   inNamespace(namespace: string): Connection {
     const { options } = this;
     return this.#child({ ...options, namespace, holder: { ...options.holder, ns: namespace } });
   }
 
-  /** A connection over the same store with a session of its own, open when this resolves. */
+  /** Creates a child context that shares the store, and opens its session before resolving. */
   async withSession(ttlMs: number): Promise<{ connection: Connection; session: Session }> {
     const connection = this.#child({ ...this.options, ttlMs }, true);
     try {
@@ -137,12 +153,18 @@ export class Connection {
     return connection;
   }
 
-  /** Takes note of what is to be found out, or to be given back: `close` waits for it. @returns `work` */
+  /**
+   * Makes `close` wait for `work`, such as a pending release or an unresolved outcome. Returns the result of
+   * `work`.
+   */
   track<T>(work: Promise<T>): Promise<T> {
     return this.runCallback(() => work);
   }
 
-  /** Starts what runs a callback under a hold, and then gives that back: `close` waits for it. @returns what `start` does */
+  /**
+   * Calls `start`, which runs a callback under a hold and then releases the hold. `close` waits for the
+   * returned promise.
+   */
   runCallback<T>(start: () => Promise<T>): Promise<T> {
     const task = new Task();
     this.#tasks.add(task);
@@ -156,8 +178,8 @@ export class Connection {
   }
 
   /**
-   * Refuses new calls, rejects waiters, tells callbacks to stop and waits for them, gives everything back by delete.
-   * Idempotent; never rejects. The store stays open: its opener closes it.
+   * Rejects new calls and pending waits, signals callbacks to stop, waits for them, and releases all holds by
+   * deleting their keys. Idempotent, and never rejects. The store stays open until its owner closes it.
    */
   close({ drainTimeoutMs = defaultDrainTimeoutMs }: CloseOptions = {}): Promise<void> {
     this.#closed ??= this.#close(checkTimeout(drainTimeoutMs, 'drainTimeoutMs'));
@@ -165,7 +187,8 @@ export class Connection {
   }
 
   /**
-   * For a callback that calls `close`, which waits for the callback: resolves when all is done but for what such callbacks hold.
+   * Avoids a deadlock when a callback awaits `close`, which in turn waits for that callback. Resolves when
+   * only the holds of such callbacks remain.
    *
    * @returns undefined if `close` does not wait for the caller
    */
@@ -184,7 +207,7 @@ export class Connection {
     await Promise.all([
       ...[...this.#children].map((child) => child.#othersClosed()),
       ...[...this.#tasks].map(({ ended, isAside }) => Promise.race([ended, isAside])),
-      // `close` has begun to give back what no callback holds.
+      // `close` has already started to release the holds that have no callback.
       this.#opening.waitForUnlock().then(() => this.#session?.untilBackgroundWorkEnds()),
     ]);
   }
@@ -196,7 +219,7 @@ export class Connection {
     await Promise.all([
       ...children.map((child) => child.close({ drainTimeoutMs })),
       this.#closeSession(reason, drainTimeoutMs),
-      // Also those whose session is lost: they have been told to stop, and need the time to do so.
+      // This includes callbacks whose session was lost. They were signaled to stop and need time to do so.
       settledWithin(this.runtime, Promise.all([...this.#tasks].map(({ ended }) => ended)), drainTimeoutMs),
     ]);
     this.#closedController.abort(reason);
@@ -204,7 +227,7 @@ export class Connection {
   }
 
   async #closeSession(reason: Error, drainTimeoutMs: number): Promise<void> {
-    // One that is being opened right now is waited for, or nobody would close it.
+    // Wait for a session that is still being opened, or it would never be closed.
     await this.#opening.waitForUnlock();
     await this.#session?.close(reason, drainTimeoutMs);
   }

@@ -22,38 +22,42 @@ import type { Session } from '../session/session.js';
 export interface ExactlyOnceParts {
   readonly if: readonly Compare[];
   readonly then: readonly Op[];
-  /** Reads: what to show if the conditions do not hold. @default [] */
+  /** The reads to run if the conditions fail. @default [] */
   readonly else?: readonly Op[];
 }
 
-/** What to do; or a function that says it, given a revision through which the store has gone for certain if the conditions hold. */
+/**
+ * A transaction, or a function that builds one. The function receives a revision that etcd is certain to have
+ * reached if the conditions hold.
+ */
 export type ExactlyOnceRequest = ExactlyOnceParts | ((reached: bigint) => ExactlyOnceParts);
 
 export type ExactlyOnceResult =
   | {
       readonly isDone: true;
-      /** At which it was done. */
+      /** The revision at which the transaction was applied. */
       readonly revision: bigint;
-      /** Of `then`; undefined if the answer was lost, and only the receipt tells that it was done. */
+      /** The results of `then`. Undefined if the response was lost and only the receipt proves success. */
       readonly responses: readonly OpResult[] | undefined;
     }
   | {
-      /** The conditions did not hold, and nothing was done. */
+      /** The conditions failed, and nothing was written. */
       readonly isDone: false;
-      /** At which they did not. */
+      /** The revision at which the conditions failed. */
       readonly revision: bigint;
-      /** Of `else`, at that revision. */
+      /** The results of `else` at that revision. */
       readonly responses: readonly OpResult[];
     };
 
 /**
- * Does `then` in one transaction if the conditions hold when the store gets it: once, or not at all. What became of a
- * request without an answer is found out, also after the session has ended.
+ * Applies `then` in one transaction if the conditions hold when etcd receives it. The transaction is applied
+ * once or not at all. If the response is lost, this determines the outcome, even after the session has ended.
  *
- * @throws SessionLostError, UnavailableError, NotFoundError if another lease named in `then` is gone, or the signal's reason
- * if it aborts between attempts: nothing was done. OutcomeUnknownError if the outcome is not known some seconds after the
- * signal has aborted, or when the store's connection is closed; if the end of the session has been compacted away; or if the
- * store is over its quota
+ * @throws SessionLostError, UnavailableError, NotFoundError (another lease used in `then` is gone) or the
+ *   signal's reason (it aborted between attempts). In these cases, nothing was applied.
+ * @throws OutcomeUnknownError if the outcome is still unknown a few seconds after the signal aborts or when
+ *   the store is closed, if the revision at which the session ended has been compacted, or if etcd is over
+ *   quota
  */
 export async function commitExactlyOnce(
   session: Session,
@@ -63,7 +67,7 @@ export async function commitExactlyOnce(
   return session.receipts.with((receipt) => {
     const partsNow = (): ExactlyOnceParts => {
       if (typeof request !== 'function') return request;
-      // Both are compared.
+      // The transaction compares both revisions.
       const { revision } = session.epoch;
       return request(receipt.modRevision > revision ? receipt.modRevision : revision);
     };
@@ -75,11 +79,12 @@ export async function commitExactlyOnce(
 }
 
 /**
- * `commitExactlyOnce` under the connection's session, and under the next one should that be lost before it is done. `close`
- * waits for it, and no call is accepted once `close` has begun.
+ * Runs `commitExactlyOnce` under the current session, and retries under a new session if that one is lost
+ * first. `close` waits for pending calls, and new calls are rejected once `close` has started.
  *
- * @throws SessionLostError only if the connection is for one session; UnavailableError if no session can be opened, and
- * ClosedError: nothing was done. Otherwise as `commitExactlyOnce`
+ * @throws SessionLostError (only if the context is bound to a single session), UnavailableError (no session
+ *   can be opened) or ClosedError. In these cases, nothing was applied.
+ * @throws any other error that `commitExactlyOnce` throws
  */
 export function commitExactlyOnceAcrossSessions(
   connection: Connection,
@@ -99,7 +104,7 @@ async function sessionAfterSession(
     try {
       return await commitExactlyOnce(session, request, signal);
     } catch (error) {
-      // Nothing was done, and no copy can be applied any more.
+      // After a session loss, nothing was applied, and no duplicate request can be applied later.
       if (!isConclaveError(error, 'SESSION_LOST')) throw error;
     }
   }
@@ -124,7 +129,7 @@ async function attempt(
     refused: ({ revision, responses }) => ({ isDone: false, revision, responses: responses.slice(1) }),
     settle: async (error) => {
       if (isSpaceExceeded(error)) return settleWithoutSpace(session, receipt, error);
-      // Who gives up would like to know as well.
+      // A caller that aborts still wants to know the outcome, so allow a grace period.
       const grace = { signal, graceMs: session.requestTimeoutMs };
       const kv = await withGrace(runtime, grace, (over) => settle(session, receipt.key, over)).catch(
         (why: unknown) => {
@@ -136,17 +141,20 @@ async function attempt(
   });
 }
 
-/** What is deleted together. One of the conditions has to name the revision of something that goes with it: a copy does nothing then. */
+/**
+ * Keys to delete atomically. One condition must compare the revision of a deleted key, so that a duplicate
+ * request has no effect.
+ */
 export interface Removal {
   readonly if: readonly Compare[];
   readonly then: readonly RemoveOp[];
 }
 
 /**
- * Deletes keys if the conditions hold. Of all callers that try, exactly one gets true. Works while the store is over its quota,
- * where there is no space for a receipt.
+ * Deletes keys if the conditions hold. Among concurrent callers, exactly one gets true. This also works while
+ * etcd is over quota and cannot store a receipt.
  *
- * @throws as `commitExactlyOnceAcrossSessions`
+ * @throws the same errors as `commitExactlyOnceAcrossSessions`
  */
 export async function removeAllExactlyOnce(
   connection: Connection,
@@ -163,7 +171,7 @@ export async function removeAllExactlyOnce(
   }
 }
 
-/** Deletes a key unless it was deleted, or deleted and put again, since it was read: as `removeAllExactlyOnce`. */
+/** Deletes a key unless it was deleted or re-created since it was read. See `removeAllExactlyOnce`. */
 export function removeExactlyOnce(
   connection: Connection,
   { key, createRevision }: KeyValue,
@@ -173,13 +181,13 @@ export function removeExactlyOnce(
   return removeAllExactlyOnce(connection, removal, signal);
 }
 
-/** That it was done, if the receipt says so. */
+/** Returns a successful result if the stored receipt proves that the transaction was applied. */
 function doneBy({ value }: Receipt, kv: KeyValue | undefined): ExactlyOnceResult | undefined {
   if (kv === undefined || toText(kv.value) !== value) return undefined;
   return { isDone: true, revision: kv.modRevision, responses: undefined };
 }
 
-/** @returns the receipt as it stands when no copy sent before can be applied any more */
+/** Reads the receipt at a point where no earlier request can still be applied. */
 async function settle(session: Session, key: string, signal: AbortSignal): Promise<KeyValue | undefined> {
   try {
     const { results } = await raceSignal(session.epoch.fenceThenRead([get(key)]), signal);
@@ -191,10 +199,10 @@ async function settle(session: Session, key: string, signal: AbortSignal): Promi
 }
 
 /**
- * The fence needs space as well. But the store has answered, and what crosses its quota is applied all the same: then the
- * receipt is there.
+ * Determines the outcome while etcd is over quota, when the fence cannot be written either. etcd did respond,
+ * and it still applies the request that crosses the quota. In that case, the receipt exists.
  *
- * @throws `error` if it is not
+ * @throws `error` if the receipt does not exist
  */
 async function settleWithoutSpace(
   session: Session,

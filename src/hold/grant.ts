@@ -4,29 +4,33 @@ import type { Note } from '../session/session-monitor.js';
 import { compare, put, txn, type TxnOp } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 
-/** Gives back what the ticket holds: true if it still had it. */
+/** Releases a ticket. Resolves to true if the ticket still existed. */
 export type GiveBack = (ticket: Ticket) => Promise<boolean>;
 
-/** Most holds are shorter, and not worth another write. */
+/**
+ * How long a hold must last before `heldSince` is recorded. Most holds are shorter and do not justify the
+ * extra write.
+ */
 const shortMs = 5_000;
 
 /**
- * A ticket that its line has let pass, until the last hold on it is given back.
+ * An admitted ticket, which lives until the last hold on it is released.
  *
- * As a `Note` it says on the ticket since when it holds: when the ticket was put does not tell that, for it may have waited.
+ * As a `Note`, it records on the ticket when the hold started. The ticket's creation time does not show that,
+ * because the ticket may have waited.
  */
 export class Grant implements Note {
   readonly ticket: Ticket;
-  /** How long the caller waited for it. */
+  /** How long the caller waited for the grant. */
   readonly waitedMs: number;
-  /** Wall-clock milliseconds. */
+  /** When the hold started, in wall-clock milliseconds. */
   readonly heldSince: number;
   readonly #giveBack: GiveBack;
   #holds = 0;
-  /** The ticket that may be put in the place of this one right now. */
+  /** The result of an in-flight transaction that may replace this ticket. */
   #replacing: Promise<Ticket | undefined> | undefined;
   #isReplaced = false;
-  /** The ticket says it. */
+  /** True once the ticket records `heldSince`. */
   #isNoted = false;
 
   constructor(ticket: Ticket, waitedMs: number, giveBack: GiveBack) {
@@ -40,7 +44,10 @@ export class Grant implements Note {
     return !this.#isNoted && this.ticket.session.options.runtime.wallNow() - this.heldSince >= shortMs;
   }
 
-  /** Compares the mod revision, which never returns: a late copy does nothing, and neither does one that another write has overtaken. */
+  /**
+   * Builds the write that records `heldSince`. It compares the mod revision, which never repeats, so a
+   * delayed duplicate or a write that another write overtook has no effect.
+   */
   writeOn(ticket: KeyValue): TxnOp | undefined {
     const value = withHeldSince(ticket, this.heldSince);
     this.#isNoted = value === undefined;
@@ -52,17 +59,20 @@ export class Grant implements Note {
     });
   }
 
-  /** More than one hold stands on it. */
+  /** True if more than one hold shares this grant. */
   get isShared(): boolean {
     return this.#holds > 1;
   }
 
-  /** One more hold. */
+  /** Adds a hold. */
   join(): void {
     this.#holds++;
   }
 
-  /** One hold less: the last one gives the ticket back, or what has been put in its place meanwhile. */
+  /**
+   * Removes a hold. Removing the last hold releases the ticket, or its replacement if it was replaced in the
+   * meantime.
+   */
   async leave(): Promise<boolean> {
     this.#holds--;
     if (this.#holds > 0 || this.#isReplaced) return true;
@@ -71,10 +81,10 @@ export class Grant implements Note {
   }
 
   /**
-   * Takes note of a transaction that may put another ticket in the place of this one. Unless `replacedBy` is called when
-   * it has, that one is given back in the end.
+   * Registers a transaction that may replace this ticket. If it does and `replacedBy` is not called, `leave`
+   * releases the replacement.
    *
-   * @returns `taking`
+   * @returns the result of `taking`
    */
   async replacing<T>(taking: Promise<Ticket | T>): Promise<Ticket | T> {
     this.#replacing = taking.then(
@@ -84,7 +94,7 @@ export class Grant implements Note {
     return taking;
   }
 
-  /** The same for another ticket, put in the place of this one by a transaction that removed this one. */
+  /** Creates the grant for a ticket that atomically replaced this one. */
   replacedBy(ticket: Ticket): Grant {
     this.#isReplaced = true;
     this.ticket.session.messages.end(this.ticket.key);

@@ -4,19 +4,22 @@ import { checkOptions, checkTimeout } from '../base/wait.js';
 import type { Connection } from './client-context.js';
 
 export interface HealthOptions {
-  /** How long the store may take to answer, milliseconds. @default `dialTimeoutMs` */
+  /** How long to wait for etcd to respond, in milliseconds. @default `dialTimeoutMs` */
   readonly timeoutMs?: number;
 }
 
-/** How a Conclave is doing. */
+/** The result of `Conclave.health`. */
 export interface Health {
-  /** A linearizable read was answered in time. */
+  /** True if a linearizable read succeeded within the timeout. */
   readonly connected: boolean;
-  /** The member that has answered; if none has, the one that was tried first. */
+  /** The endpoint that responded, or the first endpoint tried if none did. */
   readonly endpoint: string;
-  /** Until the session counts as lost unless it is renewed, milliseconds; undefined if none is open. */
+  /**
+   * The time until the session is considered lost unless it is renewed, in milliseconds. Undefined if no
+   * session is open.
+   */
   readonly sessionRemainingMs: number | undefined;
-  /** How late, at the worst, a timer of this process fired meanwhile: a blocked event loop. Milliseconds. */
+  /** The worst event loop lag during the check, in milliseconds, measured by how late a timer fired. */
   readonly lagMs: number;
 }
 
@@ -28,7 +31,7 @@ export async function healthOf(connection: Connection, options: HealthOptions): 
   const tried = store.endpoint;
   if (closing.aborted) return { connected: false, endpoint: tried, sessionRemainingMs: undefined, lagMs: 0 };
   const lag = new LagMeter(runtime);
-  // A key that never exists: what is asked for is that the members agree on an answer.
+  // The key never exists. The read only proves that the cluster has a quorum.
   const question = store.get(sessionKey(namespace, 0n), { countOnly: true, timeoutMs });
   const connected = await question.then(
     () => true,
@@ -44,7 +47,7 @@ export async function healthOf(connection: Connection, options: HealthOptions): 
 
 const tickMs = 10;
 
-/** Sets one timer after the other, and looks how late each fires. */
+/** Measures event loop lag by setting consecutive timers and recording how late each one fires. */
 class LagMeter {
   readonly #runtime: Runtime;
   #dueAt = 0;
@@ -56,7 +59,10 @@ class LagMeter {
     this.#timer = this.#next();
   }
 
-  /** Milliseconds; the timer that is set counts if it is late already. */
+  /**
+   * Stops measuring and returns the worst lag in milliseconds. The pending timer counts if it is already
+   * overdue.
+   */
   end(): number {
     this.#timer.cancel();
     this.#look();

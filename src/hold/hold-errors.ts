@@ -1,10 +1,13 @@
 import { FencedOutError, type HoldFacts, OutcomeUnknownError } from '../base/errors.js';
 
-/** Why a hold whose session is suspect cannot be relied on. */
+/** Explains why a hold is unreliable while its session is suspect. */
 export const suspicion =
   'the wall clock has jumped, the machine may have been suspended; a renewal will tell';
 
-/** More can be said of a guarded write than of any: what becomes of it is settled when the ticket goes. */
+/**
+ * Refines an `OutcomeUnknownError` for a guarded write, whose outcome becomes final when the ticket is
+ * removed.
+ */
 export function unknownCommit(error: unknown, title: string): unknown {
   if (!(error instanceof OutcomeUnknownError)) return error;
   const text = `commit under the ${title}: sent, but not answered; it may be applied as long as the ticket stands, not after`;

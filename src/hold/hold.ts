@@ -15,37 +15,48 @@ import { whenAborted } from '../base/when-aborted.js';
 import { type ContextGrant, heldInContext } from './callback-context.js';
 
 /**
- * What every grant gives: the proof of it, the news of its loss, and the way to give it back.
+ * A handle to an acquired lock, semaphore permit, leadership or job. It carries the fencing token, aborts
+ * `signal` if ownership is lost, and is released with `release()` or `await using`.
  *
- * Guarantees: `signal` aborts, and `isHeld()` is false, before the store can give the same thing to somebody else, as
- * far as clocks and a sane store go.
+ * Provided that clocks and etcd behave correctly, `signal` aborts and `isHeld()` returns false before etcd
+ * can grant the same resource to another process.
  *
- * Not guaranteed: that nobody else holds it while this process writes somewhere. It may be stopped between the check and
- * the write, and a stalled etcd leader may end a lease early. Only the place that is written to can refuse: guard writes
- * to the store with `guard()` or `commit()`, and have other databases keep the highest `fencingToken` they have seen.
+ * A hold alone does not guarantee exclusive access at the moment of a write. The process may be paused
+ * between the check and the write, and a stalled etcd leader may expire a lease early. Only the system that
+ * receives the write can reject it. Guard writes to etcd with `guard()` or `commit()`, and make other
+ * databases track the highest `fencingToken` they have seen.
  */
 export class Hold implements AsyncDisposable {
   readonly key: string;
-  /** Larger than that of every earlier holder of the same line. Not comparable between lines. */
+  /**
+   * The fencing token, which is greater than the token of every earlier holder of the same resource. Tokens
+   * of different resources are not comparable.
+   */
   readonly fencingToken: bigint;
   /**
-   * Aborts when the hold is lost or may be (`HoldLostError`; its cause says why), and when the program is asked to stop
-   * while still holding (on `close()`, with `ClosedError`): with each deploy. So give it to what may be cut off and done again,
-   * not to a payment. Never aborts by a clean release.
+   * Aborts when the work under this hold should stop:
+   *
+   * - With `HoldLostError` when the hold is lost or may be lost. The error's `cause` gives the reason.
+   * - When the application is asked to stop while it still has the hold. `close()` aborts it with
+   *   `ClosedError`, so this happens on every deploy.
+   *
+   * Pass it only to work that is safe to interrupt and repeat (a payment, for example, is not). A normal
+   * release never aborts it.
    */
   get signal(): AbortSignal {
     return this.#stopped.signal;
   }
 
   /**
-   * Aborts with a `ReleaseRequest` when somebody asks for what is held (`Conclave.requestRelease`): who, why, and how soon.
-   * Nothing is taken away; whether to give it back is for the holder to say.
+   * Aborts when a client asks this holder to release through `Conclave.requestRelease`. The abort reason
+   * is a `ReleaseRequest` that contains the requester, the stated reason and the deadline. The hold stays
+   * valid, and the holder decides whether to release it.
    */
   get releaseRequested(): AbortSignal {
     return this.#messages.releaseRequested;
   }
 
-  /** What it stands on. */
+  /** The grant behind this hold. */
   protected readonly grant: Grant;
   readonly #messages: TicketMessages;
   readonly #grantedAt: number;
@@ -54,15 +65,15 @@ export class Hold implements AsyncDisposable {
   #state: 'held' | 'released' | 'lost' = 'held';
   #loss: HoldLostError | undefined;
   #releasing: Promise<void> | undefined;
-  /** The callback that runs under this hold, if one does. */
+  /** The callback that is running under this hold, if any. */
   #body: Promise<unknown> | undefined;
-  /** What it was exchanged for. */
+  /** The hold that replaced this one after an upgrade or downgrade. */
   #successor: Hold | undefined;
-  /** Sent by `commit`, and not answered: they may still be applied. */
+  /** The number of `commit` requests that have no response and may still be applied. */
   #openCommits = 0;
   #activity: Activity<Scope> | undefined;
 
-  /** @internal Holds come from the primitives. */
+  /** @internal Holds are created by the primitives. */
   constructor(grant: Grant) {
     const { ticket, waitedMs } = grant;
     const { session } = ticket;
@@ -94,30 +105,38 @@ export class Hold implements AsyncDisposable {
         key: this.key,
         fencingToken: this.fencingToken,
       }));
-    if (this.#messages.forced) this.#lose(this.#messages.forced); // before this hold could be told
+    if (this.#messages.forced) this.#lose(this.#messages.forced); // force-released before this hold was registered
   }
 
   /**
-   * Whether it is safe to go on, judged locally and on the safe side. Looks at the clock: after the process was stopped
-   * it finds the deadline passed, and has aborted `signal` before it returns. False from the moment `release()` is called.
+   * Checks whether it is safe to continue, without a request to etcd. The check is conservative and uses the
+   * local clock: if the process was paused past the session's deadline, this aborts `signal` and returns
+   * false. It also returns false as soon as `release()` is called.
    */
   isHeld(): boolean {
     this.#noticeLoss();
-    // Asking the session may bring news of a loss from the keep-alive thread.
+    // Checking the session may reveal a loss that the keep-alive thread detected.
     return this.#state === 'held' && this.grant.ticket.session.isValid() && !this.#loss;
   }
 
-  /** @throws HoldLostError unless `isHeld()` */
+  /**
+   * Asserts that it is safe to continue.
+   *
+   * @throws HoldLostError if `isHeld()` returns false
+   */
   assertHeld(): void {
     if (this.isHeld()) return;
     throw this.#loss ?? this.#notHeld();
   }
 
   /**
-   * For `store.txn`: `if: [...hold.guard()]`. The store finds it true for exactly as long as the ticket stands there, even if
-   * this process is wrong about it; that of a writer only until it is downgraded. Looks at the clock as `isHeld` does.
+   * Returns conditions that fence a `store.txn` with this hold. Use them as `if: [...hold.guard()]`.
    *
-   * Holds that a callback has got once more (`reentrant`) stand on one ticket: until the last of them is released.
+   * etcd evaluates the conditions as true exactly as long as the ticket exists, regardless of what this
+   * process believes. For a write lock, they also become false after a downgrade. Reentrant holds share one
+   * ticket, so their conditions stay true until the last of them is released.
+   *
+   * Like `isHeld`, this method checks the local clock and may abort `signal`.
    */
   guard(): Compare[] {
     this.isHeld();
@@ -125,12 +144,12 @@ export class Hold implements AsyncDisposable {
   }
 
   /**
-   * Runs the operations in one transaction, if the ticket still stands.
+   * Runs the operations in one transaction, only if this hold's ticket still exists.
    *
-   * @throws HoldLostError if the hold is known to be lost or released; nothing was sent
-   * @throws FencedOutError if the store refused: the hold is lost, nothing was written
-   * @throws OutcomeUnknownError if the answer was lost; it may be applied as long as the ticket stands, not after, and not
-   * once this hold is released
+   * @throws HoldLostError if the hold is known to be lost or released. No request was sent.
+   * @throws FencedOutError if etcd rejected the transaction because the hold is lost. Nothing was written.
+   * @throws OutcomeUnknownError if the response was lost. The transaction may still be applied, but not after
+   *   the ticket is gone or this hold is released.
    */
   async commit<const Ops extends readonly Op[]>(ops: Ops): Promise<Answer<TxnResult<Ops, []>>> {
     const answer = await this.#commit(ops);
@@ -140,17 +159,20 @@ export class Hold implements AsyncDisposable {
   }
 
   /**
-   * Gives it back. Idempotent. Resolves when the store has confirmed it, at the latest when the session's time is over.
+   * Releases the hold. Resolves when etcd confirms the release, or at the latest when the session expires.
+   * Idempotent.
    *
-   * @throws HoldLostError if it had been lost before: what was done under it may have overlapped with another holder
-   * @throws AuthError if a permission was withdrawn; the ticket is removed when that is back, or with the session
+   * @throws HoldLostError if the hold was already lost, so the work under it may have overlapped with another
+   *   holder
+   * @throws AuthError if a permission was revoked. The ticket is removed when the permission is restored or
+   *   the session ends.
    */
   release(): Promise<void> {
     this.#releasing ??= this.#release();
     return this.#releasing;
   }
 
-  /** Releases, but never rejects: it cannot mask the error of the body. */
+  /** Releases the hold. Never rejects, so it cannot mask an error thrown in the `await using` block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release().catch(() => {});
   }
@@ -160,32 +182,33 @@ export class Hold implements AsyncDisposable {
   }
 
   /**
-   * Runs `work` under the hold, then releases. Always waits for `work`.
+   * Runs `work` under the hold, then releases it. Always waits for `work` to finish.
    *
    * @internal
-   * @param ending aborts when the callback is to be told to stop
-   * @throws the error of `work`; HoldLostError if `work` succeeded but the hold had been lost before it ended
+   * @param ending signals the callback to stop when it aborts
+   * @throws the error thrown by `work`; HoldLostError if `work` succeeded but the hold was lost before it
+   *   finished
    */
   async during<T>(work: (hold: this) => T | Promise<T>, ending?: AbortSignal): Promise<T> {
     const forget = ending && whenAborted(ending, () => this.tellToStop(ending.reason));
-    // Lost, or told to stop, before it began.
+    // The hold was lost or signaled to stop before the callback started.
     if (this.#stopped.aborted) {
       forget?.();
       await this[Symbol.asyncDispose]();
       throw this.signal.reason;
     }
-    // An `async` wrapper: a synchronous throw becomes a rejection.
+    // The `async` wrapper turns a synchronous throw into a rejection.
     const body = heldInContext.run(
       () => this.#latest().#granted(),
       async () => within(this.#activity, () => work(this)),
     );
-    this.#runs(body); // it may have become another hold already
+    this.#runs(body); // the callback may already have upgraded or downgraded the hold
     try {
       const result = await body;
       await this.#runs(undefined).release();
       return result;
     } catch (error) {
-      await this.#runs(undefined)[Symbol.asyncDispose](); // The body's error is the one to report.
+      await this.#runs(undefined)[Symbol.asyncDispose](); // Report the callback's error, not a release error.
       throw error;
     } finally {
       forget?.();
@@ -193,8 +216,9 @@ export class Hold implements AsyncDisposable {
   }
 
   /**
-   * Goes on as `next`, which stands in the line already. The callback under this hold goes on under that one, which is
-   * released when it has ended; `signal` and `releaseRequested` speak for both.
+   * Replaces this hold with `next`, whose ticket already exists. A running callback continues under `next`,
+   * which is released when the callback returns. This hold's `signal` and `releaseRequested` cover both
+   * holds.
    */
   protected async continueAs(next: Hold): Promise<void> {
     this.#successor = next;
@@ -205,34 +229,34 @@ export class Hold implements AsyncDisposable {
     await this.release();
   }
 
-  /** Its callback runs within this activity, which ends when the hold does. @internal */
+  /** Sets the activity in which the callback runs. The activity ends with the hold. @internal */
   protected reportAs(activity: Activity<Scope>): void {
     this.#activity = activity;
     if (this.#loss) activity.fail(this.#loss);
     if (this.#state !== 'held') activity.end();
   }
 
-  /** "Stop now", while the key still stands. */
+  /** Aborts `signal` without releasing the hold. */
   protected tellToStop(reason: unknown): void {
     this.#stopped.abort(reason);
   }
 
-  /** True in the store for as long as it holds. */
+  /** The conditions that are true in etcd for as long as this hold is valid. */
   protected get conditions(): readonly Compare[] {
     return this.grant.ticket.guards();
   }
 
-  /** A callback runs under it, and will release it. */
+  /** True if a callback is running under this hold, which will be released when the callback returns. */
   protected get hasBody(): boolean {
     return this.#body !== undefined;
   }
 
-  /** What it may be asked for again as. */
+  /** The spec with which this hold can be reacquired reentrantly. */
   protected get spec(): TicketSpec | undefined {
     return this.grant.ticket.request.spec;
   }
 
-  /** As `assertHeld`, but while its session is suspect it stands. @throws HoldLostError */
+  /** Like `assertHeld`, but does not throw while the session is only suspect. @throws HoldLostError */
   protected assertStanding(): void {
     this.#noticeLoss();
     if (this.#state !== 'held') throw this.#loss ?? this.#notHeld();
@@ -242,21 +266,22 @@ export class Hold implements AsyncDisposable {
     this.#lose(this.#messages.forced ?? new Error(`ticket ${key} was removed by somebody else`));
   }
 
-  /** What code inside its callback holds. */
+  /** Returns the grant that code inside the callback holds. */
   #granted(): ContextGrant | undefined {
     this.#noticeLoss();
     return this.#state === 'held' ? { grant: this.grant, spec: this.spec } : undefined;
   }
 
-  /** Itself, or what it was exchanged for. */
+  /** Returns this hold, or the latest hold that replaced it. */
   #latest(): Hold {
     return this.#successor ? this.#successor.#latest() : this;
   }
 
   /**
-   * Under the epoch of the session, by which a release ends what is still on its way while others stay on the ticket.
+   * Commits under the session's epoch. This lets a release fence off in-flight commits even if other holds
+   * keep the ticket alive.
    *
-   * @returns undefined if the store has refused it
+   * @returns undefined if the hold's guard failed
    */
   async #commit<const Ops extends readonly Op[]>(ops: Ops): Promise<Answer<TxnResult<Ops, []>> | undefined> {
     const { session } = this.grant.ticket;
@@ -281,7 +306,11 @@ export class Hold implements AsyncDisposable {
     for (const dependent of this.#dependents) this.grant.ticket.session.forget(dependent);
   }
 
-  /** Notes which callback runs under it, or that it has ended. @returns what it has become: to be given back in the end */
+  /**
+   * Records the running callback, or clears it when the callback finishes.
+   *
+   * @returns the latest successor of this hold, which is the one to release
+   */
   #runs(body: Promise<unknown> | undefined): Hold {
     this.#body = body;
     return this.#successor ? this.#successor.#runs(body) : this;
@@ -294,7 +323,8 @@ export class Hold implements AsyncDisposable {
     const { session } = this.grant.ticket;
     session.options.runtime.probe('hold.release');
     try {
-      // Otherwise the ticket goes, and all that compares it. A session that ends meanwhile takes the ticket with it.
+      // An unshared ticket is deleted, which fences in-flight commits by itself. If the session ends in the
+      // meantime, that also deletes the ticket.
       if (this.#openCommits > 0 && this.grant.isShared) await session.epoch.fenceThenRead([]).catch(() => {});
       if (await this.grant.leave()) {
         report('conclave:released', () => this.#facts());
@@ -313,14 +343,18 @@ export class Hold implements AsyncDisposable {
 
   async #stop(reason: Error): Promise<void> {
     this.tellToStop(reason);
-    // A handle has nobody to wait for. A callback is waited for, and releases by itself.
+    // A hold from `acquire()` has nothing to wait for. A callback is awaited, and its hold is released when
+    // it returns.
     if (this.#body) await this.#body.catch(() => {});
     const released = this[Symbol.asyncDispose]();
     this.grant.ticket.session.runInBackground(released);
     await released;
   }
 
-  /** The deadline may have passed; or the session is over, and its signal is just telling others before this hold. */
+  /**
+   * Detects a loss that has not been reported yet. The deadline may have passed, or the session's signal may
+   * still be notifying other listeners.
+   */
   #noticeLoss(): void {
     const { session } = this.grant.ticket;
     if (!session.isAlive()) this.#lose(session.signal.reason as Error);
@@ -334,7 +368,7 @@ export class Hold implements AsyncDisposable {
     this.#stopped.abort(this.#loss);
     report('conclave:lost', () => ({ ...this.#facts(), error: cause }));
     this.#activity?.fail(this.#loss).end();
-    // Lets local followers go on; the store has nothing to give back.
+    // Let local waiters proceed. There is nothing left to release in etcd.
     void this.grant.leave().catch(() => {});
   }
 

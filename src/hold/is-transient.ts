@@ -2,10 +2,10 @@ import { type ErrorCode, isConclaveError } from '../base/errors.js';
 import type { Connection } from './client-context.js';
 
 /**
- * Whether another attempt may succeed: the session was lost, and the connection can open another one; or the store has no
- * space, or did not answer.
+ * Checks whether a retry may succeed. That is the case if the session was lost and can be replaced, or if
+ * etcd is over quota or did not respond.
  *
- * @param others codes of errors that another attempt of the caller can also overcome
+ * @param others additional error codes that the caller can recover from by retrying
  */
 export function isTransient(
   { isForOneSession }: Connection,

@@ -12,21 +12,21 @@ import { readTicket, type TicketInfo } from '../line/ticket-value.js';
 
 const pageSize = 500;
 
-/** What `list` tells of one line. */
+/** A lock, semaphore or election returned by `Conclave.list`. */
 export interface ListEntry {
   readonly kind: LineKind;
   readonly name: string;
-  /** In the line's order, both. */
+  /** The current holders. Both `holders` and `waiters` are in wait queue order. */
   readonly holders: readonly TicketInfo[];
   readonly waiters: readonly TicketInfo[];
 }
 
 export interface ListOptions {
-  /** @default every kind */
+  /** Lists only this kind of primitive. @default all kinds */
   readonly kind?: LineKind;
 }
 
-/** All lines of a namespace in which somebody stands. @throws TypeError for an unknown kind */
+/** Lists all non-empty wait queues in a namespace. @throws TypeError for an unknown kind */
 export async function* listLines(
   { namespace, store, closing }: Connection,
   options: ListOptions,
@@ -41,7 +41,10 @@ export async function* listLines(
   }
 }
 
-/** All lines of a kind in which somebody stands, in the order of their names, each complete; a page of keys at a time. */
+/**
+ * Lists the non-empty wait queues of one kind, ordered by name. Keys are read in pages, but each entry is
+ * complete.
+ */
 async function* linesOf(
   store: Store,
   namespace: string,
@@ -51,7 +54,7 @@ async function* linesOf(
   for await (const [folder, kvs] of byFolder(keysBelow(store, start), start)) {
     const line = lineAt(kind, { prefix: `${start}${folder}/`, title: folder });
     const { holders, waiters } = lineKinds[kind].divide(line.stateOf(0n, kvs));
-    if (holders.length + waiters.length === 0) continue; // a semaphore that nobody uses
+    if (holders.length + waiters.length === 0) continue; // an unused semaphore
     yield {
       kind,
       name: decodeName(folder),
@@ -75,7 +78,10 @@ async function* byFolder(
   if (current) yield [current.folder, current.kvs];
 }
 
-/** Page by page, all at the revision of the first; if that is compacted meanwhile, the rest is as it is then. */
+/**
+ * Reads all keys under a prefix in pages, at the revision of the first page. If that revision is compacted in
+ * the meantime, the remaining pages are read at the current revision.
+ */
 async function* keysBelow(store: Store, start: string): AsyncGenerator<KeyValue, void, undefined> {
   const end = prefixEnd(toBytes(start));
   let from = toBytes(start);

@@ -6,38 +6,38 @@ import type { Session } from '../session/session.js';
 import type { Ticket } from '../line/ticket.js';
 
 /**
- * How long a contender keeps others of its process waiting here, so that they need no tickets.
+ * How long a contender keeps the other contenders of its process waiting locally, where they need no ticket.
  *
- * - `until released`: nobody else can hold what it holds.
- * - `until granted`: several can hold.
+ * - `until released`: for exclusive locks.
+ * - `until granted`: for locks that allow several holders.
  */
 export type LocalWait = 'until released' | 'until granted';
 
 /**
- * How many of a process stand in the store's line without holding: enough to be let in together, and few enough for lines that
- * cost the same whether ten of a process wait or ten thousand.
+ * The maximum number of waiting tickets that a process keeps in one wait queue. It is high enough to admit
+ * waiters in batches, and low enough that the cost is the same for ten local waiters as for ten thousand.
  */
 const maxInStore = 16;
 
-/** The right to stand in the store's line for this process. */
+/** The right to have a ticket in the etcd wait queue on behalf of this process. */
 export interface LocalTurn {
-  /** A ticket taken over from the one before. */
+  /** A ticket inherited from the previous turn. */
   readonly ticket: Ticket | undefined;
-  /** Somebody waits who would take over this ticket. */
+  /** Checks whether a local waiter would take over this ticket. */
   hasFollower(ticket: Ticket): boolean;
-  /** The ticket has to wait. */
+  /** Reports that the ticket has to wait. */
   blocked(): void;
-  /** What it waited for is had. @returns the turn that ends when that is given back */
+  /** Reports that the ticket was admitted. @returns the turn to end on release */
   granted(): LocalTurn;
   /**
-   * Lets the next one in. Never rejects.
+   * Admits the next local waiter. Never rejects.
    *
-   * @param ticket for the next one; if nobody wants it, it leaves the line before this resolves
+   * @param ticket a ticket to hand over; if no waiter accepts it, it is removed before this resolves
    */
   end(ticket?: Ticket): Promise<void>;
 }
 
-/** The turn of a caller for whom nobody waits here. */
+/** The turn of a caller that bypasses the local queue. */
 export const alone: LocalTurn = {
   ticket: undefined,
   hasFollower: () => false,
@@ -46,21 +46,22 @@ export const alone: LocalTurn = {
   end: async (ticket) => ticket && leaveLine(ticket),
 };
 
-/** Whether a ticket of another task will do. */
+/** Checks whether a contender can use another task's ticket. */
 type Wants = (ticket: Ticket) => boolean;
 
 interface Contender {
   readonly wants: Wants;
   readonly letIn: (turn: LocalTurn) => void;
-  /** Is turned away as soon as somebody has to wait in the store. */
+  /** If set, called to turn the contender away as soon as any turn has to wait in etcd. */
   readonly turnAway?: () => void;
 }
 
 /**
- * Where the contenders of one process for one line wait for each other, first come, first served, so that few of them have
- * tickets in the store. Whoever has one there and gives up leaves it to the next.
+ * A FIFO queue for the contenders of one process for one wait queue, so that only a few of them need tickets
+ * in etcd. A contender that gives up hands its ticket to the next one.
  *
- * Not async-mutex: that keeps a waiter that has given up until its turn comes, which may be never.
+ * async-mutex does not fit here, because it retains a canceled waiter until that waiter's turn, which may
+ * never come.
  */
 export class LocalQueue {
   readonly #wait: LocalWait;
@@ -68,7 +69,7 @@ export class LocalQueue {
   readonly #waiting = new LinkedList<Contender>();
   #turns = 0;
   readonly #maxTurns: number;
-  /** Turns that wait in the store. */
+  /** The number of turns that are waiting in etcd. */
   #blocked = 0;
 
   constructor(wait: LocalWait, onIdle: () => void) {
@@ -77,21 +78,32 @@ export class LocalQueue {
     this.#maxTurns = wait === 'until released' ? 1 : maxInStore;
   }
 
-  /** Whoever comes has to wait here. */
+  /** True if a new contender has to wait locally. */
   get isBusy(): boolean {
     return !this.#waiting.isEmpty || this.#turns >= this.#maxTurns;
   }
 
-  /** @param signal that of one call @throws its reason, at once */
+  /**
+   * Waits for a turn.
+   *
+   * @param signal must belong to this call alone
+   * @throws the signal's reason, as soon as it aborts
+   */
   async enter(signal: Signal, wants: Wants = () => false): Promise<LocalTurn> {
     if (signal.aborted) this.#restIfIdle();
     signal.throwIfAborted();
     if (!this.isBusy) return this.#turn(undefined);
-    // Not awaited: thousands may wait here, and what a function keeps meanwhile is more than what it is about.
+    // Not awaited, to save memory: thousands may wait here, and a suspended function is larger than the
+    // waiter itself.
     return new Promise((letIn, reject) => this.#add({ wants, letIn }, signal, reject));
   }
 
-  /** @returns undefined if others of this process are in the way @throws the signal's reason, at once */
+  /**
+   * Gets a turn without waiting for a holder.
+   *
+   * @returns undefined if other tasks in this process are ahead
+   * @throws the signal's reason, as soon as it aborts
+   */
   async tryToEnter(signal: Signal): Promise<LocalTurn | undefined> {
     if (this.#wait === 'until released') return this.isBusy ? undefined : this.#turn(undefined);
     if (this.#blocked > 0) return undefined;
@@ -100,7 +112,8 @@ export class LocalQueue {
       return alone;
     }
     signal.throwIfAborted();
-    // It leaves no ticket to wait with: only those who came first and have none yet are in its way.
+    // This attempt leaves no waiting ticket behind, so it only has to wait for earlier contenders that have
+    // no ticket yet.
     return new Promise((letIn, reject) => {
       this.#add({ wants: () => false, letIn, turnAway: () => letIn(undefined) }, signal, reject);
     });
@@ -114,12 +127,12 @@ export class LocalQueue {
     });
   }
 
-  /** Who is next would take over this ticket. */
+  /** Checks whether the next waiter would take over this ticket. */
   hasHeir(ticket: Ticket): boolean {
     return this.#waiting.first?.wants(ticket) ?? false;
   }
 
-  /** A turn has to wait in the store. */
+  /** Records that a turn has to wait in etcd. */
   blocked(): void {
     this.#blocked++;
     for (const link of this.#waiting.links()) {
@@ -137,7 +150,7 @@ export class LocalQueue {
 
   async end(turn: Turn, left: Ticket | undefined): Promise<void> {
     const hasHeir = left !== undefined && this.hasHeir(left);
-    // Whoever comes meanwhile waits until it is gone.
+    // Contenders that arrive in the meantime wait until the ticket is removed.
     if (left && !hasHeir) await leaveLine(left);
     if (turn.isBlocked) this.#blocked--;
     this.#turns--;
@@ -189,7 +202,7 @@ class Turn implements LocalTurn {
   }
 }
 
-/** One queue per session and line, each existing while it is used. */
+/** Keeps one local queue per session and wait queue, for as long as it is in use. */
 export class LocalQueues {
   readonly #queues = new WeakMap<Session, Map<string, LocalQueue>>();
 

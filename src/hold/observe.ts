@@ -7,15 +7,17 @@ import { retry } from '../store/request/retry.js';
 import type { Connection } from './client-context.js';
 
 export interface ObserveOptions {
-  /** Ends it with the signal's own reason. */
+  /** Stops the iteration, which then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * A range as it is and after each change, for `observe` and its like: see `mirror`.
+ * Yields the current state of a range, then its state after each change. Used by `observe` and similar
+ * methods. See `mirror`.
  *
- * @param what for messages
- * @throws the signal's reason; ClosedError when the Conclave is closed; AuthError; TypeError for bad options
+ * @param what describes the call in messages
+ * @throws the signal's reason; ClosedError when the Conclave is closed; AuthError; TypeError for invalid
+ *   options
  */
 export async function* observe(
   { store, runtime, closing }: Connection,
@@ -34,11 +36,12 @@ export async function* observe(
 }
 
 /**
- * Resolves once `look` has returned true of the line as it is now, or after a later change. One read, and a watch that all
- * who wait in this line on this connection share. Goes on while the store is away.
+ * Resolves once `predicate` returns true for the current or a later state of the wait queue. Takes one read,
+ * and a watch that is shared by all of this client's waiters in that wait queue. Keeps waiting while etcd is
+ * unavailable.
  *
- * @param look shown states in their order; it must not throw
- * @throws the timeout of `wait` if there is to be no waiting, or what has ended it; AuthError
+ * @param predicate receives the states in order, and must not throw
+ * @throws the timeout error of `wait` if it does not allow waiting; the abort reason of `wait`; AuthError
  */
 export async function untilLine(
   { store, views }: Pick<Connection, 'store' | 'views'>,

@@ -14,25 +14,36 @@ import { encodeMessage, type ReleaseMessage } from '../session/release-message.j
 import { readContent, readTicket, type TicketInfo } from '../line/ticket-value.js';
 
 export interface RequestReleaseOptions {
-  /** Told to the holder: who is to give something up wants to know what for. @default 'no reason given' */
+  /** The reason for the request, which is passed to the holder. @default 'no reason given' */
   readonly reason?: string;
-  /** How soon it is wanted, milliseconds. Told to the holder, and no more: nothing happens then. @default not said */
+  /**
+   * How soon the holder should release, in milliseconds. This is advisory: it is passed to the holder, and
+   * nothing happens when it elapses.
+   *
+   * @default no deadline
+   */
   readonly deadlineMs?: number;
 }
 
 export interface ForceReleaseOptions {
-  /** Told to whom it hits. @default 'no reason given' */
+  /** The reason for the force-release, which is passed to the ticket's owner. @default 'no reason given' */
   readonly reason?: string;
-  /** The key of the ticket, as `inspect` and `list` show it; it may be that of a waiter. @default the oldest in line */
+  /**
+   * The key of the ticket to remove, as returned by `inspect` and `list`. It may belong to a waiter.
+   *
+   * @default the oldest ticket
+   */
   readonly ticket?: string;
   /**
-   * Its token, as they show it: nothing is done if another ticket stands there. One that a process gives back within a second may
-   * be followed by another with the same key. @default whichever stands there
+   * Removes the ticket only if it has this fencing token, as returned by `inspect` and `list`. The key alone
+   * can be ambiguous, because a process may reuse the key of a ticket that it released within one second.
+   *
+   * @default any token
    */
   readonly fencingToken?: bigint;
 }
 
-/** Asks all who hold: see `Conclave.requestRelease`. */
+/** Implements `Conclave.requestRelease`. */
 export async function requestRelease(
   connection: Connection,
   kind: LineKind,
@@ -53,12 +64,12 @@ export async function requestRelease(
         return whileItStands(connection, kv, [], ask, wait);
       }),
     );
-    // Who has left in the meantime was not asked.
+    // Holders that released in the meantime were not asked.
     return holders.filter((_, i) => asked[i]).map(readTicket);
   });
 }
 
-/** Takes a ticket away: see `Conclave.forceRelease`. */
+/** Implements `Conclave.forceRelease`. */
 export async function forceRelease(
   connection: Connection,
   kind: LineKind,
@@ -80,7 +91,7 @@ export async function forceRelease(
   });
 }
 
-/** Removes a ticket and tells its holder, who has lost it. @returns false if it was gone */
+/** Removes a ticket and notifies its owner of the loss. @returns false if the ticket was already gone */
 export async function takeAway(
   connection: Connection,
   ticket: KeyValue,
@@ -101,10 +112,10 @@ interface Letter {
 }
 
 /**
- * Removes and tells, in one transaction and once, if the very ticket that was seen still stands: its create revision never
- * returns, so no copy of this can ever hit another.
+ * Applies the removals and writes the notice in one transaction, exactly once, if the ticket still exists.
+ * Create revisions never repeat, so a duplicate request cannot affect another ticket.
  *
- * @returns whether it was done
+ * @returns true if the transaction was applied
  */
 async function whileItStands(
   connection: Connection,
@@ -115,7 +126,7 @@ async function whileItStands(
 ): Promise<boolean> {
   const session = await wait.race(connection.session());
   const puts = letter
-    ? // Under our own lease: it goes away with us, should nobody be there to read it.
+    ? // Use our own lease, so that an unread message is cleaned up when our session ends.
       [put(letter.key, encodeMessage(letter.message), { lease: session.leaseId })]
     : [];
   const stands = compare.createRevision(key, '=', createRevision);
@@ -139,14 +150,18 @@ async function lineNow(
   { signal }: Wait,
 ): Promise<LineState> {
   const { header, kvs } = await store.get(prefix(line.prefix), { signal });
-  // What a candidate by path stands for is the user's, and says nothing about its ticket, whatever it looks like.
+  // In a `{ path }` election, the value is user data. It must not be parsed as a ticket, even if it looks
+  // like one.
   const isRaw = kind === 'election' && typeof place !== 'string';
   return line.stateOf(header.revision, isRaw ? kvs.map((kv) => ({ ...kv, value: noValue })) : kvs);
 }
 
 const noValue = new Uint8Array();
 
-/** The key of the session behind a ticket, below which it can be told something; undefined for other programs. */
+/**
+ * Returns the key of the session that owns a ticket, under which messages to it are stored. Undefined for
+ * other kinds of clients.
+ */
 function addressOf(ticket: KeyValue): string | undefined {
   const ns = readContent(ticket)?.holder?.ns;
   return ns === undefined ? undefined : sessionKey(ns, ticket.lease);
@@ -168,7 +183,7 @@ export function checkReason(reason: string | undefined, what: string): string {
   throw new TypeError(`${what}: the reason must be a text; leave it out if there is none`);
 }
 
-/** @throws TypeError unless it can be a ticket of the line */
+/** @throws TypeError unless the key could be a ticket in this wait queue */
 function checkTicket(ticket: string, line: Line, what: string): void {
   const start = line.keyOf('');
   if (typeof ticket === 'string' && ticket.startsWith(start) && ticket.length > start.length) return;

@@ -4,7 +4,10 @@ import { retry } from '../store/request/retry.js';
 import type { Connection } from './client-context.js';
 import type { Session } from '../session/session.js';
 
-/** The session to stand in line with, whose end ends `wait`. While the store is away, waits for it as long as `wait` lasts. */
+/**
+ * Returns the session to queue with, and aborts `wait` when that session ends. While etcd is unavailable,
+ * retries for as long as `wait` allows.
+ */
 export async function sessionForWait(connection: Connection, wait: Wait): Promise<Session> {
   const open = connection.closing.aborted ? undefined : connection.openSession;
   if (open) {

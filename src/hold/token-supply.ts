@@ -18,7 +18,7 @@ import { backOffMs, retry } from '../store/request/retry.js';
 import type { Connection } from './client-context.js';
 import { isTransient } from './is-transient.js';
 
-/** At most `max` in any span of `perMs` milliseconds, wherever it begins. */
+/** A rate limit of at most `max` operations in any sliding window of `perMs` milliseconds. */
 export interface Rate {
   readonly max: number;
   readonly perMs: number;
@@ -36,21 +36,24 @@ export function checkRate(rate: Rate, what: string): Rate {
 }
 
 const maxPerMs = 7 * 24 * 3_600_000;
-/** A process takes a fifth of the tokens at a time, at most, and uses them for a fifth of the time: others get their share. */
+/**
+ * A process reserves at most a fifth of the tokens at a time, for a fifth of the window, so that other
+ * processes get their share.
+ */
 const parts = 5;
-/** What a block's lease lasts longer than needed, so that the next block can have the same one. */
+/** The minimum extra lifetime of a block's lease, which lets the next block reuse the lease. */
 const minSpareMs = 1_000;
 
-/** A ticket that was let pass, and outlives this process. */
+/** An admitted ticket whose lease outlives this process. */
 interface Place {
   readonly ticket: Ticket;
   readonly lease: PassingLease;
 }
 
-/** Tokens that this process has, on one ticket. */
+/** The tokens that this process has reserved with one ticket. */
 interface Block extends Place {
   readonly begunAt: Moment;
-  /** How long they may be given out. */
+  /** How long the tokens may be issued. */
   readonly useMs: number;
   left: number;
   used: number;
@@ -64,7 +67,7 @@ interface Taker {
   readonly reject: (error: unknown) => void;
 }
 
-/** Nobody renews it. It goes with the last ticket that stands under it. */
+/** A lease that is never renewed. It is revoked when its last ticket is removed. */
 interface PassingLease {
   readonly id: bigint;
   readonly askedAt: Moment;
@@ -72,21 +75,22 @@ interface PassingLease {
   tickets: number;
 }
 
-/** By both clocks: the monotonic one may stand still while the machine sleeps. */
+/** A reading of both clocks, because the monotonic clock may stop while the machine is suspended. */
 interface Moment {
   readonly now: number;
   readonly wall: number;
 }
 
 /**
- * The tokens of a rate that all processes share.
+ * Issues the tokens of a rate limit that all processes share.
  *
- * A process takes them in blocks: a ticket stands for as many as are written on it, until the last of them that was used is `perMs`
- * old. All tickets that are let pass stand for `max` tokens at most. So whatever was used in the last `perMs` is on tickets that
- * stand, whichever clocks the processes have: only how fast they go matters.
+ * A process reserves tokens in blocks. Each block is a ticket whose weight is the number of tokens, and the
+ * ticket remains until `perMs` after its last token was used. The weights of all admitted tickets add up to
+ * at most `max`. Every token used in the last `perMs` is therefore covered by an existing ticket. This
+ * depends only on the rate of each process's clock, not on the time that it shows.
  *
- * A block outlives its process, or a restart would give out all tokens anew. So a ticket that was let pass is put under a lease that
- * nobody renews and that lasts long enough.
+ * A block must outlive its process, or a restart would reissue all tokens. An admitted ticket is therefore
+ * moved to a sufficiently long lease that is never renewed.
  */
 export class TokenSupply {
   readonly #connection: Connection;
@@ -94,18 +98,18 @@ export class TokenSupply {
   readonly #rate: Rate;
   readonly #takers = new LinkedList<Taker>();
   #isSupplying = false;
-  /** The most that is taken ahead of those who want it. */
+  /** The maximum number of tokens to reserve ahead of demand. */
   readonly #share: number;
-  /** Aborts when nobody wants the block any more that is being taken. */
+  /** Aborts when the block that is being reserved is no longer needed. */
   #unwanted = new Cancellation();
   #block: Block | undefined;
-  /** How many tokens will be wanted in the time of a block, as far as the one before tells. */
+  /** The expected demand during the next block, estimated from the previous block. */
   #expected = 0;
   #lease: PassingLease | undefined;
-  /** What takers wait for, in words. */
+  /** The wait reason shown while the rate limit is exhausted. */
   readonly #usedUp: string;
 
-  /** @param prefix of all its keys @param title for messages */
+  /** Creates a supply that stores its keys under `prefix` and uses `title` in messages. */
   constructor(connection: Connection, rate: Rate, { prefix, title }: { prefix: string; title: string }) {
     this.#connection = connection;
     this.#rate = rate;
@@ -114,7 +118,11 @@ export class TokenSupply {
     this.#line = new Line({ prefix, title, reusesNames: true });
   }
 
-  /** First come, first served, within this process; between processes by blocks. @throws what ends the wait; AuthError */
+  /**
+   * Waits for tokens. The order is FIFO by call within this process, and by block across processes.
+   *
+   * @throws the abort reason of `wait`; AuthError
+   */
   async take(count: number, wait: Wait): Promise<void> {
     wait.over.throwIfAborted();
     if (this.#takers.isEmpty && this.#use(count)) return;
@@ -136,7 +144,7 @@ export class TokenSupply {
         },
       });
       const forget = whenAborted(wait.over, () => {
-        // A block that is larger than usual may take long, and only who is first wants so many.
+        // An oversized block may take a long time to reserve, and only the first waiter needs it.
         const isForIt = this.#takers.first === link.value && count > this.#share;
         this.#takers.remove(link);
         if (this.#takers.isEmpty || isForIt) this.#unwanted.abort(notWanted);
@@ -147,7 +155,12 @@ export class TokenSupply {
     });
   }
 
-  /** Without standing in line. @returns false if the rate is used up, or others wait @throws what ends the wait; as `takeTicket` */
+  /**
+   * Takes tokens without queuing.
+   *
+   * @returns false if the rate limit is exhausted or other callers are waiting
+   * @throws the abort reason of `wait`, and the same errors as `takeTicket`
+   */
   async tryToTake(count: number, wait: Wait): Promise<boolean> {
     wait.over.throwIfAborted();
     if (!this.#takers.isEmpty) return false;
@@ -161,11 +174,11 @@ export class TokenSupply {
       throw error;
     });
     if (!place) return false;
-    this.#begin(place, count); // in the turn in which it is used: others may begin one as well
+    this.#begin(place, count); // in the same tick as `#use`, because another call may also start a block
     return this.#use(count);
   }
 
-  /** Serves one taker after the other, until none is left. Never rejects. */
+  /** Serves waiters in order until none is left. Never rejects. */
   async #supply(): Promise<void> {
     this.#isSupplying = true;
     let failures = 0;
@@ -202,7 +215,7 @@ export class TokenSupply {
     const count = Math.max(atLeast, Math.min(this.#share, Math.max(wanted, this.#expected)));
     const session = await raceSignal(this.#connection.session(), signal);
     const ticket = await takeTicket(this.#request(session, count), { signal, isPatient: true });
-    this.#takers.forEach(({ wait }) => (wait.obstacle = this.#usedUp)); // not an error that has passed
+    this.#takers.forEach(({ wait }) => (wait.obstacle = this.#usedUp)); // replace any earlier transient error
     try {
       await untilAdmitted(ticket, signal, () => {});
     } catch (error) {
@@ -217,7 +230,7 @@ export class TokenSupply {
     return { lines: [this.#line], title: this.#line.title, session, spec, views: this.#connection.views };
   }
 
-  /** Has the ticket outlive this process. @throws if that cannot be done: the ticket leaves */
+  /** Moves the ticket to a lease that outlives this process. On failure, removes the ticket and throws. */
   async #keep(ticket: Ticket, signal: Cancellation): Promise<Place> {
     const { runtime, store } = this.#connection;
     const { session, key } = ticket;
@@ -241,7 +254,7 @@ export class TokenSupply {
     }
   }
 
-  /** Gives out the tokens of this ticket from now on. */
+  /** Starts issuing the tokens of this ticket. */
   #begin({ ticket, lease }: Place, count: number): void {
     this.#end();
     const { runtime } = this.#connection;
@@ -264,7 +277,7 @@ export class TokenSupply {
     return true;
   }
 
-  /** No more tokens of this block are given out. Its ticket leaves when the last one is old enough. */
+  /** Stops issuing tokens from this block. Its ticket is removed `perMs` after the last token was used. */
   #end(block: Block | undefined = this.#block): void {
     if (!block || block !== this.#block) return;
     this.#block = undefined;
@@ -279,18 +292,21 @@ export class TokenSupply {
       await leaveLine(ticket);
       if (--lease.tickets > 0) return;
       if (this.#lease === lease) this.#lease = undefined;
-      await this.#connection.store.lease.revoke(lease.id).catch(() => {}); // or it runs out
+      await this.#connection.store.lease.revoke(lease.id).catch(() => {}); // on failure, the lease expires
     };
     ticket.session.runInBackground(leaving());
   }
 
-  /** Not once the connection is closed: then the lease does it. */
+  /** Schedules cleanup. It is skipped once the client is closed, because the lease then does the cleanup. */
   #later(delayMs: number, act: () => void): void {
     const { runtime, closing } = this.#connection;
     sleep(runtime, delayMs, { background: true, signal: closing }).then(act, () => {});
   }
 
-  /** For one more ticket: that of the block before, if it lasts as long as one that begins now. */
+  /**
+   * Returns a lease for one more ticket. Reuses the previous block's lease if it lasts long enough for a
+   * block that starts now.
+   */
   async #leaseThatLasts(): Promise<PassingLease> {
     const { runtime, store } = this.#connection;
     const neededMs = this.#rate.perMs * (1 + 1 / parts);

@@ -2,10 +2,10 @@ import { type Wait, withOwnSignal } from '../base/wait.js';
 import type { Ticket } from '../line/ticket.js';
 
 /**
- * Resolves when the ticket counts in each of its lines. They are waited for at the same time: one lock delay, however many
- * of them somebody held who has crashed.
+ * Resolves when the lock delay has passed in each of the ticket's wait queues. The delays run concurrently,
+ * so the total is one lock delay no matter how many of the locks had a crashed holder.
  *
- * @throws as `LockDelay.pass`
+ * @throws the same errors as `LockDelay.pass`
  */
 export async function untilLockDelaysPass(ticket: Ticket, wait: Wait): Promise<void> {
   const { session, createRevision, spots } = ticket;

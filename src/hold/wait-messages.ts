@@ -2,20 +2,23 @@ import { isoTime } from '../base/runtime.js';
 import type { Older } from '../line/ticket.js';
 import { describeTicket } from '../line/ticket-value.js';
 
-/** Why a call still waits, in words: the ends of messages. */
+/** The wait reason while a request is in flight. Wait reasons are appended to timeout messages. */
 
 export const noAnswer = '; the store has not answered yet';
 
-/** @param start such as `; mutex "a" is` */
+/** Describes the tickets ahead of a waiter. @param start the prefix, such as `; mutex "a" is` */
 export function describeOlder({ oldest, others }: Older, start: string, wallNow: number): string {
   const held = `${start} held by ${describeTicket(oldest)}`;
   if (others === 0) return held;
-  // Nobody is told when those further ahead change places.
+  // Waiters are not notified of changes further ahead, so this information may be stale.
   if (others === undefined) return `${held} (seen at ${isoTime(wallNow)}), and others before us`;
   return `${held}, and ${others} more before us`;
 }
 
-/** What to do about asking for what one holds: `reentrant` helps only if it was asked for in the same way. */
+/**
+ * Returns the advice for an `AlreadyHeldError`. `reentrant` helps only if the names and the mode are the
+ * same.
+ */
 export function hintFor(asked: { readonly mayBeReentrant: boolean; readonly isAsAsked: boolean }): string {
   if (!asked.mayBeReentrant) return 'pass the hold on';
   if (asked.isAsAsked) return 'pass the hold on, or use `reentrant`';

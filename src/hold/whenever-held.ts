@@ -6,35 +6,39 @@ import type { Hold } from './hold.js';
 import { isTransient } from './is-transient.js';
 import { backOffMs } from '../store/request/retry.js';
 
-/** What all that run a callback for as long as something is held let their callers choose. */
+/** Options for methods that run a callback whenever a resource is held. */
 export interface WheneverHeldOptions {
-  /** Ends it. @default never */
+  /** Stops the loop when it aborts. @default runs until the Conclave is closed */
   readonly signal?: AbortSignal | undefined;
-  /** How long the callback is waited for after `signal` has aborted, milliseconds. @default 10000 */
+  /** How long to wait for the callback to finish after `signal` aborts, in milliseconds. @default 10000 */
   readonly drainTimeoutMs?: number;
-  /** How long to pause after the callback has returned, at least, milliseconds. @default 1000 */
+  /** The minimum delay before acquiring again after the callback returns, in milliseconds. @default 1000 */
   readonly pauseMs?: number;
   /**
-   * Told what the callback throws; then it is tried again after a pause, which doubles with each error in a row, up to a
-   * minute. Without it, the whole rejects with that error.
+   * Called when the callback throws. The callback is then retried with exponential backoff, which doubles
+   * with each consecutive error up to one minute. Without `onError`, the call rejects with the error.
    */
   readonly onError?: (error: unknown) => void;
 }
 
 export interface WheneverHeldParts<H extends Hold> {
-  /** For messages. */
+  /** Describes the call in messages. */
   readonly title: string;
   readonly acquire: (signal: AbortSignal) => Promise<H>;
   readonly work: (hold: H) => unknown;
-  /** That another attempt to acquire cannot mend it. @default that of a withdrawn permission and the like */
+  /**
+   * Marks additional acquire errors as not retryable.
+   *
+   * @default only permanent errors, such as a revoked permission, are final
+   */
   readonly isFinal?: (error: unknown) => boolean;
 }
 
 const maxPauseMs = 60_000;
-/** The first pause after an attempt that has failed. */
+/** The initial backoff after a failed attempt. */
 const minPauseMs = 100;
 
-/** How the time of a hold has ended. */
+/** How one period of holding ended. */
 type Term = 'done' | 'lost' | { readonly error: unknown };
 
 /** @throws TypeError, RangeError */
@@ -48,14 +52,15 @@ export function checkWheneverHeld(work: unknown, options: WheneverHeldOptions, w
 }
 
 /**
- * Runs `work` whenever something is held, until `signal` aborts: acquires it again after a loss, and after `work` has
- * returned. Never runs it twice at a time, and gives back only when it has ended.
+ * Runs `work` whenever the resource is held, until `signal` aborts. Acquires again after a loss and after
+ * `work` returns. It never runs `work` concurrently with itself, and releases only after `work` has finished.
  *
- * When `signal` aborts, `hold.signal` does, with the same reason, while the hold still stands; `work` is waited for, up to
- * `drainTimeoutMs`, then this resolves. What still runs then gives its key back when it ends.
+ * When `signal` aborts, `hold.signal` aborts with the same reason while the hold is still valid. The promise
+ * resolves when `work` finishes or `drainTimeoutMs` elapses. If `work` is still running at that point, the
+ * hold is released when it finishes.
  *
- * @throws the error of `work`, unless `onError` is there to be told; ClosedError; AuthError; SessionLostError on a
- * connection that has only one session; what is final
+ * @throws the error thrown by `work`, unless `onError` is set; ClosedError; AuthError; SessionLostError if
+ *   the context is bound to a single session; any error that `isFinal` matches
  */
 export async function wheneverHeld<H extends Hold>(
   connection: Connection,
@@ -67,7 +72,7 @@ export async function wheneverHeld<H extends Hold>(
   const { runtime } = connection;
   const life = Wait.start(runtime, { signal }, title);
   life.endsWith(connection.closing);
-  /** Errors in a row. */
+  /** The number of consecutive errors. */
   let failures = 0;
   const backOff = (shortestMs: number): Promise<void> => {
     const delayMs = backOffMs(failures++, shortestMs, Math.max(maxPauseMs, shortestMs));
@@ -77,7 +82,7 @@ export async function wheneverHeld<H extends Hold>(
     while (true) {
       const hold = await acquire(life.signal).catch((error: unknown) => {
         life.signal.throwIfAborted();
-        // CONFLICT: somebody has removed the ticket; the next attempt takes another one.
+        // CONFLICT means that another client removed the ticket. The next attempt creates a new one.
         if (isFinal(error) || !isTransient(connection, error, 'CONFLICT')) throw error;
       });
       const term = hold && (await serve(connection, hold, work, life.signal, drainTimeoutMs));
@@ -100,7 +105,7 @@ export async function wheneverHeld<H extends Hold>(
   }
 }
 
-/** Runs the callback as long as it is held. Never rejects. */
+/** Runs the callback for one period of holding. Never rejects. */
 async function serve<H extends Hold>(
   connection: Connection,
   hold: H,
@@ -117,7 +122,8 @@ async function serve<H extends Hold>(
   try {
     await raceSignal(over, signal);
   } catch {
-    // Told to stop. What still runs after that gives the key back when it ends. `close` may wait for less long.
+    // Signaled to stop. A callback that outlasts the drain releases its hold when it returns. `close` may cut
+    // the drain short.
     const draining = raceSignal(over, connection.closed);
     if (drainTimeoutMs === Infinity) await draining.catch(() => {});
     else await settledWithin(connection.runtime, draining, drainTimeoutMs);
@@ -125,9 +131,12 @@ async function serve<H extends Hold>(
   return term;
 }
 
-/** The callback has thrown because it was told that it is over, or found that out. */
+/**
+ * Checks whether the callback threw because it was signaled to stop or because it detected the loss of the
+ * hold.
+ */
 function isConsequence(error: unknown, { key, signal }: Hold): boolean {
-  // A lock taken inside, and lost alone, is a matter of its own.
+  // The loss of a different lock, acquired inside the callback, is an ordinary error.
   const isRefused = isConclaveError(error, 'HOLD_LOST', 'FENCED_OUT');
   if (isRefused && error.key === key) return true;
   if (!signal.aborted) return false;
@@ -135,7 +144,7 @@ function isConsequence(error: unknown, { key, signal }: Hold): boolean {
   if (error === reason) return true;
   if (!(error instanceof Error)) return false;
   if (error.name === 'AbortError') return true;
-  // The same loss, as something else of the session has told it.
+  // The same loss, as reported by something else that uses the session.
   const cause = reason instanceof Error ? reason.cause : undefined;
   return cause !== undefined && (error === cause || error.cause === cause);
 }

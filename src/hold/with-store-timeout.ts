@@ -3,11 +3,12 @@ import { Wait } from '../base/wait.js';
 import type { Connection } from './client-context.js';
 
 /**
- * A call that waits for nobody: with all its requests, and the opening of a session, it takes no longer than the store's
- * own time limit.
+ * Runs a non-blocking call. The store's timeout bounds the whole call, including all its requests and opening
+ * a session.
  *
- * @param what for messages
- * @throws UnavailableError after that; ClosedError; what `work` throws, also the timeout of another wait that has ended it
+ * @param what describes the call in messages
+ * @throws UnavailableError on timeout; ClosedError; any error from `work`, including the timeout of another
+ *   wait that aborted it
  */
 export async function withStoreTimeout<T>(
   { store, closing }: Connection,

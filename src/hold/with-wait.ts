@@ -2,11 +2,12 @@ import { Wait, type WaitOptions } from '../base/wait.js';
 import type { Connection } from './client-context.js';
 
 /**
- * Runs a call that may wait, with one clock for all its steps. It ends with the caller's signal, its time, or the Conclave.
- * `timeoutMs: 0` still has the time that the store may take to answer.
+ * Runs a blocking call with one deadline for all its steps. The wait is aborted by the caller's signal, by
+ * the timeout, or by closing the Conclave. With `timeoutMs: 0`, etcd still gets the store's timeout to
+ * respond.
  *
- * @param what for messages
- * @throws TypeError, RangeError for bad options, before `work` begins; what `work` throws
+ * @param what describes the call in messages
+ * @throws TypeError, RangeError for invalid options, before `work` starts; any error from `work`
  */
 export async function withWait<T>(
   { runtime, store, closing }: Connection,
