@@ -4,7 +4,11 @@ import { isAdmitted } from './rules.js';
 import type { OnBlocked, Ticket } from './ticket.js';
 import { untilFirst } from './until-first.js';
 
-/** Whether the rule lets a ticket pass, by what the transaction saw that put it. @throws ConflictError if it never can */
+/**
+ * Checks whether the rule admits a ticket, based on what the transaction that created it read.
+ *
+ * @throws ConflictError if the ticket can never be admitted
+ */
 export function isAdmittedAtOnce(ticket: Ticket): boolean {
   if (ticket.spots.every(({ isFirst }) => isFirst)) return true;
   const verdict = judge(ticket, ticket.spots[0]?.taken, () => {});
@@ -13,13 +17,13 @@ export function isAdmittedAtOnce(ticket: Ticket): boolean {
 }
 
 /**
- * Resolves when the rule lets a ticket pass in every line: seen at one revision, not below its create revision, with the ticket
- * in it.
+ * Resolves when the rule admits a ticket in all its wait queues. The evidence must come from a single
+ * revision that contains the ticket and is not older than its create revision.
  *
- * @param onBlocked shown who stands before it, at first and after each change that it is told of
- * @returns `yields` if it prefers to go behind somebody; it still stands
- * @throws SessionLostError as soon as the session is over, whoever holds; ConflictError if somebody removed the ticket, or if it
- * can never pass; AuthError
+ * @param onBlocked called with the tickets ahead, initially and after each observed change
+ * @returns `yields` if the ticket wants to move behind a younger ticket; it still exists in that case
+ * @throws SessionLostError as soon as the session ends, regardless of the holder; ConflictError if another
+ *   client removed the ticket or it can never be admitted; AuthError
  */
 export function untilAdmitted(
   ticket: Ticket,
@@ -54,7 +58,7 @@ type Verdict = 'blocked' | 'admitted' | 'gone' | 'yields' | { readonly error: un
 
 function judge(ticket: Ticket, state: LineState | undefined, onBlocked: OnBlocked): Verdict {
   const { createRevision, key, request } = ticket;
-  // A view from before this ticket says nothing about it.
+  // A state that predates this ticket says nothing about it.
   if (!state || state.revision < createRevision) return 'blocked';
   const { rule, yields } = request.spec;
   const place = placeOf(state.tickets, key, createRevision);

@@ -9,25 +9,28 @@ import {
   type LineContents,
 } from './rules.js';
 
-/** The kinds of lines, as the methods of a Conclave are called. */
+/**
+ * The kinds of primitives that can be listed, asked to release or force-released. Each is named after the
+ * `Conclave` method that creates it.
+ */
 export type LineKind = 'mutex' | 'rwLock' | 'semaphore' | 'election';
 
 interface Traits {
-  /** Below the namespace. */
+  /** The key segment after the namespace. */
   readonly folder: LineFolder;
-  /** Where the tickets stand below the line's prefix. */
+  /** The location of the tickets, relative to the prefix of the wait queue. */
   readonly tickets: string;
   readonly divide: (standing: LineContents) => LineDivision;
-  /** For messages. */
+  /** Describes the kind in messages. */
   readonly title: string;
-  /** See `LineSpec`. The leader of an election names its successor by the ticket. */
+  /** See `LineSpec`. False for elections, because a leader identifies its successor by ticket key. */
   readonly reusesNames: boolean;
 }
 
 const byOrder: Traits['divide'] = (standing) => divide(noOlderTicket, standing);
 const byMode: Traits['divide'] = (standing) => divide(readersShare, standing);
 
-/** A multi-lock stands in the lines of mutexes. */
+/** A multi-lock has no kind of its own, because it uses the wait queues of mutexes. */
 export const lineKinds: Readonly<Record<LineKind, Traits>> = {
   mutex: { folder: 'lock', tickets: '', divide: byOrder, title: 'mutex', reusesNames: true },
   rwLock: { folder: 'rw', tickets: '', divide: byMode, title: 'read/write lock', reusesNames: true },
@@ -41,17 +44,17 @@ export const lineKinds: Readonly<Record<LineKind, Traits>> = {
   election: { folder: 'election', tickets: '', divide: byOrder, title: 'election', reusesNames: false },
 };
 
-/** @throws TypeError unless it is one */
+/** @throws TypeError for an unknown kind */
 export function checkKind(kind: LineKind): LineKind {
   if (Object.hasOwn(lineKinds, kind)) return kind;
   throw new TypeError(`kind must be one of ${Object.keys(lineKinds).join(', ')}`);
 }
 
-/** @throws TypeError, RangeError for a bad name or path */
+/** @throws TypeError, RangeError for an invalid name or path */
 export function lineOf(namespace: string, kind: LineKind, place: Place, spec: Partial<LineSpec> = {}): Line {
   const { folder, title } = lineKinds[kind];
   const prefix = linePrefix(namespace, folder, place);
-  // What stands on the ticket of a candidate by path is the user's.
+  // In a `{ path }` election, the ticket's value belongs to the user.
   const tellsHeldSince = kind !== 'election' || typeof place === 'string';
   return lineAt(kind, { prefix, title: `${title} ${placeText(place)}`, tellsHeldSince, ...spec });
 }

@@ -25,12 +25,15 @@ interface Waiter {
 }
 
 /**
- * Follows one line, for all who wait in it on this connection: one watch, no read per change.
+ * A local replica of one wait queue, shared by all of this client's waiters in it. It uses one watch, and no
+ * read per change.
  *
- * The view is always exact at its revision. It starts from the answer of a take (which lists the line in the same
- * transaction) or a read; then events carry it on. A watch is opened "from now", since one that starts at or below the
- * present is served by the server's 100 ms loop; `created` says from which revision R0 on it is complete, and only a view
- * at or above R0 may apply its events.
+ * The view is always exact at its revision. It starts from a read, or from the response to a take (which
+ * lists the wait queue in the same transaction), and then applies watch events.
+ *
+ * The watch is opened without a start revision, because etcd serves a watch that starts at or before the
+ * current revision from its 100 ms catch-up loop. `created` reports the revision R0 after which the watch is
+ * complete, and events may be applied only to a view at or above R0.
  */
 export class LineView implements Watcher {
   readonly #line: Line;
@@ -44,9 +47,9 @@ export class LineView implements Watcher {
   #state: LineState | undefined;
   #watch: Watch | undefined;
   #link: Link<Watcher> | undefined;
-  /** The watch delivers everything after this revision; undefined until it has said so. */
+  /** The watch delivers every event after this revision. Undefined until the watch is created. */
   #completeAfter: bigint | undefined;
-  /** Events that cannot be applied yet, since the view is older than `#completeAfter`. */
+  /** Events that cannot be applied yet, because the view is older than `#completeAfter`. */
   #early: (readonly [revision: bigint, events: readonly StoreEvent[]])[] = [];
 
   constructor(store: Store, slowLook: SlowLook, line: Line, onIdle: () => void) {
@@ -58,10 +61,11 @@ export class LineView implements Watcher {
   }
 
   /**
-   * Resolves once `look` returns true; it is shown the state now and after every change, oldest first, none twice.
-   * Rejects with the signal's reason, or if the line cannot be followed any more (permission withdrawn, closed).
+   * Resolves once `predicate` returns true. The predicate receives the current state and then each later
+   * state, in order and without duplicates. Rejects with the signal's reason, or if the watch fails
+   * permanently (revoked permission or closed store).
    *
-   * @param base the line as an answer has just shown it
+   * @param base the state of the wait queue from a recent response
    */
   async until(base: LineState, look: (state: LineState) => boolean, signal: Signal): Promise<void> {
     let waiter: Waiter | undefined;
@@ -103,7 +107,7 @@ export class LineView implements Watcher {
     return this.#state;
   }
 
-  /** Takes over a whole state if it is newer. @returns whether it was */
+  /** Replaces the view with a complete state if that state is newer. @returns true if it was newer */
   #adopt({ revision, tickets, settings }: LineState): boolean {
     if (revision <= this.#revision) return false;
     this.#revision = revision;
@@ -151,7 +155,7 @@ export class LineView implements Watcher {
     }
   }
 
-  /** Closes the gap between the view and the start of its watch by a read at exactly that revision. */
+  /** Closes the gap between the view and the start of its watch by reading at exactly that revision. */
   async #fill(watch: Watch, revision: bigint): Promise<void> {
     const isCurrent = (): boolean => this.#watch === watch;
     try {
@@ -168,7 +172,7 @@ export class LineView implements Watcher {
 
   async #readAt(revision: bigint): Promise<LineState> {
     try {
-      // Any member that has the revision will do; it either answers exactly or refuses.
+      // A serializable read is enough. A member either returns exactly this revision or rejects the request.
       const { kvs } = await this.#store.get(this.#line.range, { revision, serializable: true });
       return this.#line.stateOf(revision, kvs);
     } catch (error) {
@@ -204,7 +208,8 @@ export class LineView implements Watcher {
   #broken(error: ConclaveError): void {
     this.#watch = undefined;
     if (!(error instanceof CompactedError)) return this.#fail(error);
-    // Nothing is lost but the changes in between: start from now, and read the line there. Another store may be behind.
+    // Only the intermediate changes are lost, so restart the watch and read the wait queue there. A replaced
+    // cluster may be at a lower revision.
     if (error.compactRevision <= this.#revision) this.#revision = 0n;
     this.#runtime.probe('line.compacted');
     this.#watch = this.#open();
@@ -223,7 +228,10 @@ export class LineView implements Watcher {
   }
 }
 
-/** What a connection follows: whole lines, each as long as somebody waits in it, and single tickets. */
+/**
+ * The watches of one client: on single tickets, and on whole wait queues for as long as they have a local
+ * waiter.
+ */
 export class LineViews {
   readonly slowLook: SlowLook;
   readonly reads: ReadsOfATurn;
@@ -240,7 +248,10 @@ export class LineViews {
     this.#runtime = runtime;
   }
 
-  /** A line as it is now. Who asks in the same turn of the event loop shares the answer: a thousand may wait for one latch. */
+  /**
+   * Reads the current state of a wait queue. Calls in the same event loop turn share one request, because
+   * thousands may wait for one latch.
+   */
   present(line: Line): Promise<LineState> {
     const runtime = this.#runtime;
     if (!runtime.afterArrivals) return this.#read(line);
@@ -267,7 +278,8 @@ export class LineViews {
     const existing = this.#views.get(id);
     if (existing) return existing;
     const view = new LineView(this.#store, this.slowLook, line, () => {
-      // Two waiters that leave in one turn report idleness twice, and a newer view may stand here by then.
+      // Two waiters that leave in the same tick both report the view as idle, and a newer view may have
+      // replaced it by then.
       if (this.#views.get(id) === view) this.#views.delete(id);
     });
     this.#views.set(id, view);

@@ -15,45 +15,61 @@ import type { KeyValue } from '../store/model/results.js';
 import type { LockDelay } from './lock-delay.js';
 import { isAdmitted, type Rule, type RuleBySettings } from './rules.js';
 
-/** A line as it was at one revision. */
+/** A snapshot of a wait queue at one revision. */
 export interface LineState {
   readonly revision: bigint;
-  /** Oldest first: by create revision, then by key. */
+  /** The tickets, oldest first. They are sorted by create revision, then by key. */
   readonly tickets: readonly KeyValue[];
-  /** What else is stored with the line: a semaphore's limit. */
+  /** Other keys stored with the wait queue, such as a semaphore's limit. */
   readonly settings: readonly KeyValue[];
 }
 
 export interface LineSpec {
-  /** Everything of the line stands below this, and the line's view watches it. */
+  /** The prefix of all keys of the wait queue. Its view watches this prefix. */
   readonly prefix: string;
-  /** For messages: `mutex "orders/42"`. */
+  /** Describes the primitive in messages, such as `mutex "orders/42"`. */
   readonly title: string;
-  /** Where the tickets stand. @default `prefix` */
+  /** The prefix of the ticket keys. @default `prefix` */
   readonly ticketPrefix?: string;
-  /** How a ticket is put. @default just so */
+  /** Returns the operations that create a ticket. @default the put alone */
   readonly opsToEnter?: (ticket: PutOp) => readonly Op[];
-  /** What else to remove with a ticket that has had its turn, or to do then: it must work while the store is over its quota. @default nothing */
+  /**
+   * Returns extra operations to run when a ticket is removed. They must work while etcd is over quota.
+   *
+   * @default none
+   */
   readonly opsToLeave?: (ticketKey: string) => readonly Op[];
-  /** The prefix is itself the one key of the line: what only begins like it is of others. @default false */
+  /**
+   * If true, the prefix is the only key of the wait queue, and longer keys that start with it are unrelated.
+   * @default false
+   */
   readonly isOneKey?: boolean;
-  /** Why the line has not put a ticket although the transaction succeeded. @default it always puts it */
+  /**
+   * Explains why no ticket was created even though the transaction succeeded. @default a ticket is always
+   * created
+   */
   readonly refusal?: (state: LineState) => Error | undefined;
-  /** Makes a successor wait after a crash. @default nothing does */
+  /** Delays the next holder after a crash. @default no delay */
   readonly delay?: LockDelay | undefined;
   /**
-   * Nobody knows a ticket of it by its name alone, so that names may be used again: see `TicketNames`.
+   * Allows ticket names to be reused, which is safe only if nothing identifies a ticket by name alone. See
+   * `TicketNames`.
+   *
    * @default false
    */
   readonly reusesNames?: boolean;
-  /** People look at it: who holds writes since when on its ticket, once it has held for a while. @default false */
+  /**
+   * If true, a long-running holder records on its ticket when the hold started, for operators to see.
+   * @default false
+   */
   readonly tellsHeldSince?: boolean;
 }
 
 /**
- * Where tickets stand in order, under one prefix of the store. Everything that waits is a ticket in a line, and a rule.
+ * A wait queue: tickets ordered by create revision under one etcd prefix. Every blocking primitive consists
+ * of tickets in a wait queue and an admission rule.
  *
- * A value: it describes what transactions about the line consist of.
+ * This is an immutable value that builds the parts of transactions on the wait queue.
  */
 export class Line {
   readonly prefix: string;
@@ -80,32 +96,38 @@ export class Line {
     this.#refusal = spec.refusal;
   }
 
-  /** All its keys. Made anew each time, as all bytes are: thousands may wait, each with a line of its own. */
+  /**
+   * The range of all keys of the wait queue. Like all byte arrays here, it is computed on demand to save
+   * memory, because thousands of waiters may each have their own `Line`.
+   */
   get range(): KeyRange {
     return this.#isOneKey ? toRange(this.prefix) : prefix(this.prefix);
   }
 
-  /** Not the prefix itself: that may be the key of a gate. */
+  /** The range of the tickets. It excludes the prefix itself, which may be the key of a gate. */
   get #tickets(): Required<KeyRange> {
     return { key: toBytes(`${this.#ticketPrefix}\0`), end: prefixEnd(toBytes(this.#ticketPrefix)) };
   }
 
-  /** The key of a ticket with this name. */
+  /** Returns the key of the ticket with this name. */
   keyOf(ticketName: string): string {
     return this.#ticketPrefix + ticketName;
   }
 
-  /** The line, whole: whoever takes a ticket learns its place with the same request. */
+  /**
+   * Returns reads of the whole wait queue, so that the request that creates a ticket also reveals its
+   * position.
+   */
   reads(): readonly GetOp[] {
     return [get(this.range), ...(this.delay ? [this.delay.read()] : [])];
   }
 
-  /** How many stand in it: as long as they are not told apart, that costs little. */
+  /** Returns reads that count the tickets, which is much cheaper than listing them. */
   counts(): readonly GetOp[] {
     return [{ ...counting, range: this.#tickets }, ...(this.delay ? [this.delay.read()] : [])];
   }
 
-  /** Whether this ticket stands there, and who is the first. */
+  /** Returns reads that fetch this ticket and the oldest ticket. */
   finds(ticketKey: string): readonly GetOp[] {
     return [get(ticketKey), this.findsOldest(), ...(this.delay ? [this.delay.read()] : [])];
   }
@@ -114,7 +136,7 @@ export class Line {
     return get(this.#tickets, { limit: 1, sort: ['create', 'ascend'] });
   }
 
-  /** The newest of the tickets older than this one. */
+  /** Returns a read of the newest ticket that is older than `createRevision`. */
   findsBefore(createRevision: bigint): GetOp {
     const older = { maxCreateRevision: createRevision - 1n };
     return get(this.#tickets, { ...older, limit: 1, sort: ['create', 'descend'] });
@@ -129,18 +151,21 @@ export class Line {
     return this.#refusal?.(state);
   }
 
-  /** What is to be removed together with the ticket. It must work while the store is over its quota. */
+  /**
+   * Returns the operations to run together with the removal of a ticket. They must work while etcd is over
+   * quota.
+   */
   opsToLeave(ticketKey: string): readonly Op[] {
     const leaving = this.#opsToLeave?.(ticketKey) ?? [];
     return this.delay ? [...leaving, this.delay.unmark(ticketKey)] : leaving;
   }
 
-  /** Nobody stands in it. */
+  /** Returns conditions that are true if the wait queue is empty and has no lock-delay marker. */
   isFree(): readonly Compare[] {
     return [compare.createRevision(this.#tickets, '=', 0n), ...(this.delay ? [this.delay.isUnmarked()] : [])];
   }
 
-  /** Nobody but this ticket stands in it. */
+  /** Returns conditions that are true if the wait queue contains no other ticket. */
   isOnly(ticketKey: string): readonly Compare[] {
     const { key, end } = this.#tickets;
     const mine = Buffer.from(ticketKey);
@@ -151,7 +176,10 @@ export class Line {
     ];
   }
 
-  /** Whether a ticket with this value would be let pass at once, if nobody else came before. */
+  /**
+   * Checks whether a new ticket with this value would be admitted immediately, if no other ticket is created
+   * first.
+   */
   wouldAdmit(rule: Rule | RuleBySettings, value: Uint8Array, state: LineState): boolean {
     if (this.delay?.isMarkedIn(state.settings)) return false;
     const next = state.revision + 1n;
@@ -166,7 +194,7 @@ export class Line {
     return isAdmitted(rule, state.tickets, mine, state.settings);
   }
 
-  /** What an answer has shown of it. */
+  /** Builds a snapshot from the keys in a response. */
   stateOf(revision: bigint, kvs: readonly KeyValue[]): LineState {
     const { key, end } = this.#tickets;
     const isTicket = (kv: KeyValue): boolean =>
@@ -178,20 +206,23 @@ export class Line {
   }
 }
 
-/** All but the range. */
+/** A template for count reads. Its range is replaced on use. */
 const counting: GetOp = get('tickets', { countOnly: true });
 
-/** A line's order. Two tickets can share a revision only if a foreign program put both in one transaction. */
+/**
+ * Compares tickets in wait queue order. Two tickets share a revision only if another client created both in
+ * one transaction.
+ */
 export function inOrder(a: KeyValue, b: KeyValue): number {
   if (a.createRevision === b.createRevision) return compareBytes(a.key, b.key);
   return a.createRevision < b.createRevision ? -1 : 1;
 }
 
 /**
- * The place of a ticket in its line, 0 for the oldest; -1 if it does not stand there. Quick: each of thousands that wait
- * asks after each change.
+ * Returns the position of a ticket in its wait queue (0 for the oldest), or -1 if it is absent. Uses binary
+ * search, because thousands of waiters may call it after every change.
  *
- * @param tickets in order
+ * @param tickets must be sorted
  */
 export function placeOf(tickets: readonly KeyValue[], key: string, createRevision: bigint): number {
   let [place, end] = [0, tickets.length];

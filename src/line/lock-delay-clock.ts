@@ -1,11 +1,11 @@
 /**
- * Since when this process has seen the marker of each crashed holder. A caller that gives up before the lock delay is over,
- * and tries again, does not wait for it from the beginning. One entry for each line whose holder has crashed.
+ * Remembers when this process first saw the marker of each crashed holder, so that a caller that gives up and
+ * retries does not restart the lock delay. It has one entry for each wait queue whose holder crashed.
  */
 export class LockDelayClock {
   readonly #seen = new Map<string, Sight>();
 
-  /** @returns when, by the monotonic clock, this very marker was first seen */
+  /** Returns the monotonic time at which this marker was first seen. */
   since(key: string, modRevision: bigint, now: number): number {
     const earlier = this.#seen.get(key);
     if (earlier?.modRevision === modRevision) return earlier.at;
@@ -13,14 +13,14 @@ export class LockDelayClock {
     return now;
   }
 
-  /** It has been overwritten. */
+  /** Drops the entry after the marker has been overwritten. */
   forget(key: string): void {
     this.#seen.delete(key);
   }
 }
 
 interface Sight {
-  /** Never used again for another marker. */
+  /** Uniquely identifies the marker. */
   readonly modRevision: bigint;
   readonly at: number;
 }

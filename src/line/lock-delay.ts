@@ -19,25 +19,27 @@ import { retry } from '../store/request/retry.js';
 import type { LockDelayClock } from './lock-delay-clock.js';
 import type { Session } from '../session/session.js';
 
-/** The ticket that wants to pass. */
+/** An admitted ticket that still has to pass the lock delay. */
 export interface Passing {
   readonly session: Session;
   readonly key: string;
   readonly createRevision: bigint;
-  /** What the transaction has read beside the line that put it. */
+  /** The non-ticket keys read by the transaction that created the ticket. */
   readonly settings: readonly KeyValue[];
 }
 
 /**
- * Makes a successor wait after a crash, and not after a release in order: for what cannot check a fencing token, in the
- * hope that by then the requests of the crashed holder have arrived. After Chubby's and Consul's lock-delay.
+ * Delays the next holder after a crash, but not after a normal release. It is meant for resources that cannot
+ * check a fencing token, and gives the crashed holder's in-flight requests time to arrive. Modeled on
+ * lock-delay in Chubby and Consul.
  *
- * Each holder leaves a marker with the name of its ticket, without a lease: a release removes it, a crash does not. A
- * successor that finds the marker of a ticket that is gone waits for the delay, counted by its own clock from when its process
- * first saw that, and then overwrites the marker. In a free line the marker is put together with the ticket; otherwise it
- * costs one more round trip.
+ * Each holder writes a marker that contains its ticket's key and has no lease. A release removes the marker,
+ * but a crash does not. A successor that finds the marker of a vanished ticket waits for the delay and then
+ * overwrites the marker. The delay is measured on the successor's clock, from when its process first saw the
+ * marker. If the lock is free, the marker is written together with the ticket. Otherwise, it costs one more
+ * round trip.
  *
- * Only contenders that use it honour it.
+ * Only contenders that configure a lock delay honor it.
  */
 export class LockDelay {
   readonly key: string;
@@ -64,7 +66,10 @@ export class LockDelay {
     return this.#markerIn(settings) !== undefined;
   }
 
-  /** Part of a take: a ticket that finds the line free and unmarked is the holder's. */
+  /**
+   * Returns the part of a take that writes the marker if the wait queue is empty and unmarked, which makes
+   * the new ticket the holder.
+   */
   mark(tickets: KeyRange, ticketKey: Uint8Array): TxnOp {
     return txn({
       if: [compare.createRevision(tickets, '=', 0n), this.isUnmarked()],
@@ -72,16 +77,16 @@ export class LockDelay {
     });
   }
 
-  /** Part of giving a ticket back. Removes the marker only if it is this ticket's. */
+  /** Returns the part of a release that removes the marker if it belongs to this ticket. */
   unmark(ticketKey: string): TxnOp {
     return txn({ if: [compare.value(this.key, '=', ticketKey)], then: [remove(this.key)] });
   }
 
   /**
-   * Resolves when the marker is that of this ticket: only then its grant counts.
+   * Resolves when the marker belongs to this ticket. The grant takes effect only then.
    *
-   * @param onWaiting told what is waited for
-   * @throws what ends the wait; ConflictError if somebody removed the ticket; ResourceExhaustedError
+   * @param onWaiting called with the wait reason
+   * @throws the signal's reason; ConflictError if another client removed the ticket; ResourceExhaustedError
    */
   async pass(ticket: Passing, signal: Signal, onWaiting: (what: string) => void): Promise<void> {
     if (isMarkerOf(ticket, this.#markerIn(ticket.settings))) return;
@@ -99,7 +104,10 @@ export class LockDelay {
     this.#seen.forget(this.key);
   }
 
-  /** Late copies are harmless: they need the ticket, and put what is there already. @returns the marker as it is then */
+  /**
+   * Tries to write the marker, and returns the resulting marker. Delayed duplicates are harmless, because
+   * they require the ticket to exist and write the same value.
+   */
   async #tryMark(
     { session, key, createRevision }: Passing,
     condition: Compare,

@@ -9,28 +9,31 @@ import type { Watch, WatchListener } from '../store/watch/watch.js';
 import type { Look, SlowLook, Watcher } from './resync.js';
 import type { Ticket } from './ticket.js';
 
-/** A ticket as it was seen. Its key may be used again, by another one. */
+/** Identifies an observed ticket. The key alone is not enough, because a later ticket may reuse it. */
 export type SeenTicket = Pick<KeyValue, 'key' | 'createRevision'>;
 
 interface Waiting {
-  /** Up to where everything is known. */
+  /** The revision up to which the caller already knows the state. */
   readonly revision: bigint;
   readonly resolve: (newsAt: bigint) => void;
   readonly reject: (reason: unknown) => void;
 }
 
-/** One who waits with a ticket until others have gone. Thousands may do so at a time: it keeps little. */
+/**
+ * Watches the predecessors of a waiting ticket until they are removed. It keeps little state, because
+ * thousands may exist at a time.
+ */
 export class Follower implements Watcher {
   readonly ticket: Ticket;
   readonly #slowLook: SlowLook;
   readonly #link: Link<Watcher>;
   #followed: readonly Followed[] = [];
-  /** It has to look at this revision, whoever stands before it. */
+  /** A revision at which the waiter must recheck, regardless of its predecessors. */
   #mustLookAt = 0n;
   #failure: { readonly reason: unknown } | undefined;
   #waiting: Waiting | undefined;
 
-  /** @param signal that of one call: ends the waiting, with its reason */
+  /** @param signal must belong to one call; aborts the wait with its reason */
   constructor(ticket: Ticket, signal: Signal) {
     this.ticket = ticket;
     this.#slowLook = ticket.request.views.slowLook;
@@ -39,11 +42,11 @@ export class Follower implements Watcher {
   }
 
   /**
-   * Follows these and no others, from `revision` on, at which they stood. Resolves when it is time to look again: all of them may
-   * have gone, or something is wrong with its own.
+   * Watches exactly these tickets, which existed at `revision`. Resolves when the caller should recheck,
+   * because all of them may be gone or because its own ticket may be gone.
    *
-   * @returns a revision that shows it
-   * @throws AuthError, ClosedError: they cannot be followed any more; the signal's reason
+   * @returns a revision that reflects the change
+   * @throws AuthError or ClosedError if the watch fails permanently; the signal's reason
    */
   untilGone(tickets: readonly SeenTicket[], revision: bigint): Promise<bigint> {
     const before = this.#followed;
@@ -57,7 +60,7 @@ export class Follower implements Watcher {
     });
   }
 
-  /** There may be news of those that it follows. */
+  /** Settles the pending wait if the watched tickets may have changed. */
   wake(): void {
     if (!this.#waiting) return;
     const { revision, resolve, reject } = this.#waiting;
@@ -78,10 +81,12 @@ export class Follower implements Watcher {
     this.wake();
   }
 
-  /** At its own ticket, too: should that be gone, it is news as well, though it comes late. */
+  /**
+   * Reads the watched tickets and also the waiter's own ticket, so that its removal is detected eventually.
+   */
   look(): Look {
     const { createRevision, spots } = this.ticket;
-    const followed = this.#followed; // by the time of the answer it may follow others
+    const followed = this.#followed; // the watched tickets may change before the response arrives
     const tickets = [
       ...spots.map(({ key }) => ({ key, createRevision })),
       ...followed.map(({ ticket }) => ticket),
@@ -109,10 +114,10 @@ class Followed implements WatchListener {
   readonly #follower: Follower;
   readonly #seenAt: bigint;
   #watch: Watch;
-  /** It may have gone by this revision. */
+  /** The ticket may have been removed by this revision. */
   newsAt = 0n;
 
-  /** @param seenAt at which it stood */
+  /** @param seenAt a revision at which the ticket existed */
   constructor(follower: Follower, ticket: SeenTicket, seenAt: bigint) {
     this.ticket = ticket;
     this.#follower = follower;
@@ -124,7 +129,7 @@ class Followed implements WatchListener {
     return createRevision === this.ticket.createRevision && equalBytes(key, this.ticket.key);
   }
 
-  /** It stood then: what was before is not asked for again. */
+  /** Records that the ticket existed at `revision`, so a resumed watch need not request earlier events. */
   passOver(revision: bigint): void {
     this.#watch.passOver(revision);
   }
@@ -151,7 +156,10 @@ class Followed implements WatchListener {
     this.#watch = this.#open();
   }
 
-  /** From now on, since etcd serves a watch late that begins at the present or before. What was before has to be looked at. */
+  /**
+   * Watches without a start revision, because etcd delays a watch that starts at or before the current
+   * revision. A read has to cover the gap.
+   */
   #open(): Watch {
     return this.#follower.ticket.session.store.listen(this.ticket, deletions, this);
   }

@@ -5,25 +5,29 @@ import { retry } from '../store/request/retry.js';
 import { sightOf } from './take-reads.js';
 import { namesOf, type Ticket } from './ticket.js';
 
-/** How a ticket was given up. */
+/** The result of removing a ticket. */
 export interface TicketRemoval {
-  /** False if one of its keys was gone before, or may have been: what it held had been lost. */
+  /**
+   * False if one of the ticket's keys was, or may have been, already gone. The hold was then lost before the
+   * removal.
+   */
   readonly wasThere: boolean;
-  /** The new ticket, if one was taken. */
+  /** The new ticket, if one was created. */
   readonly next: Ticket | undefined;
 }
 
 /**
- * Removes the ticket, guarded by its create revision, until that is answered or the session is over. A delete needs no
- * space, so it works while the store is over its quota, and a late copy of it can never hit another ticket.
+ * Removes a ticket, guarded by its create revision, and retries until etcd responds or the session ends. A
+ * delete needs no space, so this works while etcd is over quota. A delayed duplicate can never remove another
+ * ticket.
  */
 export function removeTicket(ticket: Ticket): Promise<TicketRemoval> {
   return giveUp(ticket, removeOnce);
 }
 
 /**
- * Gives up the place. Never rejects: what is refused now, by a withdrawn permission for example, is tried again until the
- * session is over, for the ticket would block the line for as long.
+ * Leaves the wait queue. Never rejects. Any failure, such as a revoked permission, is retried until the
+ * session ends, because the ticket would block the wait queue for that long.
  */
 export async function leaveLine(ticket: Ticket): Promise<void> {
   const { session } = ticket;
@@ -34,8 +38,9 @@ export async function leaveLine(ticket: Ticket): Promise<void> {
 }
 
 /**
- * Leaves and takes a new ticket at the end of the line, in one transaction. Consumes its own create revision, so a late
- * copy does nothing. While the store is over its quota it only leaves.
+ * Atomically removes a ticket and creates a new one at the back of the wait queue. The transaction deletes
+ * the key whose create revision it compares, so a delayed duplicate has no effect. While etcd is over quota,
+ * it only removes the ticket.
  */
 export async function requeueTicket(ticket: Ticket): Promise<TicketRemoval> {
   const { messages } = ticket.session;
@@ -51,9 +56,9 @@ export async function requeueTicket(ticket: Ticket): Promise<TicketRemoval> {
 }
 
 interface Attempts {
-  /** An earlier one may have been applied. */
+  /** True if an earlier attempt may have been applied. */
   isRepeated: boolean;
-  /** The store is over its quota. */
+  /** True if etcd is over quota. */
   isFull: boolean;
 }
 
@@ -76,23 +81,31 @@ async function giveUp(
       },
     });
     ticket.hasLeft(wasThere && !attempts.isRepeated);
-    // An earlier attempt without an answer may have removed it: then "not found" means done.
+    // An earlier attempt whose response was lost may have removed the ticket. In that case, "not found" means
+    // success.
     return { wasThere: wasThere || attempts.isRepeated || next !== undefined, next };
   } catch (error) {
     if (isConclaveError(error, 'CLOSED')) return { wasThere: true, next: undefined };
-    // The lease takes it away; if it has done so already, what was held may have been lost before this was asked for.
+    // The end of the lease removes the ticket. If that already happened, the hold may have been lost before
+    // this call.
     if (!session.isAlive()) return { wasThere: wasValid && !isRevoked(session), next: undefined };
     throw error;
   }
 }
 
-/** The store has removed the lease, before or after the ticket was removed: nothing tells which. */
+/**
+ * Checks whether etcd revoked the lease. There is no way to know whether that happened before or after the
+ * ticket was removed.
+ */
 function isRevoked({ signal }: Ticket['session']): boolean {
   const reason: unknown = signal.reason;
   return isConclaveError(reason, 'SESSION_LOST') && reason.reason === 'revoked';
 }
 
-/** Each key by a transaction of its own inside: if one is gone, the others are removed all the same. */
+/**
+ * Removes each key in its own nested transaction, so that one missing key does not prevent removing the
+ * others.
+ */
 async function removeOnce(ticket: Ticket): Promise<TicketRemoval> {
   const { session, spots, createRevision } = ticket;
   const removals = spots.map(({ line, key }): TxnOp => {
@@ -106,7 +119,7 @@ async function removeOnce(ticket: Ticket): Promise<TicketRemoval> {
       : txn({ then: [...removals, ticket.removeMessages()] });
   const { requestTimeoutMs: timeoutMs, signal } = session;
   const answer = await session.store.commit(removal, { timeoutMs, signal, isUrgent: ticket.isWanted });
-  // It was gone: what was said about it is left.
+  // The ticket was already gone, but messages about it may remain.
   if (!answer.succeeded)
     await session.store.commit(ticket.removeMessages(), { timeoutMs, signal }).catch(() => {});
   const hadEach =
@@ -133,7 +146,7 @@ async function exchangeOnce(
     txn({
       if: ticket.guards(),
       then: [...exchange, ticket.removeRequest(), ...reads],
-      // An earlier attempt may have put the next ticket.
+      // An earlier attempt may have created the next ticket.
       else: [...sight.readsToFind(request.lines, nextKeys), ticket.removeMessages()],
     }),
     { timeoutMs, signal, apart: request.lines, isUrgent: ticket.isWanted },

@@ -6,15 +6,21 @@ import { readTogether } from '../store/read/read-together.js';
 import type { GetResult } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 
-/** How often to look although no event came: some etcd versions lose events (3.4.23 around compactions). */
+/**
+ * How often to re-read even without events. Some etcd versions drop watch events (3.4.23 does around
+ * compactions).
+ */
 const lookMs = 15_000;
-/** The server takes 128 operations in a transaction. And an answer with thousands of keys would keep the process from other work. */
+/**
+ * etcd allows 128 operations per transaction, and a response with thousands of keys would block the event
+ * loop.
+ */
 const keysPerLook = 120;
 
-/** What somebody who watches wants to see as well. */
+/** The reads that one watcher contributes to a resync. */
 export interface Look {
   readonly reads: readonly GetOp[];
-  /** How many keys they will find, about. */
+  /** The approximate number of keys that the reads return. */
   readonly keys: number;
   readonly seen: (revision: bigint, results: readonly GetResult[]) => void;
 }
@@ -24,17 +30,22 @@ export interface Watcher {
 }
 
 export interface SlowLookOptions {
-  /** How long to pause between two reads, so that any number of watchers costs the same. They are shown less then. @default 0 */
+  /**
+   * The delay between two batches. It caps the cost for any number of watchers, but each watcher is resynced
+   * less often.
+   *
+   * @default 0
+   */
   readonly restMs?: number;
 }
 
-/** Now and then shows all who watch on a connection what stands in the store. */
+/** Periodically re-reads the keys that a client watches, because some etcd versions drop watch events. */
 export class SlowLook {
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #restMs: number;
   readonly #watchers = new LinkedList<Watcher>();
-  /** Those whose turn comes yet in this round, the next one last. */
+  /** The watchers that remain in this round, in reverse order. */
   #due: Link<Watcher>[] = [];
   #timer: Timer | undefined;
   #isLooking = false;
@@ -45,13 +56,13 @@ export class SlowLook {
     this.#restMs = restMs;
   }
 
-  /** @returns for `remove` */
+  /** Registers a watcher. @returns a handle to pass to `remove` */
   add(watcher: Watcher): Link<Watcher> {
     if (this.#watchers.isEmpty && !this.#isLooking) this.#lookLater();
     return this.#watchers.add(watcher);
   }
 
-  /** Idempotent. */
+  /** Unregisters a watcher. Idempotent. */
   remove(watcher: Link<Watcher>): void {
     this.#watchers.remove(watcher);
     if (this.#watchers.isEmpty) this.#timer?.cancel();
@@ -62,7 +73,7 @@ export class SlowLook {
     this.#timer = this.#runtime.setTimer(pauseMs, () => void this.#look(), { background: true });
   }
 
-  /** One read after the other: thousands are no burst. Never rejects. */
+  /** Sends the batches sequentially, so that thousands of watchers do not cause a burst. Never rejects. */
   async #look(): Promise<void> {
     this.#isLooking = true;
     if (this.#due.length === 0) this.#due = [...this.#watchers.links()].reverse();
@@ -72,7 +83,7 @@ export class SlowLook {
     if (!this.#watchers.isEmpty) this.#lookLater();
   }
 
-  /** As much as one read shows. */
+  /** Collects as many reads as fit in one request. */
   #nextLooks(): readonly Look[] {
     const looks: Look[] = [];
     let count = 0;
@@ -96,7 +107,8 @@ export class SlowLook {
       let next = 0;
       for (const { reads, seen } of looks) seen(revision, results.slice(next, (next += reads.length)));
     } catch (error) {
-      // One may have lost its permission. Whatever else it is, the next look will do.
+      // One watcher may have lost its permission, so retry each separately. Other errors are left to the next
+      // resync.
       if (!isConclaveError(error, 'AUTH') || looks.length === 1) return;
       for (const look of looks) await this.#read([look]);
     }

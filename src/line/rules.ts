@@ -4,31 +4,34 @@ import type { KeyValue } from '../store/model/results.js';
 import { readContent } from './ticket-value.js';
 
 /**
- * May this ticket pass now, given the older ones? Pure.
+ * A pure function that decides whether a ticket is admitted, given the older tickets.
  *
- * Lemma: a rule looks only at older tickets, and what an older ticket asks for never grows. Nobody can become older. So
- * once a rule has held at some revision at which my ticket stood, it holds for as long as my ticket stands: evidence may
- * be old, and may come from any member. A new rule must keep this: no younger ticket may ever forbid an older one.
+ * Lemma: a rule depends only on older tickets, an older ticket's demand never grows, and no ticket can become
+ * older. So once a rule holds at a revision at which the ticket exists, it holds for as long as the ticket
+ * exists. The evidence may therefore be stale and may come from any member. Every new rule must preserve this
+ * property: a younger ticket must never block an older one.
  *
- * @throws ConflictError if this ticket can never pass: it is given up then, or it would block the line for ever
+ * @throws ConflictError if the ticket can never be admitted. The ticket is then removed, because it would
+ *   block the wait queue forever.
  */
 export type Rule = (older: readonly KeyValue[], mine: KeyValue) => boolean;
 
 /**
- * A rule that depends on what is stored beside the tickets, a limit for example.
+ * A rule that also depends on settings stored with the tickets, such as a limit.
  *
- * The lemma says nothing about settings: one may change right after it was read, and a ticket that has passed is not asked
- * again. So this is only right where a ticket may keep what it got under former settings. It can let more tickets pass once
- * something is stored. It cannot decide who does a thing: two would read "not done yet" before either has written.
+ * The lemma does not cover settings. A setting may change right after it is read, and an admitted ticket is
+ * never reevaluated. Such a rule is therefore correct only if a ticket may keep a grant that it got under
+ * earlier settings. It can admit more tickets once a setting is stored. It cannot choose a single process to
+ * perform an action, because two processes could both read "not done yet" before either writes.
  */
 export interface RuleBySettings {
-  /** To be said by whoever writes the rule: a ticket that was let pass stays right, whatever is stored later. */
+  /** The rule's author asserts that an admitted ticket stays valid no matter how the settings change. */
   readonly grantsOutliveChanges: true;
-  /** @param settings what is stored with the line, besides the tickets */
+  /** @param settings the non-ticket keys of the wait queue */
   readonly given: (settings: readonly KeyValue[]) => Rule;
 }
 
-/** @throws ConflictError if this ticket can never pass */
+/** @throws ConflictError if the ticket can never be admitted */
 export function isAdmitted(
   rule: Rule | RuleBySettings,
   older: readonly KeyValue[],
@@ -38,24 +41,24 @@ export function isAdmitted(
   return typeof rule === 'function' ? rule(older, mine) : rule.given(settings)(older, mine);
 }
 
-/** Mutex, election, each line of a multi-lock: the oldest ticket holds. */
+/** Admits only the oldest ticket. Used by mutexes, elections and each wait queue of a multi-lock. */
 export const noOlderTicket: Rule = (older) => older.length === 0;
 
 /**
- * Read/write lock: readers share, a writer is alone. A waiting writer keeps the readers behind it waiting, so it is not
- * starved.
+ * The rule of a read/write lock, which admits either many readers or one writer. A waiting writer blocks the
+ * readers behind it, so it cannot starve.
  */
 export const readersShare: Rule = (older, mine) =>
   isReader(mine) ? older.every(isReader) : older.length === 0;
 
-/** A ticket that does not say that it only reads is a writer's. */
+/** Any ticket that is not explicitly a reader counts as a writer. */
 function isReader(ticket: KeyValue): boolean {
   return readContent(ticket)?.mode === 'read';
 }
 
 /**
- * Semaphore: the permits of all older tickets and mine are within the limit. First come, first served. Who has permits keeps
- * them when the limit is made smaller.
+ * The rule of a semaphore. It admits a ticket if its permits plus those of all older tickets fit within the
+ * limit, which gives FIFO order. Holders keep their permits when the limit is lowered.
  */
 export const withinLimit: RuleBySettings = {
   grantsOutliveChanges: true,
@@ -78,9 +81,10 @@ export const withinLimit: RuleBySettings = {
 const rulesByLimit = new Map<number, Rule>();
 
 /**
- * At most so many: for lines whose limit each program brings along. While they disagree, the largest limit counts.
+ * Returns a rule that admits the oldest `limit` tickets, for wait queues whose limit is configured in each
+ * client. While clients disagree, the largest limit applies.
  *
- * @returns the same rule for the same limit
+ * @returns the same rule object for the same limit
  */
 export function amongTheFirst(limit: number): Rule {
   const rule = rulesByLimit.get(limit) ?? ((older) => older.length < limit);
@@ -91,9 +95,10 @@ export function amongTheFirst(limit: number): Rule {
 const rulesByTotal = new Map<number, Rule>();
 
 /**
- * The permits of all older tickets and mine are so many at most: for lines whose limit each program brings along.
+ * Returns a rule that admits a ticket if its weight plus the weight of all older tickets is at most `limit`,
+ * for wait queues whose limit is configured in each client.
  *
- * @returns the same rule for the same limit
+ * @returns the same rule object for the same limit
  */
 export function withinTotal(limit: number): Rule {
   const rule = rulesByTotal.get(limit) ?? ((older, mine) => fits(older, mine, limit));
@@ -101,13 +106,16 @@ export function withinTotal(limit: number): Rule {
   return rule;
 }
 
-/** Looks no further than it takes: thousands may wait. */
+/** Stops as soon as the limit is exceeded, because there may be thousands of waiters. */
 function fits(older: readonly KeyValue[], mine: KeyValue, limit: number): boolean {
   let total = weightOf(mine);
   return older.every((ticket) => (total += weightOf(ticket)) <= limit);
 }
 
-/** How many permits a ticket takes. One that does not say (of another program) takes them all: the safe side. */
+/**
+ * Returns the number of permits that a ticket uses. To be safe, a ticket without a weight (from another kind
+ * of client) uses all of them.
+ */
 export function weightOf(ticket: KeyValue): number {
   return readContent(ticket)?.weight ?? Infinity;
 }
@@ -116,17 +124,20 @@ export function totalWeight(tickets: readonly KeyValue[]): number {
   return tickets.reduce((sum, ticket) => sum + weightOf(ticket), 0);
 }
 
-/** Below a semaphore's prefix: how many permits there are. */
+/** The key, relative to a semaphore's prefix, that stores the number of permits. */
 const limitName = 'limit';
-/** Below a semaphore's prefix: how many were taken, or could be, when the limit was last changed. */
+/**
+ * The key, relative to a semaphore's prefix, that stores how many permits were or could have been in use when
+ * the limit last changed.
+ */
 export const limitBefore = 'before';
 
-/** The limit as stored beside the tickets; undefined if there is none, or if it is no number. */
+/** Returns the stored limit, or undefined if it is missing or not a valid number. */
 export function limitIn(settings: readonly KeyValue[]): number | undefined {
   return countIn(settings, limitName);
 }
 
-/** When it was set; 0n if there is none. */
+/** Returns the revision at which the limit was set, or 0n if there is no limit. */
 export function limitRevisionIn(settings: readonly KeyValue[]): bigint {
   return settingIn(settings, limitName)?.modRevision ?? 0n;
 }
@@ -140,30 +151,34 @@ function countIn(settings: readonly KeyValue[], name: string): number | undefine
   if (!stored) return undefined;
   const text = toText(stored.value);
   const count = Number(text);
-  // As we write it: takes compare the text.
+  // Accept only the canonical form that we write, because takes compare the string.
   return Number.isInteger(count) && count > 0 && String(count) === text ? count : undefined;
 }
 
-/** What of a line one revision shows. */
+/** The contents of a wait queue at one revision. */
 export interface LineContents {
   readonly tickets: readonly KeyValue[];
   readonly settings: readonly KeyValue[];
 }
 
-/** A line divided by its rule. */
+/** A wait queue split into holders and waiters by its rule. */
 export interface LineDivision {
   readonly holders: readonly KeyValue[];
   readonly waiters: readonly KeyValue[];
 }
 
-/** Who holds and who waits, in the line's order. Those who can never pass wait, if only until they notice. */
+/**
+ * Splits a wait queue into holders and waiters, in order. A ticket that can never be admitted counts as a
+ * waiter until its owner notices.
+ */
 export function divide(rule: Rule | RuleBySettings, { tickets, settings }: LineContents): LineDivision {
   return partition(tickets, (mine, older) => isAdmittedNow(rule, older, mine, settings));
 }
 
 /**
- * The same for permits, of which more may be taken than the limit allows since it was made smaller. Whether a ticket from
- * before was let pass then cannot be told from outside; it counts as a holder if it would have fitted.
+ * Splits a semaphore's wait queue into holders and waiters. After the limit is lowered, more permits may be
+ * in use than it allows. An observer cannot know whether a ticket from before the change was admitted, so the
+ * ticket counts as a holder if it would have fit.
  */
 export function dividePermits({ tickets, settings }: LineContents): LineDivision {
   const before = countIn(settings, limitBefore) ?? 0;
@@ -186,7 +201,7 @@ function partition(
   return { holders, waiters };
 }
 
-/** False for a ticket that can never pass. */
+/** Like `isAdmitted`, but returns false for a ticket that can never be admitted. */
 function isAdmittedNow(...line: Parameters<typeof isAdmitted>): boolean {
   try {
     return isAdmitted(...line);

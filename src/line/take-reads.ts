@@ -4,17 +4,22 @@ import { type GetResult, kvsOf } from '../store/model/results.js';
 import type { Line, LineState } from './line.js';
 import { type LineReads, readsOf, type Spot, statesOf, Ticket, type TicketRequest } from './ticket.js';
 
-/** What a take reads of its lines, and how that shows where the ticket stands. */
+/**
+ * Defines what a take reads from its wait queues, and how it derives the ticket's position from the results.
+ */
 export interface Sight {
-  /** In the transaction that puts the ticket. */
+  /** Returns the reads for the transaction that creates the ticket. */
   readsAsPut(lines: readonly Line[]): readonly GetOp[];
-  /** @returns undefined if a line has refused the ticket */
+  /**
+   * Builds the ticket from the results of `readsOnCreate`. @returns undefined if a wait queue rejected the
+   * ticket
+   */
   asPut(seen: LineReads, request: TicketRequest, keys: readonly string[]): Ticket | undefined;
-  /** When the ticket may have been put by a request of which the answer was lost. */
+  /** Returns the reads that find a ticket that may have been created by a request whose response was lost. */
   readsToFind(lines: readonly Line[], keys: readonly string[]): readonly GetOp[];
-  /** @returns undefined if it was not put */
+  /** Builds the ticket from the results of `readsToFind`. @returns undefined if it was not created */
   found(seen: LineReads, request: TicketRequest, keys: readonly string[]): Ticket | undefined;
-  /** The lines as `readsToFind` has shown them, if it does. */
+  /** Returns the wait queue states from the results of `readsToFind`, if this strategy reads them. */
   linesIn(seen: LineReads, lines: readonly Line[]): ReturnType<typeof statesOf>;
 }
 
@@ -32,7 +37,7 @@ const whole: Sight = {
 
 const unseen: LineState = { revision: 0n, tickets: [], settings: [] };
 
-/** Only whether the ticket is the first. A count costs little, however many stand there. */
+/** Reads only whether the ticket is first. A count is cheap no matter how long the wait queue is. */
 const place: Sight = {
   readsAsPut: (lines) => lines.flatMap((line) => line.counts()),
 
@@ -56,7 +61,7 @@ const place: Sight = {
   linesIn: () => [],
 };
 
-/** @param looks how many answers there are to each line, before that about its lock delay */
+/** @param readsPerLine the number of results per wait queue, excluding the read of its lock-delay marker */
 function spotsOf(
   { lines }: TicketRequest,
   keys: readonly string[],

@@ -11,42 +11,46 @@ import { sightOf } from './take-reads.js';
 import { namesOf, type TicketRequest, statesOf, Ticket } from './ticket.js';
 
 export interface TakeOptions {
-  /** No further attempt is sent once it has aborted; one under way is still settled. */
+  /** Stops further attempts. The outcome of an in-flight attempt is still determined. */
   readonly signal: Signal;
-  /** Ride out an unreachable store until `signal` or the session's end. @default false */
+  /** If true, retries while etcd is unreachable, until `signal` aborts or the session ends. @default false */
   readonly isPatient?: boolean;
 }
 
 export interface ConditionalTake extends TakeOptions {
   readonly if: readonly Compare[];
-  /** What else to do if they hold. */
+  /** Additional operations to run if the conditions hold. */
   readonly then?: readonly Op[];
 }
 
 /**
- * Puts a ticket at the end of every line, and reads the lines in the same transaction.
+ * Creates a ticket at the back of every wait queue, and reads the wait queues in the same transaction.
  *
- * An answer that is lost is settled before anything else happens: when this rejects, no ticket is left and no copy of
- * the request can put one later (or the session is over).
+ * If the response is lost, the outcome is determined before anything else happens. When this rejects, either
+ * the session has ended, or no ticket remains and no duplicate request can create one later.
  *
- * @throws SessionLostError; UnavailableError if the store cannot be reached; ConflictError if a line refuses the ticket;
- * the signal's reason
+ * @throws SessionLostError; UnavailableError if etcd is unreachable; ConflictError if a wait queue rejects
+ *   the ticket; the signal's reason
  */
 export async function takeTicket(request: TicketRequest, options: TakeOptions): Promise<Ticket> {
   const taken = await takeTicketIf(request, { ...options, if: [] });
-  // Without conditions nothing but the line itself can refuse, and that throws.
+  // Without conditions, only the wait queue itself can reject the ticket, and that throws.
   if (!(taken instanceof Ticket)) throw new TypeError('no ticket was taken');
   return taken;
 }
 
-/** Each line as it was when the conditions did not hold; nothing for a ticket that follows its predecessor alone. */
+/**
+ * The state of each wait queue when the conditions failed. Empty for a ticket that watches only its
+ * predecessor.
+ */
 export type NotTaken = ReturnType<typeof statesOf>;
 
 /**
- * Takes a ticket if the conditions hold when the store gets the request. Rejections leave nothing behind, as with
- * `takeTicket`.
+ * Creates a ticket if the conditions hold when etcd receives the request. As with `takeTicket`, a rejection
+ * leaves nothing behind.
  *
- * @returns the lines as they are if they do not hold; nothing was put then, and no copy of the request can put it later
+ * @returns the state of the wait queues if the conditions fail. No ticket was created in that case, and no
+ *   duplicate request can create one later.
  */
 export async function takeTicketIf(
   request: TicketRequest,
@@ -72,21 +76,22 @@ export async function takeTicketIf(
     return taken;
   } finally {
     if (!(taken instanceof Ticket)) session.messages.end(name);
-    // Refused by the answer to the only request that names it.
+    // The only request that used this name failed its conditions, so the name can be reused.
     if (line !== undefined && attempts === 1 && Array.isArray(taken)) session.names.giveBack(line, name);
   }
 }
 
 /**
- * Takes a ticket only if the rule admits it at once. One round trip if the line is empty; otherwise two: who would be let pass by
- * what the first one has shown takes a ticket, and gives it back in the rare case that somebody came in between.
+ * Creates a ticket only if the rule admits it immediately. Takes one round trip if the wait queue is empty.
+ * Otherwise, if the first response shows that the ticket would be admitted, a second round trip creates it.
+ * In the rare case that another ticket arrived in between, the ticket is removed again.
  */
 export async function takeIfAdmitted(request: TicketRequest, signal: Signal): Promise<Ticket | undefined> {
   const free = request.lines.flatMap((line) => line.isFree());
   const taken = await takeTicketIf(request, { signal, if: free });
   if (taken instanceof Ticket) return keepIfAdmitted(taken);
   const { rule, ticketValue, follows } = request.spec;
-  if (follows === 'predecessor') return undefined; // somebody stands there
+  if (follows === 'predecessor') return undefined; // the wait queue is not empty
   const refusal = refusalIn(taken);
   if (refusal) throw refusal;
   const value = toBytes(ticketValue(request.session));
@@ -119,7 +124,8 @@ async function tryToTake(
   );
   const sight = sightOf(request);
   const reads = sight.readsAsPut(lines);
-  // Without conditions only a ticket that stands already is in its way: put by an earlier copy, and rare.
+  // Without conditions, the transaction fails only in the rare case that an earlier attempt already created
+  // the ticket.
   const isTry = conditions.length > 0;
   return commitAndSettle<Ticket | NotTaken>(session, {
     probes: ['ticket.take', 'ticket.taken'],
@@ -146,9 +152,9 @@ async function tryToTake(
 }
 
 /**
- * Finds out what became of a take whose answer was lost.
+ * Determines the outcome of a take whose response was lost.
  *
- * @returns the ticket if it was taken; undefined if it was not, and never will be
+ * @returns the ticket if it was created, or undefined if it was not and never will be
  */
 async function settle(
   request: TicketRequest,
@@ -156,7 +162,8 @@ async function settle(
   error: unknown,
 ): Promise<Ticket | undefined> {
   if (isSpaceExceeded(error)) {
-    // The fence would need a put. But this was an answer, so no copy is on its way: to remove what was put is enough.
+    // The fence would need a put. However, etcd did respond, so no duplicate is in flight, and removing any
+    // created keys is enough.
     await removeKeys(request, keys).catch(() => {});
     throw new ResourceExhaustedError('the store is over its space quota: no ticket can be taken', {
       cause: error,
@@ -165,14 +172,17 @@ async function settle(
   return find(request, keys);
 }
 
-/** @returns undefined if it was not put, and never will be */
+/** @returns undefined if the ticket was not created and never will be */
 async function find(request: TicketRequest, keys: readonly string[]): Promise<Ticket | undefined> {
   const sight = sightOf(request);
   const reads = sight.readsToFind(request.lines, keys);
   return sight.found(await request.session.epoch.fenceThenRead(reads), request, keys);
 }
 
-/** Nobody else uses the keys, so this needs no guard; until it is answered or the session is over. */
+/**
+ * Removes the keys, and retries until etcd responds or the session ends. No guard is needed, because nothing
+ * else uses these keys.
+ */
 async function removeKeys({ session, lines }: TicketRequest, keys: readonly string[]): Promise<void> {
   const timeoutMs = session.requestTimeoutMs;
   const removals = keys.flatMap((key, i) => [remove(key), ...(lines[i]?.opsToLeave(key) ?? [])]);

@@ -4,26 +4,32 @@ import { noOlderTicket, type Rule, type RuleBySettings } from './rules.js';
 import type { Session } from '../session/session.js';
 import { encodeTicket, type TicketFields } from './ticket-value.js';
 
-/** What somebody wants of a line: what is written on the ticket, and when it may pass. */
+/** Describes a request to a wait queue: the ticket's value and the rule that admits it. */
 export interface TicketSpec {
   readonly rule: Rule | RuleBySettings;
   readonly ticketValue: (session: Session) => Bytes;
   /**
-   * What a ticket follows while it waits. Where the oldest alone may pass, the one right before it is enough: then nobody is
-   * told of what others do, and the line is counted where it would be read.
+   * What a waiting ticket watches. If only the oldest ticket can be admitted, watching the immediate
+   * predecessor is enough. The waiter then receives no events about other tickets, and counts the wait queue
+   * instead of reading it.
+   *
    * @default 'line'
    */
   readonly follows?: 'line' | 'predecessor';
-  /** Tells apart what tickets under the same rule are for. @default it cannot be told: none can stand for another */
+  /**
+   * Distinguishes tickets that use the same rule for different purposes.
+   *
+   * @default the ticket cannot be handed over to a request with another spec
+   */
   readonly wish?: string;
   /**
-   * Whether to go to the end of the line, so that a ticket behind this one comes first. Voluntary, and never part of a rule:
-   * no guarantee may depend on it.
+   * Decides whether to move to the back of the wait queue to let a younger ticket go first. Yielding is
+   * voluntary and never part of a rule, so no guarantee may depend on it.
    */
   readonly yields?: (line: Neighbours) => boolean;
 }
 
-/** What a ticket that waits sees of its line. */
+/** The wait queue as seen from a waiting ticket. */
 export interface Neighbours {
   readonly older: readonly KeyValue[];
   readonly mine: KeyValue;
@@ -38,10 +44,10 @@ export function ticketSpec(rule: Rule | RuleBySettings, wish: TicketFields = {})
   };
 }
 
-/** Whether a ticket taken for one of them will do for the other. */
+/** Checks whether a ticket created for one spec can be used for the other. */
 export function isSameWish(a: TicketSpec, b: TicketSpec): boolean {
   return a === b || (a.rule === b.rule && a.wish !== undefined && a.wish === b.wish);
 }
 
-/** To be alone: what holds a mutex, each line of a multi-lock, a shard. */
+/** The spec for exclusive access. Used by mutexes, shards and each wait queue of a multi-lock. */
 export const exclusive: TicketSpec = { ...ticketSpec(noOlderTicket), follows: 'predecessor' };

@@ -4,48 +4,55 @@ import { isoTime, isTime } from '../base/runtime.js';
 import { describeHolder, type Holder, isHolder } from '../session/holder.js';
 import type { KeyValue } from '../store/model/results.js';
 
-/** A ticket as others see it. */
+/** Information about a ticket, which is the key that represents a holder or waiter in etcd. */
 export interface TicketInfo {
   readonly key: string;
-  /** Its create revision: its place in the line, and the fencing token of the hold. */
+  /**
+   * The ticket's create revision. It determines the position in the wait queue, and is the fencing token of
+   * the hold.
+   */
   readonly fencingToken: bigint;
-  /** Absent for tickets of other programs (Go, etcdctl). */
+  /** The owner of the ticket. Absent for tickets created by other kinds of clients (Go, etcdctl). */
   readonly holder?: Holder;
-  /** When it was put, by its owner's wall clock: ISO 8601. */
+  /** When the ticket was created, in ISO 8601 format, according to its owner's wall clock. */
   readonly since?: string;
   /**
-   * Of a holder: since when it holds, by its wall clock, ISO 8601. Written once it has held for a while, 20 s at most with the
-   * default TTL. Absent before that, for waiters, and for holders of an earlier version.
+   * When the hold started, in ISO 8601 format, according to the holder's wall clock. It is recorded only
+   * after the hold has lasted a while (at most 20 s with the default TTL). Absent before then, for waiters,
+   * and for holders that run an older version of Conclave.
    */
   readonly heldSince?: string;
-  /** Read/write lock. */
+  /** For a read/write lock, the requested mode. */
   readonly mode?: 'read' | 'write';
-  /** Semaphore: how many it takes. */
+  /** For a semaphore, the number of permits requested. */
   readonly permits?: number;
 }
 
-/** Programs of different versions share lines during a rolling deploy as long as this number is the same. */
+/**
+ * The format version of tickets. Clients of different versions can share wait queues during a rolling deploy
+ * as long as it is the same.
+ */
 const version = 1;
 
-/** What a ticket asks for, besides its place: each kind of line has its own. */
+/** The optional fields of a ticket's value. Each kind of wait queue uses its own subset. */
 export interface TicketFields {
-  /** Since when its owner holds, wall-clock milliseconds. */
+  /** When the hold started, in wall-clock milliseconds. */
   readonly heldSince?: number;
-  /** Read/write lock. */
+  /** For a read/write lock, the requested mode. */
   readonly mode?: 'read' | 'write';
-  /** Semaphore: permits. */
+  /** For a semaphore, the number of permits. */
   readonly weight?: number;
-  /** Election: what the candidate stands for. */
+  /** For an election, the candidate's value. */
   readonly value?: string;
-  /** Election: others yield to a higher one. */
+  /** For an election, the candidate's priority. Other candidates yield to a higher priority. */
   readonly priority?: number;
-  /** Election: the ticket to which its leader wants to hand over. */
+  /** For an election, the key of the ticket to which the leader is transferring the leadership. */
   readonly transferTo?: string;
-  /** Job of a queue: how far its worker is. */
+  /** For a job, the progress reported by its worker. */
   readonly progress?: unknown;
-  /** Barrier: how many have to come. */
+  /** For a barrier, the number of parties that must arrive. */
   readonly parties?: number;
-  /** Double barrier: the ticket with which somebody who leaves has entered. */
+  /** For a double barrier, the ticket with which the leaving party entered. */
   readonly entered?: string;
 }
 
@@ -53,20 +60,23 @@ export function encodeTicket(holder: Holder, wallNow: number, wish: TicketFields
   return JSON.stringify({ v: version, holder, since: wallNow, ...wish });
 }
 
-/** What to write on a ticket so that it says since when its owner holds; undefined if it does, or if it is not one of ours. */
+/**
+ * Returns the ticket's value with `heldSince` added, or undefined if it is already set or this is not a
+ * Conclave ticket.
+ */
 export function withHeldSince(kv: KeyValue, heldSince: number): string | undefined {
   const content = contentOf(kv);
   if (!content || content.heldSince !== undefined) return undefined;
   return JSON.stringify({ ...(JSON.parse(toText(kv.value)) as object), heldSince });
 }
 
-/** A ticket is read again and again while others wait behind it. */
+/** Caches parsed values, because a ticket is read repeatedly while others wait behind it. */
 const contents = new WeakMap<KeyValue, Content | undefined>();
 
 /**
- * What is written on a ticket; undefined if it is not one of ours.
+ * Parses a ticket's value. Returns undefined if it is not a Conclave ticket.
  *
- * @throws ConflictError if a newer version of this library wrote it
+ * @throws ConflictError if it was written by a newer version of Conclave
  */
 export function readContent(kv: KeyValue): Content | undefined {
   if (!contents.has(kv)) contents.set(kv, parse(kv.value));
@@ -75,7 +85,7 @@ export function readContent(kv: KeyValue): Content | undefined {
   return content;
 }
 
-/** As `readContent`, but undefined also for what a newer version wrote. */
+/** Like `readContent`, but returns undefined for a ticket written by a newer version. */
 export function contentOf(kv: KeyValue): Content | undefined {
   try {
     return readContent(kv);
@@ -84,7 +94,7 @@ export function contentOf(kv: KeyValue): Content | undefined {
   }
 }
 
-/** @throws ConflictError if a newer version of this library wrote it */
+/** @throws ConflictError if the ticket was written by a newer version of Conclave */
 export function readTicket(kv: KeyValue): TicketInfo {
   const info = { key: toText(kv.key), fencingToken: kv.createRevision };
   const content = readContent(kv);
@@ -100,10 +110,10 @@ export function readTicket(kv: KeyValue): TicketInfo {
   };
 }
 
-/** The holder is described for each who waits, after each change. */
+/** Caches descriptions, because every waiter describes the holder after every change. */
 const descriptions = new WeakMap<KeyValue, string>();
 
-/** For messages; never throws. */
+/** Describes a ticket for use in messages. Never throws. */
 export function describeTicket(kv: KeyValue): string {
   const description = descriptions.get(kv) ?? describe(kv);
   descriptions.set(kv, description);
@@ -123,7 +133,10 @@ interface Content extends TicketFields {
   readonly since?: number;
 }
 
-/** undefined for anything that is not ours. Unknown fields are ignored, and so are known ones that make no sense. */
+/**
+ * Returns undefined for anything that is not a Conclave ticket. Ignores unknown fields, and known fields with
+ * invalid values.
+ */
 function parse(bytes: Uint8Array): Content | undefined {
   try {
     const content: unknown = JSON.parse(toText(bytes));

@@ -7,10 +7,11 @@ import { retry } from '../store/request/retry.js';
 import type { Ticket } from './ticket.js';
 
 /**
- * Writes on a ticket that stands: its place and its token stay.
+ * Updates the value of an existing ticket without changing its position or fencing token.
  *
- * Each write compares the mod revision it replaces, so a late copy of one does nothing once a later one was done; they
- * are sent one after the other. The lease is named each time: a put without it would make the ticket immortal.
+ * Writes are sent sequentially. Each one compares the mod revision that it replaces, so a delayed duplicate
+ * has no effect after a later write. Every write specifies the lease, because a put without a lease would
+ * make the ticket permanent.
  */
 export class TicketWriter {
   readonly #ticket: Ticket;
@@ -23,11 +24,11 @@ export class TicketWriter {
   }
 
   /**
-   * Tries until it is answered or the session is over.
+   * Writes the value, and retries until etcd responds or the session ends.
    *
    * @returns the revision of the write
-   * @throws HoldLostError if the ticket is gone, or its session is over; AuthError; ResourceExhaustedError if the store is
-   * over its quota: it may be written then, or not
+   * @throws HoldLostError if the ticket is gone or its session has ended; AuthError
+   * @throws ResourceExhaustedError if etcd is over quota. The value may or may not have been written.
    */
   async write(value: Bytes): Promise<bigint> {
     return this.#oneByOne.runExclusive(async () => {
@@ -64,7 +65,8 @@ export class TicketWriter {
     if (answer.succeeded) return this.#standsAt(answer.header.revision);
     const [kv] = answer.responses[0].kvs;
     if (kv?.createRevision !== createRevision) throw this.#gone();
-    // Only we write here: a late copy of ours has arrived, or since when we hold. If it is not this, it must be overwritten.
+    // Only this session writes the key, so the change came from a delayed duplicate or the `heldSince`
+    // update. Overwrite it if the value differs.
     this.#standsAt(kv.modRevision);
     if (equalBytes(kv.value, toBytes(value))) return kv.modRevision;
     return this.#writeOnce(value);

@@ -20,71 +20,84 @@ import type { LineViews } from './line-view.js';
 import type { TicketMessages } from '../session/ticket-messages.js';
 import type { Session } from '../session/session.js';
 
-/** Who wants what, and where: one ticket, standing in each of the lines. */
+/** A request for one ticket that joins each of the given wait queues. */
 export interface TicketRequest {
-  /** No two of them share keys. */
+  /** The wait queues to join. Their key ranges must not overlap. */
   readonly lines: readonly Line[];
-  /** For messages: `mutex "orders/42"`. */
+  /** Describes the primitive in messages, such as `mutex "orders/42"`. */
   readonly title: string;
   readonly spec: TicketSpec;
   readonly session: Session;
   readonly views: LineViews;
-  /** What it reads of its lines as it is put. `place`: a view of them is to show it the rest. @default what its spec follows */
+  /**
+   * What to read when the ticket is created. `place` reads only whether the ticket is first, and leaves the
+   * rest to a view.
+   *
+   * @default depends on what the spec watches
+   */
   readonly reads?: 'line' | 'place';
-  /** What holds on it are reported as. @default not as activities */
+  /** The attributes of the `hold` activity. @default holds are not reported as activities */
   readonly lock?: LockFacts | undefined;
 }
 
-/** A ticket that has stood for so long may have been read by people, who name it by its key. */
+/**
+ * After this long, an operator may have seen the ticket and may refer to it by key, so its name is not
+ * reused.
+ */
 const knownAfterMs = 1_000;
 
-/** Answers to `readsOf` the lines, at one revision. */
+/** The results of `readsOf` for some wait queues, at one revision. */
 export interface LineReads {
   readonly revision: bigint;
   readonly results: readonly OpResult[];
 }
 
-/** Who stands before a ticket in one of its lines. */
+/** The tickets ahead of a ticket in one of its wait queues. */
 export interface Older {
   readonly oldest: KeyValue;
-  /** How many more; undefined: some, who were not counted. */
+  /** The number of tickets ahead besides `oldest`. Undefined if there are some but they were not counted. */
   readonly others: number | undefined;
 }
 
 export type OnBlocked = (older: Older, line: Line) => void;
 
-/** Where a ticket stands in one of its lines. */
+/** A ticket's entry in one of its wait queues. */
 export interface Spot {
   readonly line: Line;
   readonly key: string;
-  /** The line as the transaction saw it that put the ticket; at revision 0n, without a ticket, if it did not read the whole line. */
+  /**
+   * The wait queue as read by the transaction that created the ticket. If that transaction did not read the
+   * whole wait queue, this has revision 0n and no tickets.
+   */
   readonly taken: LineState;
-  /** That transaction has shown that nobody stands before it. */
+  /** True if that transaction showed that no ticket is ahead. */
   readonly isFirst: boolean;
 }
 
 /**
- * A place in a line, or the same in several: keys that only this session writes, under its lease, all put by one
- * transaction. Their create revision is the place in the order and the fencing token.
+ * A position in one or more wait queues. It consists of one key per wait queue, all created by one
+ * transaction under the session's lease and written only by that session. Their create revision is both the
+ * position and the fencing token.
  */
 export class Ticket {
   readonly request: TicketRequest;
   readonly session: Session;
-  /** The one in its first line. */
+  /** The ticket's key in its first wait queue. */
   readonly key: string;
   readonly spots: readonly Spot[];
   readonly createRevision: bigint;
-  /** What others have said about it. */
+  /** The messages that other clients have sent about this ticket. */
   readonly messages: TicketMessages;
-  /** The request that put it was answered: no copy of it can be on its way. */
+  /** True if the request that created the ticket got a response, so no duplicate of it can be in flight. */
   readonly #wasAnswered: boolean;
   readonly #takenAt: number;
   #isGone = false;
 
   /**
-   * Found by any one of its keys. If somebody has removed another of them, waiting with the ticket finds that out.
+   * Finds the ticket in read results by any one of its keys. If another of its keys was removed, that is
+   * detected while waiting.
    *
-   * @param wasAnswered these are the reads of the very transaction that put it
+   * @param gotResponse true if the results come from the transaction that created the ticket
    */
   static among(
     seen: LineReads,
@@ -112,39 +125,50 @@ export class Ticket {
     this.#takenAt = request.session.options.runtime.now();
   }
 
-  /** For messages: what it is a ticket of. */
+  /** Describes the ticket's primitive in messages. */
   get title(): string {
     return this.request.title;
   }
 
-  /** In one of these lines, at least. */
+  /** Checks whether the ticket is in at least one of these wait queues. */
   standsIn(store: Store, lines: readonly Line[]): boolean {
     if (this.session.store !== store) return false;
     return this.spots.some((spot) => lines.some(({ prefix }) => prefix === spot.line.prefix));
   }
 
-  /** Whether it will do for who asks for these lines, the same ones, for this. */
+  /** Checks whether this ticket can be handed over to a request with `spec` for the same wait queues. */
   serves(spec: TicketSpec, lines: readonly Line[]): boolean {
     const areSame = lines.every(({ delay }, i) => delay?.delayMs === this.request.lines[i]?.delay?.delayMs);
     return areSame && isSameWish(spec, this.request.spec);
   }
 
-  /** It had to wait itself: so others may wait behind it, for whom each moment counts. */
+  /**
+   * True if the ticket had to wait. Others may then be waiting behind it, so its release is
+   * latency-sensitive.
+   */
   get isWanted(): boolean {
     return this.request.spec.follows === 'predecessor' && this.spots.some(({ isFirst }) => !isFirst);
   }
 
-  /** All true in the store for exactly as long as this ticket stands in all its lines. */
+  /**
+   * Returns conditions that are true in etcd exactly as long as this ticket exists in all its wait queues.
+   */
   guards(): readonly Compare[] {
     return this.spots.map(({ key }) => compare.createRevision(key, '=', this.createRevision));
   }
 
-  /** Removes the request to release it: part of each transaction that removes the ticket. No other can come after that. */
+  /**
+   * Returns the operation that deletes a release request for this ticket. Every transaction that removes the
+   * ticket includes it, and no new request can be written afterward.
+   */
   removeRequest(): RemoveOp {
     return remove(messageKey(this.session.key, 'ask', ticketNameIn(this.key)));
   }
 
-  /** Removes all messages to it, if it is gone: unless they are for a later one of the same name. */
+  /**
+   * Returns the operation that deletes all messages about a removed ticket, unless a newer ticket has reused
+   * its name.
+   */
   removeMessages(): TxnOp {
     const { session, key, createRevision } = this;
     const isLast = compare.createRevision(key, '<', createRevision + 1n);
@@ -153,10 +177,11 @@ export class Ticket {
   }
 
   /**
-   * It is gone. Idempotent, for its name may soon be that of another one; but not if it stood long enough for somebody to have
-   * read it, who may want to have it released.
+   * Records that the ticket was removed, and frees its name for reuse. The name is not reused if the ticket
+   * existed long enough for another client to have read it and to request its release. This must be
+   * idempotent, because the name may soon belong to another ticket.
    *
-   * @param isSettled no copy of the request that removed it can be on its way
+   * @param isSettled true if no duplicate of the removal request can be in flight
    */
   hasLeft(isSettled: boolean): void {
     if (this.#isGone) return;
@@ -169,7 +194,12 @@ export class Ticket {
     names.giveBack(line, ticketNameIn(this.key));
   }
 
-  /** Found missing. @throws SessionLostError if that is why; else what is known of who has removed it; the signal's reason */
+  /**
+   * Throws the error that explains why the ticket is missing.
+   *
+   * @throws SessionLostError if the session was lost; otherwise an error that describes who removed the
+   *   ticket, if known; the signal's reason
+   */
   async explainGone(signal: Signal): Promise<never> {
     await raceSignal(this.session.confirm(), signal);
     this.session.assertAlive();
@@ -177,7 +207,10 @@ export class Ticket {
   }
 }
 
-/** Under which the names of tickets in these lines come back; undefined if they are used once. */
+/**
+ * Returns the ID of the pool of reusable ticket names for these wait queues, or undefined if names are not
+ * reused.
+ */
 export function namesOf(lines: readonly Line[]): string | undefined {
   let names: string | undefined;
   for (const { reusesNames, prefix } of lines) {

@@ -8,12 +8,13 @@ import { Follower, type SeenTicket } from './predecessor-watch.js';
 import type { OnBlocked, Spot, Ticket } from './ticket.js';
 
 /**
- * Resolves when nobody stands before the ticket any more in any of its lines.
+ * Resolves when the ticket is first in all its wait queues.
  *
- * In each of them it follows the ticket right before it, and looks when that has gone: it may have given up while older ones still
- * stand. Only such a look is evidence: at one revision, and with the ticket itself in all of its lines.
+ * In each wait queue, it watches the immediate predecessor and re-reads when that ticket is removed, because
+ * the predecessor may have given up while older tickets remain. Only such a read counts as evidence: it is
+ * taken at one revision and confirms that the ticket still exists in all its wait queues.
  *
- * @throws as `untilAdmitted`
+ * @throws the same errors as `untilAdmitted`
  */
 export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBlocked): Promise<'admitted'> {
   const { createRevision, messages, session } = ticket;
@@ -38,24 +39,30 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
 }
 
 interface Look {
-  /** Where others stood before it when it last looked, or may have. */
+  /** The entries that had, or may have had, older tickets at the last check. */
   readonly blocked: readonly Spot[];
   readonly atLeast: bigint;
   readonly onBlocked: OnBlocked;
 }
 
-/** What is kept while it waits: not the answers, for each part of one keeps all of it. */
+/**
+ * The state kept while waiting. It copies from the response, because any slice of a response would retain the
+ * whole buffer.
+ */
 interface Ahead {
   readonly revision: bigint;
-  /** Where others still stand before it. */
+  /** The entries that still have older tickets. */
   readonly blocked: readonly Spot[];
-  /** The ticket right before it in each of these. */
+  /** The immediate predecessor of each blocked entry. */
   readonly before: readonly SeenTicket[];
-  /** False if another line is the first to be waited for: who holds that one? */
+  /**
+   * False if a different wait queue has become the first blocked one, so its holder has yet to be read and
+   * reported.
+   */
   readonly isTold: boolean;
 }
 
-/** @returns undefined if the ticket is gone from one of its lines */
+/** @returns undefined if the ticket is missing from one of its wait queues */
 async function lookAhead(
   ticket: Ticket,
   { blocked, atLeast, onBlocked }: Look,
@@ -86,7 +93,12 @@ async function lookAhead(
   };
 }
 
-/** What each of these reads finds first, all at one revision. Tries until that is `atLeast`, or the signal aborts. @throws AuthError */
+/**
+ * Returns the first key that each read finds, all at one revision. Retries until that revision is at least
+ * `atLeast` or the signal aborts.
+ *
+ * @throws AuthError
+ */
 async function look(
   { session, request }: Ticket,
   reads: readonly GetOp[],
@@ -95,7 +107,7 @@ async function look(
 ): Promise<{ readonly revision: bigint; readonly found: readonly (KeyValue | undefined)[] }> {
   const attempt = async (): Promise<Awaited<ReturnType<typeof look>>> => {
     const { revision, results } = await raceSignal(request.views.reads.read(reads), signal);
-    // Some etcd versions answer from the past (3.4.20 to 3.4.41).
+    // Some etcd versions serve stale reads (3.4.20 to 3.4.41).
     if (revision < atLeast)
       throw new UnavailableError(`answered from revision ${revision}, after ${atLeast}`);
     return { revision, found: results.map(({ kvs }) => kvs[0]) };
