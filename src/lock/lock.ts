@@ -5,17 +5,19 @@ import type { TicketSpec } from '../line/ticket-spec.js';
 import type { Hold } from '../hold/hold.js';
 
 /**
- * What every lock can do: wait for it, take it if it is free, run something under it.
+ * The operations common to all locks: `acquire`, `tryAcquire` and `run`.
  *
- * A waiter whose session is lost rejects at once, whoever holds. What `acquire` returns is not known to the callbacks
- * (`run`) it may be used in: acquiring the same again there waits for ever, unless `timeoutMs` ends it.
+ * A waiter rejects immediately if its session is lost, regardless of who holds the lock.
+ *
+ * Holds from `acquire` are not tracked for reentrancy, unlike holds from `run`. If you acquire an exclusive
+ * lock again while you hold it, the call waits forever unless you set `timeoutMs`.
  */
 export class Lock<H extends Hold> {
   protected readonly acquirer: Acquirer;
   readonly #spec: TicketSpec;
   readonly #make: (grant: Grant) => H;
 
-  /** @internal Locks come from a Conclave. */
+  /** @internal Locks are created by a Conclave. */
   constructor(acquirer: Acquirer, spec: TicketSpec, make: (grant: Grant) => H) {
     this.acquirer = acquirer;
     this.#spec = spec;
@@ -23,35 +25,44 @@ export class Lock<H extends Hold> {
   }
 
   /**
-   * Waits for it. One round trip if it is free. If not, a read and a watch more, and a read when its turn may have come.
+   * Waits for the lock and acquires it. Takes one round trip if the lock is free. Otherwise it adds a read
+   * and a watch, and another read each time its turn may have come.
    *
-   * When it rejects nothing is held; a ticket whose fate is not known yet is removed in the background, at the latest
-   * with the session.
+   * If this rejects, the lock is not held. A ticket whose state is unknown is removed in the background, at
+   * the latest when the session ends.
    *
-   * @throws WaitTimeoutError naming who holds it; the signal's own reason; SessionLostError; ClosedError;
-   * AlreadyHeldError inside a callback that holds it; ConflictError if somebody removed the ticket; AuthError;
-   * ResourceExhaustedError if the store is over its quota
+   * @throws WaitTimeoutError if `timeoutMs` elapses. The message identifies the holder.
+   * @throws the signal's reason if it aborts
+   * @throws AlreadyHeldError if called from a callback that already holds the lock
+   * @throws ConflictError if another client removed the ticket
+   * @throws ResourceExhaustedError if etcd is over quota
+   * @throws SessionLostError, ClosedError, AuthError
    */
   async acquire(options: WaitOptions = {}): Promise<H> {
     return this.acquirer.acquire(this.#spec, options, this.#make);
   }
 
   /**
-   * Takes it if it can be had at once: nobody stands in its way, here or elsewhere. No trace if not, and no barging. A
-   * crashed holder whose lease has not run out yet counts as a holder.
+   * Acquires the lock only if it is available immediately. It never jumps ahead of a waiter in this or any
+   * other process, and a failed attempt leaves nothing in etcd. A crashed holder counts as a holder until its
+   * lease expires.
    *
-   * @returns undefined if it is not free, also if the callback that asks holds it itself
-   * @throws UnavailableError if the store cannot be reached within `dialTimeoutMs`; SessionLostError; ClosedError
+   * @returns the hold, or undefined if the lock is unavailable. That includes a non-reentrant lock held by
+   *   the calling callback.
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
+   * @throws SessionLostError, ClosedError
    */
   async tryAcquire(options: TryOptions = {}): Promise<H | undefined> {
     return this.acquirer.tryAcquire(this.#spec, options, this.#make);
   }
 
   /**
-   * Runs `work` under it and releases in every case. Always waits for `work`.
+   * Acquires the lock, runs `work`, and releases the lock whether `work` succeeds or throws. Always waits for
+   * `work` to finish.
    *
-   * @throws the error of `work`; HoldLostError if it succeeded but the lock had been lost before it ended; what `acquire`
-   * throws, before `work` was called
+   * @throws the error thrown by `work`
+   * @throws HoldLostError if `work` succeeded but the lock was lost before it finished
+   * @throws any error from `acquire`, in which case `work` is not called
    */
   async run<T>(work: (hold: H) => T | Promise<T>, options: WaitOptions = {}): Promise<T> {
     return this.acquirer.run(() => this.acquire(options), work);

@@ -8,31 +8,34 @@ import { exclusive } from '../line/ticket-spec.js';
 import { lockLine, mutexState, type MutexState } from './mutex.js';
 import type { LockOptions } from './options.js';
 
-/** Two operations in each line: the server takes 128 in one transaction. */
+/** Each name needs two operations, and etcd allows 128 per transaction. */
 const maxNames = 60;
-/** A lock delay needs two more. */
+/** A lock delay needs two more operations per name. */
 const maxNamesWithDelay = 30;
 
-/** Who holds and who waits in each line, by name, all at one revision of the store. */
+/** The holder and waiters of each mutex in a multi-lock, by name, at one etcd revision. */
 export type MultiLockState = ReadonlyMap<string, MutexState>;
 
 /**
- * Several mutexes at once, all or nothing: it excludes the mutexes of the same names, and other multi-locks that share one
- * with it.
+ * A lock that acquires several mutexes atomically. It excludes the mutexes with the same names, and any
+ * multi-lock that shares a name with it.
  *
  * Guarantees:
- * - One transaction takes a place in every line, so no two multi-locks wait for each other, in whatever order they name
- *   what they want, also within one process.
- * - First come, first served in every line. While it waits for one it keeps the others waiting.
- * - It is lost as a whole, if one of its tickets is.
  *
- * Not guaranteed: that nested locking cannot deadlock. Take everything at once. Otherwise as `Mutex`; `hold.guard()` covers
- * all lines, and one `fencingToken` is good for each of them.
+ * - One transaction joins all wait queues, so two multi-locks never deadlock with each other. This holds for
+ *   any order of names, and also within one process.
+ * - Every wait queue is FIFO. While a multi-lock waits for one mutex, it blocks later contenders for the
+ *   others.
+ * - If any of its tickets is lost, the whole multi-lock is lost.
+ *
+ * Nested locking can still deadlock, so acquire everything you need in one call. In all other respects it
+ * behaves like `Mutex`. `hold.guard()` covers all the mutexes, and the single `fencingToken` is valid for
+ * each of them.
  */
 export class MultiLock extends Lock<MultiHold> {
   readonly #names: readonly string[];
 
-  /** @internal No I/O. @throws TypeError, RangeError for bad names or options */
+  /** @internal Performs no I/O. @throws TypeError, RangeError for invalid names or options */
   constructor(connection: Connection, places: readonly Place[], options: LockOptions = {}) {
     if (!Array.isArray(places) || places.length === 0)
       throw new TypeError('a multi-lock needs a list of names');
@@ -64,16 +67,20 @@ export class MultiLock extends Lock<MultiHold> {
     this.#names = names;
   }
 
-  /** Who holds and who waits. One read. @throws ConflictError if a newer version of this library wrote a ticket */
+  /**
+   * Returns the holder and waiters of each mutex. Takes one read.
+   *
+   * @throws ConflictError if a ticket was written by a newer version of Conclave
+   */
   async inspect(): Promise<MultiLockState> {
     const states = await this.acquirer.read();
     return new Map(states.map((state, i) => [this.#names[i] ?? '', mutexState(state)]));
   }
 }
 
-/** A hold on every line of a multi-lock. `key` is the first of its keys. */
+/** A hold on all mutexes of a multi-lock. `key` is the first of its `keys`. */
 export class MultiHold extends Hold {
-  /** One in each line, in the order in which they were named. */
+  /** The ticket key for each mutex, in the order in which the names were given. */
   readonly keys: readonly string[];
 
   /** @internal */

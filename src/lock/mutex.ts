@@ -11,33 +11,38 @@ import { readTicket, type TicketInfo } from '../line/ticket-value.js';
 import { Lock } from './lock.js';
 import { checkLockOptions, type LockOptions } from './options.js';
 
-/** Who stands in a line, at one revision of the store. */
+/** The holder and waiters of a mutex at one etcd revision. */
 export interface MutexState {
   readonly revision: bigint;
   readonly holder: TicketInfo | undefined;
-  /** In the order in which they will get it. Processes, not tasks: those of one process queue locally. */
+  /**
+   * The waiters, in the order in which they will acquire the lock. Each entry is a process, because tasks
+   * within a process queue locally.
+   */
   readonly waiters: readonly TicketInfo[];
 }
 
 /**
- * A fair mutual-exclusion lock, shared by every process that uses the same name.
+ * A fair distributed mutex, shared by every process that uses the same name.
  *
  * Guarantees:
- * - At any revision of the store at most one ticket is admitted.
- * - First come, first served between processes in the order of their tickets, and within one process. A process that
- *   releases while others of its own wait goes to the end of the line. A task that gives up leaves the place to the next one.
- * - A waiter whose session is lost rejects at once, whoever holds.
  *
- * Not guaranteed: a holder paused past its lease can wake up and go on as if it still held the lock. Guard writes to the
- * store with `hold.guard()`, and writes elsewhere with `hold.fencingToken`.
+ * - At any etcd revision, at most one ticket holds the lock.
+ * - The lock is granted in FIFO order, both across processes (by ticket) and within a process. A process that
+ *   releases while more of its tasks are waiting moves to the back of the wait queue. A task that gives up
+ *   passes its position to the next local task.
+ * - A waiter rejects immediately if its session is lost, regardless of who holds the lock.
  *
- * Reentrant only if asked for: see `LockOptions`.
+ * A holder that is paused until its lease expires can resume and continue as if it still held the lock. Guard
+ * writes to etcd with `hold.guard()`, and writes to other systems with `hold.fencingToken`.
  *
- * After the recipe of etcd's Go client (`concurrency.Mutex`), whose keys it shares under `{ path }`; it differs in that a
- * waiter can never be granted a lock whose ticket is gone (etcd #11456).
+ * The mutex is not reentrant by default. See `LockOptions`.
+ *
+ * It is based on `concurrency.Mutex` in etcd's Go client, and uses the same keys with `{ path }`. The
+ * difference is that a waiter whose ticket is gone is never granted the lock (etcd #11456).
  */
 export class Mutex extends Lock<Hold> {
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name or option */
+  /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
   constructor(connection: Connection, place: Place, options: LockOptions = {}) {
     const line = lockLine(connection, place, options);
     const { reentrant = false } = options;
@@ -51,7 +56,11 @@ export class Mutex extends Lock<Hold> {
     super(acquirer, exclusive, holdOf);
   }
 
-  /** Who holds and who waits, in order. One read. @throws ConflictError if a newer version of this library wrote a ticket */
+  /**
+   * Returns the holder and the waiters, in order. Takes one read.
+   *
+   * @throws ConflictError if a ticket was written by a newer version of Conclave
+   */
   async inspect(): Promise<MutexState> {
     const [state] = await this.acquirer.read();
     return mutexState(state);
@@ -67,7 +76,11 @@ export function mutexState({ revision, tickets }: LineState = nobody): MutexStat
 
 const nobody: LineState = { revision: 0n, tickets: [], settings: [] };
 
-/** The line of a mutex: a multi-lock stands in the same. @throws TypeError, RangeError for a bad name or option */
+/**
+ * Returns the wait queue of a mutex, which multi-locks also use.
+ *
+ * @throws TypeError, RangeError for an invalid name or option
+ */
 export function lockLine(
   { namespace, runtime, lockDelayClock }: Connection,
   place: Place,

@@ -2,9 +2,10 @@ import { checkOptions, checkTimeout } from '../base/wait.js';
 
 export interface ReentrantOptions {
   /**
-   * A callback (`run`) that acquires what it holds, by the same names and in the same mode, gets the same hold once more:
-   * same key, same token, and it is given back when both have been released. By default that is an `AlreadyHeldError`, for
-   * it is mostly a mistake.
+   * Lets a `run` callback reacquire a lock that it already holds, with the same names and in the same mode.
+   * The nested hold has the same key and fencing token, and the lock is released when both holds are
+   * released. By default, reacquiring throws `AlreadyHeldError`, because it is usually a mistake.
+   *
    * @default false
    */
   readonly reentrant?: boolean;
@@ -12,10 +13,14 @@ export interface ReentrantOptions {
 
 export interface LockOptions extends ReentrantOptions {
   /**
-   * How long a successor waits after a holder has crashed (not after a release), milliseconds: for what cannot check a
-   * fencing token, in the hope that the requests of the crashed holder have arrived by then. All who use the lock have to
-   * name it. A longer hope than this is no protection; a token that is checked is.
-   * @default none
+   * How long the next holder waits after the previous holder crashed, in milliseconds. It does not apply
+   * after a normal release. Use it for resources that cannot check a fencing token, to give the crashed
+   * holder's in-flight requests time to arrive. Every client that uses the lock must set it.
+   *
+   * This is best effort: a request that is delayed for longer still gets through. Only a checked fencing
+   * token prevents that.
+   *
+   * @default no delay
    */
   readonly lockDelayMs?: number;
 }

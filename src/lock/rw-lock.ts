@@ -16,12 +16,12 @@ import { Ticket } from '../line/ticket.js';
 import { Lock } from './lock.js';
 import { checkReentrant, type ReentrantOptions } from './options.js';
 
-/** Who stands in the line of a read/write lock, at one revision of the store. */
+/** The holders and waiters of a read/write lock at one etcd revision. */
 export interface RwLockState {
   readonly revision: bigint;
-  /** One writer, or readers; `mode` says which. */
+  /** Either one writer or any number of readers, as indicated by `mode`. */
   readonly holders: readonly TicketInfo[];
-  /** In the order in which they will get it; of a process 16 at most. */
+  /** The waiters, in the order in which they will acquire the lock. At most 16 per process are listed. */
   readonly waiters: readonly TicketInfo[];
 }
 
@@ -29,27 +29,30 @@ const reading = ticketSpec(readersShare, { mode: 'read' });
 const writing = ticketSpec(readersShare, { mode: 'write' });
 
 /**
- * A fair read/write lock, shared by every process that uses the same name: readers share it, a writer is alone.
+ * A fair distributed read/write lock, shared by every process that uses the same name. It admits either many
+ * readers or one writer.
  *
  * Guarantees:
- * - At any revision of the store the admitted tickets are those of readers, or one writer's.
- * - First come, first served: a waiting writer is not starved, for readers that come after it wait behind it.
- * - A waiter whose session is lost rejects at once, whoever holds.
  *
- * Not guaranteed: a holder paused past its lease can wake up and go on. A writer's `fencingToken` is larger than that of
- * every earlier holder; several readers are valid at a time, so guard what they write with `hold.guard()`, not with the
- * highest token seen.
+ * - At any etcd revision, the holders are either all readers or a single writer.
+ * - The lock is granted in FIFO order. A waiting writer cannot starve, because later readers wait behind it.
+ * - A waiter rejects immediately if its session is lost, regardless of who holds the lock.
  *
- * After the read/write lock of ZooKeeper's recipes; etcd's Go client has one (`recipes.RWMutex`) whose writers starve.
+ * A holder that is paused until its lease expires can resume and continue as if it still held the lock. A
+ * writer's `fencingToken` is greater than the token of every earlier holder. Several readers are valid at the
+ * same time, so guard their writes with `hold.guard()` instead of comparing against the highest token seen.
+ *
+ * It is based on ZooKeeper's read/write lock recipe. In the equivalent in etcd's Go client
+ * (`recipes.RWMutex`), writers can starve.
  */
 export class RwLock {
-  /** Shared with other readers. */
+  /** The read lock, which is shared with other readers. */
   readonly read: Lock<ReadHold>;
-  /** Alone. */
+  /** The write lock, which is exclusive. */
   readonly write: Lock<WriteHold>;
   readonly #acquirer: Acquirer;
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name or option */
+  /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
   constructor(connection: Connection, place: Place, options: ReentrantOptions = {}) {
     const line = lineOf(connection.namespace, 'rwLock', place);
     checkOptions(options, ['reentrant'], line.title);
@@ -65,7 +68,11 @@ export class RwLock {
     this.write = new Lock(this.#acquirer, writing, (grant) => new WriteHold(grant));
   }
 
-  /** Who holds and who waits, in order. One read. @throws ConflictError if a newer version of this library wrote a ticket */
+  /**
+   * Returns the holders and the waiters, in order. Takes one read.
+   *
+   * @throws ConflictError if a ticket was written by a newer version of Conclave
+   */
   async inspect(): Promise<RwLockState> {
     const [state] = await this.#acquirer.read();
     if (!state) throw new TypeError('there is no line');
@@ -74,24 +81,27 @@ export class RwLock {
   }
 }
 
-/** A reader's hold: others may read, too. */
+/** A hold on a read lock. Other readers may hold the lock at the same time. */
 export class ReadHold extends Hold {
   #isUpgrading = false;
 
-  /** While it is being exchanged it cannot be asked for again. */
+  /** The hold cannot be reacquired during an upgrade. */
   protected override get spec(): TicketSpec | undefined {
     return this.#isUpgrading ? undefined : reading;
   }
 
   /**
-   * Becomes a writer if nobody else stands in the line, neither holding nor waiting; never waits. One round trip.
+   * Upgrades to a write lock if there are no other holders or waiters. Never waits, and takes one round trip.
    *
-   * The new hold has a token of its own, so writes under it are fenced against all earlier ones; this hold ends. A
-   * callback (`read.run`) goes on under the new one, which is released when it has ended.
+   * On success, this hold ends. The new hold has its own fencing token, which fences out all earlier holders.
+   * A `read.run` callback continues under the new hold, which is released when the callback returns.
    *
-   * @returns undefined if it is not alone: this hold stands as before
-   * @throws HoldLostError if it is lost, or was released meanwhile; UnavailableError, this hold stands then;
-   * ResourceExhaustedError if the store is over its quota: ask `isHeld()` then
+   * @returns the write hold, or undefined if there are other holders or waiters, in which case this hold
+   *   stays valid
+   * @throws HoldLostError if this hold is lost, or is released during the call
+   * @throws UnavailableError, in which case this hold stays valid
+   * @throws ResourceExhaustedError if etcd is over quota. Call `isHeld()` to check whether this hold is still
+   *   valid.
    */
   async tryUpgrade(): Promise<WriteHold | undefined> {
     this.assertHeld();
@@ -101,11 +111,11 @@ export class ReadHold extends Hold {
     const exchange = raceSignal(exchangeIfAlone(ticket), ticket.session.signal);
     const taken = await this.grant.replacing(exchange).catch(async (error: unknown) => {
       this.#isUpgrading = false;
-      if (ticket.session.isAlive()) await ticket.session.confirm(); // it may have been exchanged all the same
+      if (ticket.session.isAlive()) await ticket.session.confirm(); // the exchange may have been applied despite the error
       this.assertStanding();
       throw error;
     });
-    this.assertStanding(); // released or lost meanwhile: then that gives back what was taken
+    this.assertStanding(); // if released or lost in the meantime, that path releases the new ticket
     this.#isUpgrading = false;
     if (taken instanceof Ticket) return this.#becomeWriter(taken);
     const isThere = taken.some(([, { tickets }]) =>
@@ -116,7 +126,7 @@ export class ReadHold extends Hold {
     return undefined;
   }
 
-  /** While it is exchanged the key is gone, and not lost. */
+  /** During an upgrade, a deleted key does not mean that the hold is lost. */
   protected override keyGone(key: string): void {
     if (!this.#isUpgrading) super.keyGone(key);
   }
@@ -124,7 +134,7 @@ export class ReadHold extends Hold {
   async #becomeWriter(ticket: Ticket): Promise<WriteHold> {
     const hold = new WriteHold(this.grant.replacedBy(ticket));
     await this.continueAs(hold);
-    // Nothing is granted while the session is in doubt.
+    // Do not grant a hold while the session is suspect.
     await ticket.session.untilValid(ticket.session.signal).catch(() => {});
     hold.assertHeld();
     return hold;
@@ -132,8 +142,8 @@ export class ReadHold extends Hold {
 }
 
 /**
- * In place it could not be done safely: a guard "nobody has come since" does not see a writer leave, who lets a reader
- * behind it pass. So the ticket is exchanged for a new one.
+ * Exchanges a reader's ticket for a new writer's ticket. Upgrading in place would be unsafe: a guard that
+ * checks for newer tickets cannot detect that a writer left and thereby admitted a reader behind it.
  */
 async function exchangeIfAlone(ticket: Ticket): ReturnType<typeof takeTicketIf> {
   const { session, request, spots, key } = ticket;
@@ -147,32 +157,43 @@ async function exchangeIfAlone(ticket: Ticket): ReturnType<typeof takeTicketIf> 
   );
 }
 
-/** Tickets begin with their version, and so stand behind this, whatever is written on them later. */
+/**
+ * Ordinary ticket values start with their version, so they sort after this string even if they are rewritten
+ * later.
+ */
 const afterFormerWriters = '{"v"';
 
-/** The ticket of a reader that was a writer begins with its mode. */
+/**
+ * Builds the value of a downgraded ticket. It starts with the mode, so it sorts before `afterFormerWriters`.
+ */
 function formerWriter({ ticket: { session }, heldSince }: Grant): string {
   const { holder, runtime } = session.options;
   return `{"mode":"read",${encodeTicket(holder, runtime.wallNow(), { heldSince }).slice(1)}`;
 }
 
-/** A writer's hold: nobody else holds. */
+/** An exclusive hold on a write lock. */
 export class WriteHold extends Hold {
-  /** The reader that it becomes keeps the ticket, and with it the create revision. What is written there tells them apart. */
+  /**
+   * A downgrade keeps the ticket and its create revision, so only the value distinguishes the writer from the
+   * reader.
+   */
   protected override get conditions(): readonly Compare[] {
     return [...this.grant.ticket.guards(), compare.value(this.key, '>', afterFormerWriters)];
   }
 
   /**
-   * Becomes a reader and keeps its place, so no writer comes in between; readers that wait right behind it are let in.
+   * Downgrades to a read lock. The ticket keeps its position, so no other writer can get in between, and
+   * readers waiting directly behind it are admitted.
    *
-   * This hold ends, and nothing may be written any more from the call on. Once the store has done it, it refuses what was sent
-   * under this hold before (`commit`, `guard`). Elsewhere nothing does, since the new hold has the same token: wait for such
-   * writes first. A callback (`write.run`) goes on under the new one, which is released when it has ended.
+   * This hold ends, and you must not write under it after the call. Once etcd has applied the downgrade, it
+   * rejects earlier writes from this hold that are still in flight (`commit`, `guard`). Other systems cannot
+   * reject them, because the new hold has the same fencing token, so wait for such writes to finish first. A
+   * `write.run` callback continues under the new hold, which is released when the callback returns.
    *
-   * @throws HoldLostError; ResourceExhaustedError if the store is over its quota, AuthError if a permission was withdrawn:
-   * then the lock is given back
-   * @throws AlreadyHeldError if a callback holds it more than once (`reentrant`)
+   * @throws HoldLostError if this hold is lost
+   * @throws ResourceExhaustedError if etcd is over quota, or AuthError if a permission was revoked. The lock
+   *   is released in both cases.
+   * @throws AlreadyHeldError if a callback holds the lock more than once (`reentrant`)
    */
   async downgrade(): Promise<ReadHold> {
     this.assertHeld();
@@ -187,11 +208,11 @@ export class WriteHold extends Hold {
     await this.continueAs(hold);
     try {
       await new TicketWriter(ticket).write(formerWriter(this.grant));
-      // Nothing is granted while the session is in doubt.
+      // Do not grant a hold while the session is suspect.
       await ticket.session.untilValid(ticket.session.signal);
       return hold;
     } catch (error) {
-      // Whether others see a reader or a writer is not known: neither can be relied on.
+      // It is unknown whether other clients see a reader or a writer, so neither hold is safe to use.
       await hold[Symbol.asyncDispose]();
       throw hold.signal.aborted ? hold.signal.reason : error;
     }

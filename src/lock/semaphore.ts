@@ -23,48 +23,56 @@ import { readTicket, type TicketInfo } from '../line/ticket-value.js';
 
 export interface SemaphoreOptions {
   /**
-   * How many permits there are: stored by the first who takes one. Who names another than the stored one gets a
-   * `ConflictError`. Programs that `resize` name none. @default the stored one
+   * The total number of permits. The first client to acquire a permit stores the limit in etcd, and a client
+   * that specifies a different limit gets a `ConflictError`. Omit this option if you use `resize`.
+   *
+   * @default the stored limit
    */
   readonly limit?: number;
 }
 
 export interface PermitOptions extends WaitOptions {
-  /** How many to take, all or none. @default 1 */
+  /** The number of permits to acquire. Either all of them are acquired or none. @default 1 */
   readonly permits?: number;
 }
 
-/** Who stands in the line of a semaphore, at one revision of the store. */
+/** The limit, holders and waiters of a semaphore at one etcd revision. */
 export interface SemaphoreState {
   readonly revision: bigint;
-  /** undefined if none is set yet. */
+  /** The stored limit, or undefined if it has not been set. */
   readonly limit: number | undefined;
-  /** Permits taken. */
+  /** The number of permits in use. */
   readonly used: number;
   /**
-   * More are taken than the limit allows: it was made smaller, and nothing is granted until enough are given back. Judged
-   * from outside: a waiter that would have fitted the limit before counts as a holder, for it may be one.
+   * True if more permits are in use than the limit allows, because the limit was lowered. Nothing is granted
+   * until enough permits are released. This is a conservative estimate: a waiter that would have fit under
+   * the previous limit counts as a holder, because it may be one.
    */
   readonly isOverLimit: boolean;
   readonly holders: readonly TicketInfo[];
-  /** In the order in which they will get them; of a process 16 at most. */
+  /** The waiters, in the order in which they will get permits. At most 16 per process are listed. */
   readonly waiters: readonly TicketInfo[];
 }
 
 /**
- * A fair, weighted semaphore, shared by every process that uses the same name: at most `limit` permits are taken.
+ * A fair, weighted, distributed semaphore, shared by every process that uses the same name. At most `limit`
+ * permits are in use at a time.
  *
  * Guarantees:
- * - A grant never makes the permits taken exceed the limit in force at its revision.
- * - First come, first served: one who wants many permits is not starved by others who want few, for these wait behind it.
- * - Who wants more than the limit rejects instead of blocking the line, also while it waits and the limit shrinks. Of a process 16 tasks at
- *   most stand in line; those behind them learn it when they come to that.
  *
- * Who holds permits in a callback (`run`) cannot take more there: `AlreadyHeldError`, for several who do that wait for each
- * other. Take all at once.
+ * - A grant never raises the permits in use above the limit in effect at its revision.
+ * - Permits are granted in FIFO order. A request for many permits cannot starve, because later, smaller
+ *   requests wait behind it.
+ * - A request for more permits than the limit rejects instead of blocking the wait queue, even if the limit
+ *   is lowered while it waits. At most 16 tasks per process wait in etcd; the others find out when they get
+ *   there.
  *
- * Not guaranteed: shrinking takes nothing back. And a holder paused past its lease can wake up and go on: several holders
- * are valid at a time, so guard what they write with `hold.guard()`, not with the highest token seen.
+ * A `run` callback that holds permits cannot acquire more. That throws `AlreadyHeldError`, because several
+ * such callbacks could deadlock. Acquire all the permits you need in one call.
+ *
+ * Lowering the limit does not revoke permits. A holder that is paused until its lease expires can resume and
+ * continue as if it still held its permits. Several holders are valid at the same time, so guard their writes
+ * with `hold.guard()` instead of comparing against the highest token seen.
  */
 export class Semaphore {
   readonly #connection: Connection;
@@ -73,7 +81,7 @@ export class Semaphore {
   readonly #limitKey: string;
   readonly #acquirer: Acquirer;
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name or limit */
+  /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or limit */
   constructor(connection: Connection, place: Place, options: SemaphoreOptions = {}) {
     const { prefix, title } = lineOf(connection.namespace, 'semaphore', place);
     checkOptions(options, ['limit'], title);
@@ -93,13 +101,15 @@ export class Semaphore {
   }
 
   /**
-   * Waits for permits. One round trip if they are free; if not, one and a watch, and none after others have given back.
+   * Waits for permits and acquires them. Takes one round trip if they are available. Otherwise it takes one
+   * round trip and a watch, and no further request when other holders release.
    *
-   * When it rejects nothing is held; a ticket whose fate is not known yet is removed in the background, at the latest
-   * with the session.
+   * If this rejects, no permits are held. A ticket whose state is unknown is removed in the background, at
+   * the latest when the session ends.
    *
-   * @throws ConflictError if another limit is stored than the one named, or none, or if more is wanted than the limit;
-   * otherwise as `Lock.acquire`
+   * @throws ConflictError if the stored limit differs from the configured limit, if there is no limit, or if
+   *   `permits` exceeds the stored limit
+   * @throws any other error that `Lock.acquire` throws
    */
   async acquire(options: PermitOptions = {}): Promise<Hold> {
     const { permits, ...wait } = this.#permitOptions(options);
@@ -107,28 +117,36 @@ export class Semaphore {
   }
 
   /**
-   * Takes permits if they are free and nobody waits. No trace if not. One round trip if nobody else holds any, else two.
+   * Acquires permits only if they are available and there are no waiters. A failed attempt leaves nothing in
+   * etcd. Takes one round trip if there are no other holders, and two otherwise.
    *
-   * @returns undefined if they are not free
-   * @throws ConflictError as `acquire`; UnavailableError if the store cannot be reached within `dialTimeoutMs`;
-   * SessionLostError; ClosedError
+   * @returns the hold, or undefined if the permits are unavailable
+   * @throws ConflictError in the same cases as `acquire`
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
+   * @throws SessionLostError, ClosedError
    */
   async tryAcquire(options: TryOptions & Pick<PermitOptions, 'permits'> = {}): Promise<Hold | undefined> {
     const { permits, ...wait } = this.#permitOptions(options);
     return this.#acquirer.tryAcquire(this.#spec(permits), wait, (grant) => new Hold(grant));
   }
 
-  /** Runs `work` with permits and gives them back in every case. Always waits for `work`. @throws as `Lock.run` */
+  /**
+   * Acquires permits, runs `work`, and releases them whether `work` succeeds or throws. Always waits for
+   * `work` to finish.
+   *
+   * @throws the same errors as `Lock.run`
+   */
   async run<T>(work: (hold: Hold) => T | Promise<T>, options: PermitOptions = {}): Promise<T> {
     return this.#acquirer.run(() => this.acquire(options), work);
   }
 
   /**
-   * Changes how many permits there are, for everybody. Waiters see it at once. Shrinking takes nothing back:
-   * nothing is granted until enough were given back.
+   * Changes the limit for all clients. Waiters see the change immediately. Lowering the limit does not revoke
+   * permits; instead, nothing is granted until enough permits are released.
    *
-   * @throws UnavailableError, nothing was done; OutcomeUnknownError if it could not be found out in time whether it was done;
-   * AuthError
+   * @throws UnavailableError, in which case the limit was not changed
+   * @throws OutcomeUnknownError if the outcome could not be determined in time
+   * @throws AuthError
    */
   async resize(limit: number): Promise<void> {
     checkWholeNumber(limit, 'limit');
@@ -137,7 +155,11 @@ export class Semaphore {
     });
   }
 
-  /** Who holds and who waits, in order. One read. @throws ConflictError if a newer version of this library wrote a ticket */
+  /**
+   * Returns the limit, the holders and the waiters, in order. Takes one read.
+   *
+   * @throws ConflictError if a ticket was written by a newer version of Conclave
+   */
   async inspect(): Promise<SemaphoreState> {
     const [state] = await this.#acquirer.read();
     if (!state) throw new TypeError('there is no line');
@@ -154,13 +176,13 @@ export class Semaphore {
     };
   }
 
-  /** @returns false if somebody else has changed it meanwhile */
+  /** @returns false if another client changed the limit concurrently */
   async #tryResize(limit: number, signal: AbortSignal): Promise<boolean> {
     const { header, kvs } = await this.#connection.store.get(prefix(this.#line.prefix), { signal });
     const state = this.#line.stateOf(header.revision, kvs);
     const before = limitIn(state.settings);
     const limitKey = compare.modRevision(this.#limitKey, '=', limitRevisionIn(state.settings));
-    // For `inspect`: what may be taken beyond the new limit.
+    // Record for `inspect` how many permits may be in use beyond the new limit.
     const used = totalWeight(dividePermits(state).holders);
     const taken = before === undefined || used === Infinity ? limit : Math.max(before, used);
     const settings = [
@@ -175,7 +197,10 @@ export class Semaphore {
     return isDone;
   }
 
-  /** The limit is stored by the first, and checked by all, in the same transaction that puts the ticket. */
+  /**
+   * Builds the operations that create the ticket. In the same transaction, the first client stores the limit
+   * and all others check it.
+   */
   #entering(ticket: PutOp): readonly Op[] {
     const isUnset = compare.createRevision(this.#limitKey, '=', 0n);
     if (this.#limit === undefined) return [txn({ if: [isUnset], else: [ticket] })];
@@ -196,7 +221,7 @@ export class Semaphore {
 
   #spec(permits: number): TicketSpec {
     const spec = ticketSpec(withinLimit, { weight: permits });
-    // What was checked for one limit says nothing to who names another.
+    // A ticket that was checked against one limit cannot be handed over to a caller that specifies another.
     return { ...spec, wish: `${permits} of ${this.#limit ?? 'as many as there are'}` };
   }
 
