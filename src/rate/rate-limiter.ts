@@ -7,24 +7,28 @@ import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';
 
 export interface TakeOptions extends WaitOptions {
-  /** How many to take, all or none. @default 1 */
+  /** The number of tokens to take. Either all of them are taken or none. @default 1 */
   readonly tokens?: number;
 }
 
 /**
- * A limit on how often something is done, shared by every process that uses the same name: a token for each time, and at most `max`
- * tokens in any span of `perMs`, wherever it begins.
+ * A distributed rate limiter, shared by every process that uses the same name. Each operation takes a token,
+ * and at most `max` tokens are issued in any sliding window of `perMs` milliseconds.
  *
  * Guarantees:
- * - There is no burst at the edges of a window, for there are no windows.
- * - It holds over restarts and crashes, and whatever time the clocks of the processes show.
- * - A process takes up to a fifth of the tokens with one ticket: the store is not written to for each of them.
  *
- * Not guaranteed: that all of `max` can be used. A process may have taken tokens that it does not need, for up to a fifth of `perMs`;
- * after a crash they come back when its lease has run out. Nor is the limit stored: each program brings its own, so give the same
- * everywhere; while they differ, each keeps to its own.
+ * - There are no fixed windows, so there is no burst at a window boundary.
+ * - The limit holds across restarts and crashes, and does not depend on synchronized clocks.
+ * - A process reserves up to a fifth of the tokens with one ticket, so it does not write to etcd for every
+ *   token.
  *
- * Use one `RateLimiter` object for a name and process: its calls share tickets.
+ * The full rate of `max` may not be reachable. A process can keep reserved tokens that it does not need for
+ * up to a fifth of `perMs`. If it crashes, its tokens become available when their lease expires.
+ *
+ * The rate is not stored in etcd, so configure the same rate in every client. While the rates differ, each
+ * client enforces its own.
+ *
+ * Use one `RateLimiter` object per name in each process, because calls on the same object share tickets.
  */
 export class RateLimiter {
   readonly #connection: Connection;
@@ -32,7 +36,7 @@ export class RateLimiter {
   readonly #max: number;
   readonly #supply: TokenSupply;
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name or rate */
+  /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or rate */
   constructor(connection: Connection, name: string, rate: Rate) {
     const prefix = linePrefix(connection.namespace, 'rate', name);
     const title = `rate limiter ${JSON.stringify(name)}`;
@@ -44,9 +48,12 @@ export class RateLimiter {
   }
 
   /**
-   * Waits for a token. Do what it is for right after that. Mostly no round trip; three for the first one of a block.
+   * Waits for a token. Perform the rate-limited operation right after this resolves. Most calls need no round
+   * trip; the first token of each reserved block needs three.
    *
-   * @throws RangeError for more tokens than `max`; WaitTimeoutError, the signal's reason, ClosedError: no token was taken; AuthError
+   * @throws RangeError if `tokens` exceeds `max`
+   * @throws WaitTimeoutError, ClosedError or the signal's reason, in which case no token was taken
+   * @throws AuthError
    */
   async take(options: TakeOptions = {}): Promise<void> {
     const { tokens, ...wait } = this.#checked(options, ['tokens', 'timeoutMs', 'signal']);
@@ -60,9 +67,10 @@ export class RateLimiter {
   }
 
   /**
-   * Takes a token if there is one and nobody waits.
+   * Takes a token if one is available and no other caller is waiting.
    *
-   * @returns false if there is none @throws UnavailableError if the store does not answer; otherwise as `take`
+   * @returns false if no token is available
+   * @throws UnavailableError if etcd does not respond, and otherwise the same errors as `take`
    */
   async tryTake(options: Pick<TakeOptions, 'tokens'> = {}): Promise<boolean> {
     const { tokens } = this.#checked(options, ['tokens']);
