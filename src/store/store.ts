@@ -47,24 +47,34 @@ import { watchNotices, type WatchNotice, type WatchOptions } from './watch/watch
 
 export interface StoreOptions {
   readonly runtime: Runtime;
-  /** Default limit of a call with all its attempts, milliseconds. @default 5000 */
+  /** The default timeout for a call, including all retries, in milliseconds. @default 5000 */
   readonly timeoutMs?: number;
   /**
-   * A watch stream that is silent this long is asked for a sign of life, and replaced if none comes within twice that time.
-   * Milliseconds. @default 1000
+   * How long a watch stream may be idle before it is probed, in milliseconds. The stream is replaced if it
+   * does not respond within twice this time.
+   *
+   * @default 1000
    */
   readonly watchHeartbeatMs?: number;
 }
 
 export interface CommitOptions extends CallOptions {
   /**
-   * What no other transaction of the same commit may read or write, whatever this one does there: two tickets of a line must
-   * differ in their revision. @default []
+   * Key ranges that no other transaction in the same batch may read or write, regardless of what this
+   * transaction does with them. For example, two tickets in one wait queue must have different revisions.
+   *
+   * @default []
    */
   readonly apart?: Apart | undefined;
-  /** Somebody waits for it elsewhere. @default false */
+  /**
+   * Whether another client is waiting for this transaction, which then bypasses batching if possible.
+   * @default false
+   */
   readonly isUrgent?: boolean;
-  /** Others come in this turn of the event loop: it goes with them. @default false */
+  /**
+   * Waits until the end of this event loop iteration, to be batched with other transactions expected in it.
+   * @default false
+   */
   readonly withTurn?: boolean | undefined;
 }
 
@@ -75,28 +85,30 @@ const known = {
   put: [...call, 'lease', 'prevKv', 'ignoreValue', 'ignoreLease'],
   get: [...call, 'limit', 'revision', 'sort', 'serializable', 'keysOnly', 'countOnly', ...restrictions],
   remove: [...call, 'prevKv'],
-  // What `txn()` has returned will do as well.
+  // `kind` is allowed so that the result of `txn()` can be passed directly.
   parts: ['if', 'then', 'else', 'kind'],
   compact: [...call, 'physical'],
 };
 
 /**
- * A connection to etcd, or to the embedded engine: key-value operations, transactions, leases, watches.
+ * A client for etcd or the embedded engine, with key-value operations, transactions, leases and watches.
  *
- * Every mutation ends done, not done (`UnavailableError`, or an error that says what was refused), or unknown
- * (`OutcomeUnknownError`: it may be applied at any later time). Reads are repeated on another endpoint until answered.
+ * Every write has one of three outcomes. It is applied; it is not applied (`UnavailableError`, or an error
+ * that explains the rejection); or its outcome is unknown (`OutcomeUnknownError`), in which case it may be
+ * applied at any later time. Reads are retried on other endpoints until one responds.
  *
- * @throws (every method) TypeError or RangeError for bad arguments, before any I/O; ClosedError after close
+ * @throws (every method) TypeError or RangeError for invalid arguments, before any I/O; ClosedError after
+ *   `close`
  */
 export class Store {
   readonly lease: Leases;
-  /** The members, on an etcd. */
+  /** Manages cluster membership. Not supported by the embedded engine. */
   readonly cluster: Cluster;
-  /** Users and roles, on an etcd. */
+  /** Manages users and roles. Not supported by the embedded engine. */
   readonly auth: Auth;
-  /** Status, alarms, snapshots, on an etcd. */
+  /** Provides member status, alarms and snapshots. Not supported by the embedded engine. */
   readonly maintenance: Maintenance;
-  /** The default limit of a call, milliseconds. */
+  /** The default timeout for a call, in milliseconds. */
   readonly timeoutMs: number;
   /** @internal */
   readonly runtime: Runtime;
@@ -127,12 +139,12 @@ export class Store {
     this.maintenance = new Maintenance(admin, this.#endpoints, runtime, timeoutMs);
   }
 
-  /** Time in which the event loop is blocked is not to count against the default time limit of requests. @internal */
+  /** Excludes time during which the event loop is blocked from the default request timeout. @internal */
   expectStalls(): void {
     this.#caller.skipsStalls = true;
   }
 
-  /** For `timeoutMs` as the one limit of several requests. @internal */
+  /** The clock to use when `timeoutMs` is a single timeout for several requests. @internal */
   get limitClock(): Clock {
     return this.#caller.skipsStalls ? clockWithoutStalls(this.runtime) : this.runtime;
   }
@@ -141,26 +153,31 @@ export class Store {
     return this.#endpoints.all;
   }
 
-  /** How long a write may stay unanswered, at least, before it is given up: etcd may be slow at present. @hidden */
+  /** The minimum time to wait for the response to a write, based on etcd's current latency. @hidden */
   get writePatienceMs(): number {
     return this.#endpoints.writePatienceMs;
   }
 
-  /** Changes when etcd was made anew or restored: revisions from before mean nothing then. @hidden */
+  /**
+   * Changes when etcd is re-created or restored from a snapshot, which invalidates all earlier revisions.
+   * @hidden
+   */
   get generation(): number {
     return this.#highWater.generation;
   }
 
-  /** The endpoint that calls go to at the moment. */
+  /** The endpoint that calls are currently sent to. */
   get endpoint(): string {
     return this.#endpoints.pick();
   }
 
   /**
-   * Writes a value. The header has the revision of this write.
+   * Writes a value. The response header contains the revision of this write.
    *
-   * @throws NotFoundError if the lease does not exist (any more), or with `ignoreValue`, `ignoreLease` the key: nothing was done;
-   * OutcomeUnknownError if it was sent and not answered, or the store is over its quota; UnavailableError, AuthError: not done
+   * @throws NotFoundError if the lease does not exist, or if the key does not exist and `ignoreValue` or
+   *   `ignoreLease` is set; nothing was written
+   * @throws OutcomeUnknownError if the request was sent but got no response, or if etcd is over quota
+   * @throws UnavailableError or AuthError; nothing was written
    */
   async put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<Answer<PutResult>> {
     checkOptions(options, known.put, 'store.put');
@@ -168,27 +185,34 @@ export class Store {
   }
 
   /**
-   * Reads a key, or a range. An absent key is an empty list, not an error. Repeated, on other members too, until one answers.
+   * Reads a key or a range. A missing key yields an empty list, not an error. The read is retried, with
+   * failover, until a member responds.
    *
-   * @throws CompactedError if `revision` is gone; FutureRevisionError if the member has not seen it yet; UnavailableError;
-   * AuthError
+   * @throws CompactedError if `revision` has been compacted; FutureRevisionError if the member has not
+   *   reached it yet; UnavailableError; AuthError
    */
   async get(target: RangeLike, options: GetOptions & CallOptions = {}): Promise<Answer<GetResult>> {
     checkOptions(options, known.get, 'store.get');
     return this.#caller.call('get', get(target, options), options);
   }
 
-  /** Deletes a key, or all keys of a range, at one revision. An absent key is no error. @throws as `put` */
+  /**
+   * Deletes a key, or all keys in a range, in a single revision. A missing key is not an error.
+   *
+   * @throws the same errors as `put`
+   */
   async remove(target: RangeLike, options: RemoveOptions & CallOptions = {}): Promise<Answer<RemoveResult>> {
     checkOptions(options, known.remove, 'store.remove');
     return this.#caller.call('remove', remove(target, options), options);
   }
 
   /**
-   * Runs `then` if all compares hold, otherwise `else`; atomically, at one revision. Each result has the type of its operation.
+   * Runs `then` if all comparisons succeed, and `else` otherwise. The transaction is atomic and uses a single
+   * revision. Each result is typed according to its operation.
    *
-   * @throws InvalidRequestError for too many operations (128 at each level, unless the server is set otherwise), or one key put
-   * twice: nothing was done. Otherwise as `put`; one that only reads, as `get`
+   * @throws InvalidRequestError if there are too many operations (by default 128 per nesting level) or a key
+   *   is put twice; nothing was written
+   * @throws the same errors as `put`, or as `get` if the transaction only reads
    */
   async txn<const Then extends readonly Op[] = [], const Else extends readonly Op[] = []>(
     parts: TxnParts<Then, Else>,
@@ -196,11 +220,15 @@ export class Store {
   ): Promise<Answer<TxnResult<Then, Else>>> {
     checkOptions(parts, known.parts, 'store.txn');
     checkOptions(options, known.call, 'store.txn');
-    // The wire does not know the types of the branches; the server answers operation by operation.
+    // The transport does not know the types of the branches, but the server returns one result per operation.
     return (await this.#caller.call('txn', txn(parts), options)) as Answer<TxnResult<Then, Else>>;
   }
 
-  /** Runs an operation that `get`, `put`, `remove` or `txn` has built. @throws as the method of its kind */
+  /**
+   * Runs an operation built with `get`, `put`, `remove` or `txn`.
+   *
+   * @throws the same errors as the corresponding method
+   */
   async do<O extends Op>(op: O, options: CallOptions = {}): Promise<Answer<ResultOf<O>>> {
     checkOp(op);
     checkOptions(options, known.call, 'store.do');
@@ -208,8 +236,12 @@ export class Store {
   }
 
   /**
-   * A transaction of the library itself that writes: may be sent together with others, whose revision it then shares. What only deletes may be
-   * answered with "over its quota", too: sent again, it goes without puts beside it. @throws as `txn` @hidden
+   * Commits one of the library's own write transactions. It may be batched with other transactions, and then
+   * shares their revision. A transaction that only deletes can therefore also fail because etcd is over
+   * quota; when it is retried, it is not batched with puts.
+   *
+   * @throws the same errors as `txn`
+   * @hidden
    */
   commit(op: TxnOp, options: CommitOptions = {}): Promise<Answer<TxnResult>> {
     const request: Request<Answer<TxnResult>> = {
@@ -226,10 +258,11 @@ export class Store {
   }
 
   /**
-   * Forgets what was overwritten or deleted before `revision`; reads and watches of it fail from then on.
+   * Discards the history of values that were overwritten or deleted before `revision`. Reads and watches of
+   * that history fail afterward.
    *
-   * @param options `physical`: answer only when the space is free for new data as well. @default false
-   * @throws CompactedError if that was done already; FutureRevisionError
+   * @param options set `physical` to wait until the space is available for new data. @default false
+   * @throws CompactedError if the revision is already compacted; FutureRevisionError
    */
   async compact(
     revision: bigint,
@@ -241,15 +274,20 @@ export class Store {
   }
 
   /**
-   * Changes as they happen: every matching event once, in order, in whole revisions, over reconnects.
-   * For a slow reader it stops reading and resumes later, instead of buffering for ever.
-   * Throws `CompactedError` if events it should deliver have been compacted away, `AuthError`, or the signal's reason.
+   * Watches a key or a range. Delivers every matching event exactly once and in order, grouped by revision,
+   * even across reconnects. If the consumer is slow, the watch pauses and resumes later instead of buffering
+   * without limit.
+   *
+   * Throws `CompactedError` if undelivered events have been compacted, `AuthError`, or the signal's reason.
    */
   watch(target: RangeLike, options: WatchOptions = {}): AsyncGenerator<WatchNotice, void, undefined> {
     return watchNotices(this.#hub, target, options);
   }
 
-  /** The callback form of `watch`, for code that must see an event before anything else runs. A range is not copied. @hidden */
+  /**
+   * The callback form of `watch`, for code that must see an event before anything else runs. A range argument
+   * is not copied. @hidden
+   */
   listen(
     target: Bytes | KeyRange,
     options: Omit<WatchOptions, 'signal' | 'progress'>,
@@ -261,7 +299,10 @@ export class Store {
     return this.#hub.open({ range, startRevision, prevKv, exclude }, listener);
   }
 
-  /** Ends watches and keep-alives with `ClosedError`; calls under way end as the network leaves them. Idempotent. */
+  /**
+   * Closes the client. Watches and keep-alives fail with `ClosedError`. Calls in flight are aborted, and a
+   * write that was already sent may still be applied. Idempotent.
+   */
   async close(): Promise<void> {
     this.#caller.close();
     this.#hub.close();

@@ -12,19 +12,23 @@ import type {
 } from './model/results.js';
 
 /**
- * The only door to the network. Everything that needs judgement (which endpoint, when to retry, what an error means,
- * how a watch resumes) is above it, once; a transport only carries plain objects to one named endpoint and back.
+ * The only interface to the network. A transport just sends plain objects to a given endpoint and returns the
+ * responses. All policy is implemented once, in the layer above: endpoint selection, retries, error
+ * classification and watch resumption.
  */
 export interface Transport {
-  /** Where a request can be sent; at least one. */
+  /** The endpoints that requests can be sent to. Never empty. */
   readonly endpoints: readonly string[];
-  /** Requests are made in the name of a user, whose permissions the server checks. @default false */
+  /** Whether requests are made as a user whose permissions the server checks. @default false */
   readonly hasUser?: boolean;
-  /** Whether a request to it would leave at once. Left out where nothing is dialled. */
+  /**
+   * Returns whether a request to the endpoint would be sent immediately. Omitted by transports that have no
+   * connections.
+   */
   isConnected?(endpoint: string): boolean;
   /**
-   * Sends one request, once. Never retries. Rejects with `TransportError` only.
-   * When `signal` aborts it rejects soon with status `cancelled`; the request may still be executed.
+   * Sends a request once, without retries. Rejects only with `TransportError`. When `signal` aborts, it
+   * rejects promptly with the status `cancelled`, but the request may still be applied.
    */
   unary<M extends Method>(
     endpoint: string,
@@ -33,24 +37,33 @@ export interface Transport {
     options: UnaryOptions,
   ): Promise<Calls[M]['response']>;
   /**
-   * Opens a stream. Never throws: a failure, also a normal end by the server, arrives once as `ended`. The listener is
-   * not called before this returns.
+   * Opens a watch stream. Never throws, and never calls the listener synchronously. A failure, or a normal
+   * close by the server, is reported once through `ended`.
    */
   watchStream(endpoint: string, listener: StreamListener<WatchMessage>): Stream<WatchCommand>;
   keepAliveStream(endpoint: string, listener: StreamListener<KeepAliveMessage>): Stream<KeepAliveCommand>;
-  /** Drops the connection to an endpoint that has been silent; the next call dials anew. Calls under way end as `unavailable`. */
+  /**
+   * Drops the connection to an unresponsive endpoint. Calls in flight fail as `unavailable`, and the next
+   * call reconnects.
+   */
   reset(endpoint: string): void;
-  /** The next call dials anew; those under way run to their end. Left out where nothing is dialled. */
+  /**
+   * Makes the next call open a new connection, and lets calls in flight complete. Omitted by transports that
+   * have no connections.
+   */
   redial?(endpoint: string): void;
-  /** Ends every call and stream (status `cancelled`), and leaves no socket or timer. Idempotent. */
+  /**
+   * Aborts all calls and streams with the status `cancelled`, and releases all sockets and timers.
+   * Idempotent.
+   */
   close(): Promise<void>;
-  /** Left out where there is no cluster to administer. */
+  /** The administration interface. Omitted if there is no cluster to administer. */
   readonly admin?: AdminTransport;
 }
 
-/** The part of a transport that administers a cluster. Ended by `reset` and `close` of the transport it belongs to. */
+/** The part of a transport that administers a cluster. Closing the transport also aborts these calls. */
 export interface AdminTransport {
-  /** As `Transport.unary`. */
+  /** Sends an administration request, with the same guarantees as `Transport.unary`. */
   unary<M extends AdminMethod>(
     endpoint: string,
     method: M,
@@ -58,25 +71,33 @@ export interface AdminTransport {
     options: UnaryOptions,
   ): Promise<AdminCalls[M]['response']>;
   /**
-   * The database of a member, in order; read no faster than it is taken. Throws `TransportError` only, when `signal` aborts
-   * with status `cancelled`. A stream that ends early without an error is for the reader to notice.
+   * Streams the database of a member in order, with backpressure. Throws only `TransportError`, with the
+   * status `cancelled` if `signal` aborts. The consumer must detect a stream that ends early without an
+   * error.
    */
   snapshot(endpoint: string, signal: AbortSignal): AsyncGenerator<SnapshotPiece, void, undefined>;
-  /** Requests and streams may go there too from now on. @throws TypeError for what cannot be used as an endpoint */
+  /**
+   * Allows requests and streams to an additional endpoint.
+   *
+   * @throws TypeError if the endpoint is invalid
+   */
   admit(endpoint: string): void;
 }
 
 export interface UnaryOptions {
   readonly signal: Signal;
-  /** Ask a member that knows no leader to refuse at once instead of waiting for one. */
+  /** Whether a member that has no leader should reject the request immediately instead of waiting for one. */
   readonly requireLeader: boolean;
 }
 
-/** Streams always require a leader: a member cut off from the others ends them after about three election timeouts. */
+/**
+ * A bidirectional stream. Streams always require a leader, so a partitioned member closes them after about
+ * three election timeouts.
+ */
 export interface Stream<Command> {
-  /** Written in order. After the end it does nothing. */
+  /** Sends a command. Commands are sent in order. Does nothing after the stream has ended. */
   send(command: Command): void;
-  /** Ends the stream from this side; no message and no `ended` comes after it returns. */
+  /** Closes the stream from the client side. The listener is not called after this returns. */
   close(): void;
 }
 
@@ -85,7 +106,7 @@ export interface StreamListener<Message> {
   ended(error: TransportError): void;
 }
 
-/** Request and response of each unary method. */
+/** The request and response types of each unary method. */
 export interface Calls {
   get: { request: GetOp; response: Answer<GetResult> };
   put: { request: PutOp; response: Answer<PutResult> };
@@ -95,19 +116,19 @@ export interface Calls {
     request: { readonly revision: bigint; readonly physical: boolean };
     response: { readonly header: Header };
   };
-  /** With id 0n the server chooses one. */
+  /** If `id` is 0n, the server chooses the id. */
   leaseGrant: {
     request: { readonly id: bigint; readonly ttlSeconds: number };
     response: { readonly header: Header; readonly id: bigint; readonly ttlSeconds: number };
   };
   leaseRevoke: { request: { readonly id: bigint }; response: { readonly header: Header } };
-  /** An absent lease is not an error: `ttlSeconds` is -1. */
+  /** If the lease does not exist, `ttlSeconds` is -1 and no error is reported. */
   leaseTimeToLive: {
     request: { readonly id: bigint; readonly keys: boolean };
     response: {
       readonly header: Header;
       readonly id: bigint;
-      /** Remaining. */
+      /** The remaining time in seconds. */
       readonly ttlSeconds: number;
       readonly grantedTtlSeconds: number;
       readonly keys: readonly Uint8Array[];
@@ -123,7 +144,7 @@ export interface Calls {
       readonly header: Header;
       readonly version: string;
       readonly dbSizeBytes: bigint;
-      /** Member id of the leader; 0n if this member knows none. */
+      /** The member id of the leader, or 0n if this member does not know of a leader. */
       readonly leader: bigint;
     };
   };
@@ -133,10 +154,10 @@ export type Method = keyof Calls;
 
 export interface WatchRequest {
   readonly kind: 'create';
-  /** Chosen by the client, above 0, never used twice on a stream. */
+  /** An id chosen by the client. It must be greater than 0, and is never reused on a stream. */
   readonly watchId: bigint;
   readonly range: KeyRange;
-  /** First revision to deliver; 0n means from now. */
+  /** The first revision to deliver, or 0n to deliver only future events. */
   readonly startRevision: bigint;
   readonly prevKv: boolean;
   readonly exclude: readonly ('put' | 'delete')[];
@@ -145,19 +166,22 @@ export interface WatchRequest {
 export type WatchCommand =
   | WatchRequest
   | { readonly kind: 'cancel'; readonly watchId: bigint }
-  /** Asks for a message that carries only a header: a heartbeat. */
+  /** Requests a message that contains only a header, which serves as a heartbeat. */
   | { readonly kind: 'progress' };
 
 export interface WatchMessage {
   readonly header: Header;
-  /** -1n for the answer to `progress`, and (seen on etcd 3.4.23) for a creation that is refused. */
+  /**
+   * The id of the watch. It is -1n in the response to `progress`, and for a rejected creation (observed on
+   * etcd 3.4.23).
+   */
   readonly watchId: bigint;
   readonly created: boolean;
   readonly canceled: boolean;
   readonly cancelReason: string;
-  /** Not 0n: the watch was canceled since it asked for revisions older than this one. */
+  /** If not 0n, the watch was canceled because it requested revisions older than this one. */
   readonly compactRevision: bigint;
-  /** In their order; all that belong to one revision are in one message. */
+  /** The events in order. All events of a revision arrive in the same message. */
   readonly events: readonly StoreEvent[];
 }
 
@@ -168,11 +192,11 @@ export interface KeepAliveCommand {
 export interface KeepAliveMessage {
   readonly header: Header;
   readonly lease: bigint;
-  /** 0 or less: the lease does not exist any more. */
+  /** The renewed TTL in seconds. A value of 0 or less means that the lease does not exist. */
   readonly ttlSeconds: number;
 }
 
-/** The canonical RPC status names, as etcd uses them. */
+/** The canonical gRPC status names, as used by etcd. */
 export type TransportStatus =
   | 'cancelled'
   | 'unknown'
@@ -194,12 +218,12 @@ export type TransportStatus =
 export class TransportError extends Error {
   override readonly name = 'TransportError';
   readonly status: TransportStatus;
-  /** The server's own text, unchanged: `store/request/outcome.ts` reads it. */
+  /** The server's original message, which `store/request/outcome.ts` uses to classify the error. */
   readonly detail: string;
-  /** The request surely never left this process: no connection was there. */
+  /** Whether the request definitely never left this process, for example because there was no connection. */
   readonly neverSent: boolean;
 
-  /** Also one of another copy of this package: copies share engines in memory. */
+  /** Also matches errors from another copy of this package, because copies share in-memory engines. */
   static override [Symbol.hasInstance](value: unknown): value is TransportError {
     return value instanceof Error && value.name === 'TransportError' && 'neverSent' in value;
   }

@@ -5,19 +5,22 @@ import type { Endpoints } from '../request/endpoints.js';
 import type { AdminTransport } from '../transport.js';
 import type { AdminCalls, AdminMethod, MemberStatus } from './admin-calls.js';
 
-/** Options of a call that is about one member rather than the cluster. */
+/** Options for a call that targets one member instead of the whole cluster. */
 export interface MemberOptions extends CallOptions {
-  /** Which member to ask: one of `store.endpoints`. @default the one that calls go to */
+  /** The member to call, as one of `store.endpoints`. @default the current endpoint */
   readonly endpoint?: string | undefined;
 }
 
-/** These change nothing, so they are repeated until they are answered. */
+/** Read-only methods, which are safe to retry. */
 const reads: ReadonlySet<AdminMethod> = new Set<AdminMethod>([
   ...(['cluster.list', 'auth.status', 'auth.users.get', 'auth.users.list', 'auth.roles.get'] as const),
   ...(['auth.roles.list', 'maintenance.status', 'maintenance.alarms', 'maintenance.hash'] as const),
 ]);
 
-/** What a method takes besides `signal` and `timeoutMs`. One that takes an `endpoint` is answered by that member alone. */
+/**
+ * The options that each method accepts besides `signal` and `timeoutMs`. A method that accepts `endpoint` is
+ * served by that member alone.
+ */
 const ownOptions: { readonly [M in AdminMethod]?: readonly string[] } = {
   'cluster.list': ['linearizable'],
   'cluster.add': ['isLearner'],
@@ -27,10 +30,10 @@ const ownOptions: { readonly [M in AdminMethod]?: readonly string[] } = {
   'maintenance.hash': ['endpoint', 'revision'],
 };
 
-/** How long `findEndpoint` waits for a member's status. */
+/** How long `findEndpoint` waits for the status of a member. */
 const probeMs = 2_000;
 
-/** Makes the calls that administer a cluster. */
+/** Sends cluster administration requests. */
 export class AdminCaller {
   readonly #caller: Caller;
   readonly #endpoints: Endpoints;
@@ -42,7 +45,12 @@ export class AdminCaller {
     this.#admin = admin;
   }
 
-  /** @param what the public method, for the message @throws UnsupportedError on a store that is no cluster */
+  /**
+   * Returns the administration transport.
+   *
+   * @param what the name of the public method, for the error message
+   * @throws UnsupportedError on the embedded engine
+   */
   transport(what: string): AdminTransport {
     if (this.#admin) return this.#admin;
     throw new UnsupportedError(
@@ -51,10 +59,10 @@ export class AdminCaller {
   }
 
   /**
-   * What each public method does: checks its options, and sends its request.
+   * Validates the options of a public method and sends its request.
    *
-   * @param request checks the arguments; called only on a cluster
-   * @throws UnsupportedError as `transport` does, before anything else; TypeError for bad options
+   * @param request validates the arguments and builds the request; not called on the embedded engine
+   * @throws UnsupportedError on the embedded engine, before any other check; TypeError for invalid options
    */
   async call<M extends AdminMethod>(
     method: M,
@@ -67,7 +75,7 @@ export class AdminCaller {
     return this.send(method, request(), options);
   }
 
-  /** Sends a request without any check, also to an endpoint that is not in use. */
+  /** Sends a request without validation. The endpoint does not have to be one of `store.endpoints`. */
   async send<M extends AdminMethod>(
     method: M,
     request: AdminCalls[M]['request'],
@@ -115,7 +123,7 @@ export class AdminCaller {
     }
   }
 
-  /** @throws TypeError for one that is not in use */
+  /** @throws TypeError if the endpoint is not one of `store.endpoints` */
   checkEndpoint(endpoint: string, what: string): void {
     const { all } = this.#endpoints;
     if (all.includes(endpoint)) return;

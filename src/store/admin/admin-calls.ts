@@ -1,45 +1,48 @@
 import type { KeyRange } from '../model/operations.js';
 import type { Header } from '../model/results.js';
 
-/** A member of the cluster. */
+/** A member of an etcd cluster. */
 export interface ClusterMember {
   readonly id: bigint;
-  /** Empty until the member has started for the first time. */
+  /** The name of the member. Empty until the member has started for the first time. */
   readonly name: string;
-  /** Where the other members reach it. */
+  /** The URLs at which other members reach this member. */
   readonly peerUrls: readonly string[];
-  /** Where clients reach it, as it advertises itself; empty until it has started. */
+  /** The URLs that the member advertises to clients. Empty until the member has started. */
   readonly clientUrls: readonly string[];
-  /** It copies the data of the others, and has no vote. */
+  /** Whether the member is a learner, which replicates data but does not vote. */
   readonly isLearner: boolean;
 }
 
-/** What one member knows of itself. */
+/** The status that a member reports about itself. */
 export interface MemberStatus {
-  /** Of the member that has answered: `memberId` names it. */
+  /** The response header. Its `memberId` identifies the member that responded. */
   readonly header: Header;
-  /** Of the server, for example `3.5.12`. */
+  /** The etcd version of the member, for example `3.5.12`. */
   readonly version: string;
-  /** Size of its database on disk, bytes. */
+  /** The size of the member's database on disk, in bytes. */
   readonly dbSizeBytes: bigint;
-  /** How much of that is in use, bytes: `defragment` frees the rest. */
+  /** The size of the part of the database that is in use, in bytes. `defragment` frees the rest. */
   readonly dbSizeInUseBytes: bigint;
-  /** Member id of the leader; 0n if this member knows none. */
+  /** The member id of the leader, or 0n if this member does not know of a leader. */
   readonly leader: bigint;
   readonly raftTerm: bigint;
-  /** The newest entry that a majority has. */
+  /** The index of the latest Raft entry that a majority has committed. */
   readonly raftIndex: bigint;
-  /** The newest entry that this member has carried out. */
+  /** The index of the latest Raft entry that this member has applied. */
   readonly raftAppliedIndex: bigint;
   readonly isLearner: boolean;
-  /** Problems in etcd's own words, alarms among them; empty if there are none. */
+  /** The problems that etcd reports, including alarms. Empty if there are none. */
   readonly errors: readonly string[];
 }
 
 /**
- * - `nospace`: a member is over its space quota; the cluster takes no puts until there is space and this is disarmed
- * - `corrupt`: the members do not have the same data
- * - `unknown`: one that this version of the library has no word for
+ * The type of an etcd alarm.
+ *
+ * - `nospace`: a member is over its storage quota. The cluster rejects puts until space is freed and the
+ *   alarm is disarmed.
+ * - `corrupt`: the members have inconsistent data.
+ * - `unknown`: an alarm type that this version of the library does not recognize.
  */
 export type AlarmType = 'nospace' | 'corrupt' | 'unknown';
 
@@ -50,32 +53,32 @@ export interface Alarm {
 
 export type Access = 'read' | 'write' | 'readwrite';
 
-/** What a role allows. */
+/** A permission that a role grants on a key range. */
 export interface Permission {
   readonly access: Access;
   readonly range: KeyRange;
 }
 
 export interface StoreHash {
-  /** Of the member that has answered. */
+  /** The response header, which identifies the member that responded. */
   readonly header: Header;
-  /** Of all keys and their history from `compactRevision` to the revision that was asked for. */
+  /** The hash of all keys and their history, from `compactRevision` to the requested revision. */
   readonly hash: number;
   readonly compactRevision: bigint;
 }
 
-/** The answer of a change that has nothing to tell but that it is done. @inline */
+/** The response to a change that returns only a header. @inline */
 export interface Done {
   readonly header: Header;
 }
 
-/** All members. In all answers about members etcd leaves the header's revision 0n. */
+/** The members of the cluster. In all membership responses, etcd sets the revision in the header to 0n. */
 export interface MembersResult {
   readonly header: Header;
   readonly members: readonly ClusterMember[];
 }
 
-/** Before 3.5 etcd leaves out the header of what it answers about alarms. */
+/** etcd before 3.5 omits the header from alarm responses. */
 type MaybeHeader = Partial<Done>;
 type Nothing = Readonly<Record<string, never>>;
 interface OfMember {
@@ -89,8 +92,8 @@ interface UserAndRole extends Named {
 }
 
 /**
- * Every call that administers a cluster, by the public method that makes it: what is sent, and what is answered. Where etcd
- * answers without a header, there is none.
+ * The request and response types of each administration call, keyed by its public method. A response type has
+ * no header if etcd does not send one.
  */
 export interface AdminCalls {
   'cluster.list': { request: { readonly linearizable: boolean }; response: MembersResult };
@@ -108,7 +111,7 @@ export interface AdminCalls {
     request: Nothing;
     response: Done & { readonly enabled: boolean; readonly authRevision: bigint };
   };
-  /** A user without a password can only log in with a certificate of that name. */
+  /** A user without a password can authenticate only with a client certificate issued for that name. */
   'auth.users.add': { request: Named & { readonly password: string | undefined }; response: Done };
   'auth.users.remove': { request: Named; response: Done };
   'auth.users.get': { request: Named; response: Done & { readonly roles: readonly string[] } };
@@ -130,16 +133,16 @@ export interface AdminCalls {
     response: MaybeHeader;
   };
   'maintenance.defragment': { request: Nothing; response: object };
-  /** Revision 0n means the latest one. */
+  /** Revision 0n means the latest revision. */
   'maintenance.hash': { request: { readonly revision: bigint }; response: StoreHash };
   'maintenance.moveLeader': { request: { readonly targetId: bigint }; response: object };
 }
 
 export type AdminMethod = keyof AdminCalls;
 
-/** A piece of a snapshot. */
+/** A chunk of a snapshot. */
 export interface SnapshotPiece {
   readonly bytes: Uint8Array;
-  /** How many bytes of the database follow; the checksum that comes after them is not counted. */
+  /** The number of database bytes that follow this chunk, excluding the trailing checksum. */
   readonly remainingBytes: bigint;
 }

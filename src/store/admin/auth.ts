@@ -3,21 +3,27 @@ import { type RangeLike, toRange } from '../model/operations.js';
 import type { AdminCaller } from './admin-caller.js';
 import type { Access, Done, Permission } from './admin-calls.js';
 
-/** Exactly one of the two. */
+/** Options for creating a user. Specify exactly one of `password` and `noPassword`. */
 export interface NewUserOptions extends CallOptions {
   readonly password?: string | undefined;
-  /** Only a client certificate with this common name can log in as this user (`--client-cert-auth`). @default false */
+  /**
+   * Creates a user that can authenticate only with a client certificate whose common name is the user name
+   * (`--client-cert-auth`).
+   *
+   * @default false
+   */
   readonly noPassword?: boolean | undefined;
 }
 
 /**
- * Users, roles and whether they count, on an etcd. All of it needs the role `root` once authentication is enabled.
+ * Manages authentication, users and roles on an etcd cluster. Once authentication is enabled, these calls
+ * require the `root` role.
  *
- * A change ends like every mutation of the store: done, not done, or unknown (`OutcomeUnknownError`).
+ * Like any write, a change is applied, is not applied, or has an unknown outcome (`OutcomeUnknownError`).
  *
- * @throws (every method, of `users` and `roles` too) UnsupportedError on the embedded engine, before anything else;
- * TypeError for bad arguments, before any I/O; AuthError; UnavailableError after `timeoutMs` (`dialTimeoutMs` if not
- * given); ClosedError
+ * @throws (every method, including those of `users` and `roles`) UnsupportedError on the embedded engine,
+ *   before any other check; TypeError for invalid arguments, before any I/O; AuthError; UnavailableError
+ *   after `timeoutMs` (by default `dialTimeoutMs`); ClosedError
  */
 export class Auth {
   readonly users: Users;
@@ -31,21 +37,25 @@ export class Auth {
   }
 
   /**
-   * From now on every request must come with a user, and roles say what it may touch. A client without a password is
-   * locked out, this one too.
+   * Enables authentication. Every request must then come from a user, whose roles determine what it may
+   * access. Clients without credentials are locked out, including this one.
    *
-   * @throws InvalidRequestError unless there is a user `root` with the role `root`
+   * @throws InvalidRequestError unless a user `root` with the role `root` exists
    */
   async enable(options?: CallOptions): Promise<Done> {
     return this.#caller.call('auth.enable', options, () => ({}));
   }
 
-  /** From now on everybody may do everything again. Users and roles stay. */
+  /** Disables authentication, which gives every client full access. Users and roles are kept. */
   async disable(options?: CallOptions): Promise<Done> {
     return this.#caller.call('auth.disable', options, () => ({}));
   }
 
-  /** `authRevision` grows with each change of users or roles. @throws UnsupportedError before etcd 3.5 */
+  /**
+   * Returns whether authentication is enabled. `authRevision` increases with each change to users or roles.
+   *
+   * @throws UnsupportedError before etcd 3.5
+   */
   async status(
     options?: CallOptions,
   ): Promise<Done & { readonly enabled: boolean; readonly authRevision: bigint }> {
@@ -53,7 +63,10 @@ export class Auth {
   }
 }
 
-/** Who may log in. Errors as for `Auth`, and NotFoundError for a user or role that does not exist. */
+/**
+ * Manages etcd users. Methods throw the same errors as `Auth`, and NotFoundError if the user or role does not
+ * exist.
+ */
 export class Users {
   readonly #caller: AdminCaller;
 
@@ -61,7 +74,11 @@ export class Users {
     this.#caller = caller;
   }
 
-  /** A new user, with no role yet. @throws AlreadyExistsError; TypeError unless given a password, or `noPassword` */
+  /**
+   * Creates a user with no roles.
+   *
+   * @throws AlreadyExistsError; TypeError unless exactly one of `password` and `noPassword` is specified
+   */
   async add(name: string, options: NewUserOptions): Promise<Done> {
     return this.#caller.call('auth.users.add', options, () => ({
       name: checkText(name, 'name'),
@@ -70,7 +87,8 @@ export class Users {
   }
 
   /**
-   * From then on etcd refuses its requests; what it has open ends or is refused.
+   * Deletes a user. etcd then rejects the user's requests, and the user's open streams are closed or
+   * rejected.
    *
    * @throws InvalidRequestError for `root` while authentication is enabled
    */
@@ -78,7 +96,7 @@ export class Users {
     return this.#caller.call('auth.users.remove', options, () => ({ name: checkText(name, 'name') }));
   }
 
-  /** The roles of a user. A user may ask for its own. */
+  /** Returns the roles of a user. Any user may query its own roles. */
   async get(name: string, options?: CallOptions): Promise<Done & { readonly roles: readonly string[] }> {
     return this.#caller.call('auth.users.get', options, () => ({ name: checkText(name, 'name') }));
   }
@@ -87,7 +105,7 @@ export class Users {
     return this.#caller.call('auth.users.list', options, () => ({}));
   }
 
-  /** Clients that are logged in have to log in again. */
+  /** Changes the password of a user. Clients that are logged in have to authenticate again. */
   async changePassword(name: string, password: string, options?: CallOptions): Promise<Done> {
     return this.#caller.call('auth.users.changePassword', options, () => ({
       name: checkText(name, 'name'),
@@ -95,18 +113,25 @@ export class Users {
     }));
   }
 
-  /** From now on the user may do what the role allows. Granting twice is no error. */
+  /** Grants a role to a user. Granting the same role twice is not an error. */
   async grantRole(name: string, role: string, options?: CallOptions): Promise<Done> {
     return this.#caller.call('auth.users.grantRole', options, () => userAndRole(name, role));
   }
 
-  /** @throws NotFoundError also if the user does not have the role */
+  /**
+   * Revokes a role from a user.
+   *
+   * @throws NotFoundError if the user does not exist or does not have the role
+   */
   async revokeRole(name: string, role: string, options?: CallOptions): Promise<Done> {
     return this.#caller.call('auth.users.revokeRole', options, () => userAndRole(name, role));
   }
 }
 
-/** What users may do. Errors as for `Auth`, and NotFoundError for a role that does not exist. */
+/**
+ * Manages etcd roles and their permissions. Methods throw the same errors as `Auth`, and NotFoundError if the
+ * role does not exist.
+ */
 export class Roles {
   readonly #caller: AdminCaller;
 
@@ -114,17 +139,28 @@ export class Roles {
     this.#caller = caller;
   }
 
-  /** A new role, which allows nothing yet. @throws AlreadyExistsError */
+  /**
+   * Creates a role with no permissions.
+   *
+   * @throws AlreadyExistsError
+   */
   async add(name: string, options?: CallOptions): Promise<Done> {
     return this.#caller.call('auth.roles.add', options, () => ({ name: checkText(name, 'name') }));
   }
 
-  /** Also takes it from all users. @throws InvalidRequestError for `root` while authentication is enabled */
+  /**
+   * Deletes a role and revokes it from all users.
+   *
+   * @throws InvalidRequestError for `root` while authentication is enabled
+   */
   async remove(name: string, options?: CallOptions): Promise<Done> {
     return this.#caller.call('auth.roles.remove', options, () => ({ name: checkText(name, 'name') }));
   }
 
-  /** What the role allows. A user may ask for the roles it has. The role `root` allows everything, whatever is listed. */
+  /**
+   * Returns the permissions of a role. Any user may query the roles that it has. The `root` role allows
+   * everything, regardless of the listed permissions.
+   */
   async get(
     name: string,
     options?: CallOptions,
@@ -137,8 +173,8 @@ export class Roles {
   }
 
   /**
-   * Allows `access` to a key, or to what `prefix`, `range` or `fromKey` return: `prefix('orders/')` for a namespace
-   * `orders`. Another access for the same range takes the place of the one before.
+   * Grants a role `access` to a key, or to a range from `prefix`, `range` or `fromKey`. For example, use
+   * `prefix('orders/')` for the namespace `orders`. Replaces any existing permission for the same range.
    */
   async grantPermission(
     name: string,
@@ -152,7 +188,11 @@ export class Roles {
     }));
   }
 
-  /** Takes back what was granted for exactly this range. @throws NotFoundError also if nothing was */
+  /**
+   * Revokes the permission for exactly this range.
+   *
+   * @throws NotFoundError if the role does not exist or has no permission for this range
+   */
   async revokePermission(name: string, target: RangeLike, options?: CallOptions): Promise<Done> {
     return this.#caller.call('auth.roles.revokePermission', options, () => ({
       name: checkText(name, 'name'),
@@ -165,7 +205,7 @@ function userAndRole(name: string, role: string): { name: string; role: string }
   return { name: checkText(name, 'name'), role: checkText(role, 'role') };
 }
 
-/** A forgotten password is an error: it must not make a user without one. */
+/** Requires an explicit choice, so that a forgotten password does not create a user without one. */
 function passwordOf(options: NewUserOptions | undefined): string | undefined {
   const { password, noPassword = false } = options ?? {};
   if ((password !== undefined) === noPassword)
@@ -174,17 +214,21 @@ function passwordOf(options: NewUserOptions | undefined): string | undefined {
 }
 
 function checkAccess(access: Access): Access {
-  // etcd would silently take one that it does not know for "read".
+  // etcd would silently treat an unknown value as "read".
   if (!['read', 'write', 'readwrite'].includes(access))
     throw new TypeError(`access must be read, write or readwrite, not ${JSON.stringify(access)}`);
   return access;
 }
 
-/** The name of a user or role, or a password. @throws TypeError */
+/**
+ * Validates a user name, role name or password.
+ *
+ * @throws TypeError
+ */
 function checkText(text: string, what: string): string {
   if (typeof text !== 'string') throw new TypeError(`${what} must be a string`);
   if (text === '') throw new TypeError(`${what} must not be empty`);
-  // A lone surrogate would silently become U+FFFD.
+  // A lone surrogate would silently be encoded as U+FFFD.
   if (!text.isWellFormed()) throw new TypeError(`${what} contains a lone surrogate`);
   return text;
 }

@@ -5,12 +5,12 @@ import type { AdminCaller } from './admin-caller.js';
 import type { ClusterMember, MembersResult } from './admin-calls.js';
 
 /**
- * Why an advertised address is not used:
+ * The reason why an advertised address is not used.
  *
- * - `unusable`: not `http(s)://host:port`, or plain text where certificates are given
- * - `other-scheme`: `http` where `https` is in use, or the reverse
- * - `other-cluster`: a member of another cluster answers there
- * - `no-answer`: neither this address nor any other answers: nothing was changed
+ * - `unusable`: it is not `http(s)://host:port`, or it is unencrypted although certificates are configured.
+ * - `other-scheme`: it uses `http` while the current endpoints use `https`, or the reverse.
+ * - `other-cluster`: a member of a different cluster responds at this address.
+ * - `no-answer`: no advertised address responded, so the endpoints were left unchanged.
  */
 export type IgnoredReason = 'unusable' | 'other-scheme' | 'other-cluster' | 'no-answer';
 
@@ -20,12 +20,12 @@ export interface IgnoredEndpoint {
 }
 
 export interface SyncedEndpoints extends MembersResult {
-  /** In use from now on. Among them may be some that did not answer just now. */
+  /** The endpoints in use after the call. They may include endpoints that did not respond during the call. */
   readonly endpoints: readonly string[];
   readonly ignored: readonly IgnoredEndpoint[];
 }
 
-/** How long an address has to answer. */
+/** How long to wait for an address to respond. */
 const probeMs = 2_000;
 
 type Finding = 'answers' | 'silent' | 'unusable' | 'other-scheme' | 'other-cluster';
@@ -36,7 +36,7 @@ interface Parts {
   readonly endpoints: Endpoints;
 }
 
-/** Replaces `endpoints` by what the members advertise, as far as that can be used. */
+/** Replaces `endpoints` with the usable addresses that the members advertise. */
 export async function syncEndpoints(
   { caller, admin, endpoints }: Parts,
   { header, members }: MembersResult,
@@ -67,7 +67,10 @@ export async function syncEndpoints(
   return { header, members, endpoints: endpoints.all, ignored };
 }
 
-/** Addresses of members that serve clients: one without a name has not started, and a learner refuses nearly everything. */
+/**
+ * Returns the addresses of the members that serve clients. A member without a name has not started, and a
+ * learner rejects almost all requests.
+ */
 function advertised(members: readonly ClusterMember[]): readonly string[] {
   const voting = members.filter(({ name, isLearner }) => name !== '' && !isLearner);
   return [...new Set(voting.flatMap(({ clientUrls }) => clientUrls))];

@@ -8,28 +8,36 @@ import { type SyncedEndpoints, syncEndpoints } from './cluster-sync.js';
 
 export interface MemberListOptions extends CallOptions {
   /**
-   * Asks the cluster, so that the list is not older than the call. Otherwise one member says what it knows, also while it
-   * knows no leader. etcd before 3.5 always does the latter. @default true
+   * Whether to consult the cluster, so that the list is at least as recent as the call. If false, one member
+   * returns its local view, even when it has no leader. etcd before 3.5 always returns the local view.
+   *
+   * @default true
    */
   readonly linearizable?: boolean | undefined;
 }
 
 export interface AddMemberOptions extends CallOptions {
-  /** Adds it without a vote: safe at any time, and `promote` gives it one once it has caught up. @default false */
+  /**
+   * Adds the member as a non-voting learner, which is safe at any time. Call `promote` once it has caught up.
+   *
+   * @default false
+   */
   readonly isLearner?: boolean | undefined;
 }
 
 /**
- * The members of the cluster, on an etcd.
+ * Manages the members of an etcd cluster.
  *
- * A change ends like every mutation of the store: done, not done, or unknown (`OutcomeUnknownError`: look at `list`).
- * Change one member at a time, and wait until it has come up: with a member that is down, a second change can cost the
- * majority. etcd refuses what it sees would (`UnavailableError`, `InvalidRequestError`).
+ * Like any write, a change is applied, is not applied, or has an unknown outcome (`OutcomeUnknownError`;
+ * check with `list`). Change one member at a time, and wait until it is running: while a member is down, a
+ * second change can cause a loss of quorum. etcd rejects a change when it detects that risk
+ * (`UnavailableError`, `InvalidRequestError`).
  *
- * With authentication enabled recent releases of etcd want the role `root` for changes.
+ * With authentication enabled, recent etcd releases require the `root` role for changes.
  *
- * @throws (every method) UnsupportedError on the embedded engine, before anything else; TypeError or RangeError for bad
- * arguments, before any I/O; AuthError; UnavailableError after `timeoutMs` (`dialTimeoutMs` if not given); ClosedError
+ * @throws (every method) UnsupportedError on the embedded engine, before any other check; TypeError or
+ *   RangeError for invalid arguments, before any I/O; AuthError; UnavailableError after `timeoutMs` (by
+ *   default `dialTimeoutMs`); ClosedError
  */
 export class Cluster {
   readonly #caller: AdminCaller;
@@ -44,17 +52,17 @@ export class Cluster {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** All members, learners and those that were added but have not started among them. */
+  /** Lists all members, including learners and members that were added but have not started yet. */
   async list(options: MemberListOptions = {}): Promise<MembersResult> {
     return this.#caller.call('cluster.list', options, () => ({ linearizable: options.linearizable ?? true }));
   }
 
   /**
-   * Tells the cluster of a new member, which has to be started then (`--initial-cluster-state=existing`).
+   * Adds a member to the cluster. Afterward, start the member with `--initial-cluster-state=existing`.
    *
-   * @param peerUrls where the others will reach it: `http://host:port`, at least one
-   * @throws AlreadyExistsError if a member has one of these addresses; InvalidRequestError if etcd refuses, for example a
-   * second learner
+   * @param peerUrls one or more URLs (`http://host:port`) at which the other members will reach it
+   * @throws AlreadyExistsError if a member already has one of these URLs; InvalidRequestError if etcd rejects
+   *   the change, for example a second learner
    */
   async add(
     peerUrls: readonly string[],
@@ -67,18 +75,20 @@ export class Cluster {
   }
 
   /**
-   * Gives a learner its vote.
+   * Promotes a learner to a voting member.
    *
-   * @throws InvalidRequestError if it has not caught up yet (try again later), or is no learner; NotFoundError
+   * @throws InvalidRequestError if the member has not caught up yet (retry later) or is not a learner;
+   *   NotFoundError
    */
   async promote(id: bigint, options?: CallOptions): Promise<MembersResult> {
     return this.#caller.call('cluster.promote', options, () => ({ id: checkMemberId(id, 'id') }));
   }
 
   /**
-   * Changes where the others reach a member. Promote a learner first: etcd 3.4 lists one that was moved as a voter.
+   * Changes the peer URLs of a member. Promote a learner before you update it, because etcd 3.4 lists an
+   * updated learner as a voting member.
    *
-   * @throws NotFoundError; AlreadyExistsError if another has one of these addresses
+   * @throws NotFoundError; AlreadyExistsError if another member has one of these URLs
    */
   async update(id: bigint, peerUrls: readonly string[], options?: CallOptions): Promise<MembersResult> {
     return this.#caller.call('cluster.update', options, () => ({
@@ -112,14 +122,16 @@ export class Cluster {
   }
 
   /**
-   * Replaces the endpoints in use by the addresses which the members advertise to clients (`client.Sync` in Go): those of
-   * members with a vote that have started. What is open on another endpoint stays there until it ends.
+   * Replaces the endpoints in use with the client URLs advertised by the voting members that have started,
+   * like `client.Sync` in Go. Requests and streams that are open on other endpoints stay there until they
+   * finish.
    *
-   * What cannot be used is left out and listed in `ignored`. Unless one of the others answers, nothing changes: many
-   * clusters advertise addresses that mean something only to themselves (`localhost`, those of a container). If all
-   * members advertise `localhost`, only the one on this machine is left in use: then do not call this.
+   * Unusable addresses are skipped and listed in `ignored`. The endpoints change only if at least one
+   * remaining address responds, because many clusters advertise addresses that are valid only internally
+   * (`localhost`, container addresses). Do not call this method if all members advertise `localhost`: only
+   * the member on this machine would remain in use.
    *
-   * Happens once, when it is called: for a cluster whose members change, call it from time to time.
+   * Each call syncs once. Call it periodically if the membership of the cluster changes.
    */
   async sync(options: CallOptions = {}): Promise<SyncedEndpoints> {
     const admin = this.#caller.transport('cluster.sync');
@@ -154,7 +166,11 @@ function checkUrls(peerUrls: readonly string[]): readonly string[] {
 
 const maxMemberId = 2n ** 64n - 1n;
 
-/** @throws TypeError, RangeError */
+/**
+ * Validates a member id.
+ *
+ * @throws TypeError, RangeError
+ */
 export function checkMemberId(id: bigint, what: string): bigint {
   if (typeof id !== 'bigint') throw new TypeError(`${what} must be a bigint`);
   if (id <= 0n || id > maxMemberId) throw new RangeError(`${what} must be from 1 to 2^64 - 1, got ${id}`);

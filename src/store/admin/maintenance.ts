@@ -11,21 +11,24 @@ import { checkMemberId } from './cluster.js';
 import { type SavedSnapshot, saveSnapshot, type SnapshotOptions } from './snapshot.js';
 
 export interface HashOptions extends MemberOptions {
-  /** Of the store as it was at this revision; 0n means now. Members are compared at the same one. @default 0n */
+  /** The revision to hash at, or 0n for the latest. Use the same revision to compare members. @default 0n */
   readonly revision?: bigint | undefined;
 }
 
-/** Pause before the leader is looked for again, if it has changed meanwhile. */
+/** The delay before searching for the leader again after it has changed. */
 const leaderPauseMs = 100;
 
 /**
- * The state of an etcd's members, and what is done to them one by one. Calls about one member take an `endpoint`.
+ * Inspects and maintains the members of an etcd cluster. Methods that target one member accept an `endpoint`
+ * option.
  *
- * With authentication enabled etcd wants the role `root` for some of these calls; for which ones depends on its version.
+ * With authentication enabled, etcd requires the `root` role for some of these calls, depending on its
+ * version.
  *
- * @throws (every method) UnsupportedError on the embedded engine, before anything else; TypeError or RangeError for bad
- * arguments, before any I/O; AuthError; UnavailableError after `timeoutMs` (`dialTimeoutMs` if not said otherwise);
- * ClosedError; what changes something may end with OutcomeUnknownError
+ * @throws (every method) UnsupportedError on the embedded engine, before any other check; TypeError or
+ *   RangeError for invalid arguments, before any I/O; AuthError; UnavailableError after `timeoutMs` (by
+ *   default `dialTimeoutMs`, unless stated otherwise); ClosedError; OutcomeUnknownError from methods that
+ *   change something
  */
 export class Maintenance {
   readonly #caller: AdminCaller;
@@ -40,39 +43,46 @@ export class Maintenance {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** What a member knows of itself, also while it knows no leader. */
+  /** Returns the status of a member. Works even if the member has no leader. */
   async status(options?: MemberOptions): Promise<MemberStatus> {
     return this.#caller.call('maintenance.status', options, () => ({}));
   }
 
-  /** The alarms that are raised, of all members. The header is left out by etcd before 3.5, here and in `disarm`. */
+  /**
+   * Lists the active alarms of all members. etcd before 3.5 omits the header from this response and from the
+   * response to `disarm`.
+   */
   async alarms(
     options?: CallOptions,
   ): Promise<{ readonly header?: Header; readonly alarms: readonly Alarm[] }> {
     return this.#caller.call('maintenance.alarms', options, () => ({}));
   }
 
-  /** Clears an alarm that `alarms` lists. etcd raises it again while its cause lasts. No error if it is not raised. */
+  /**
+   * Clears an alarm returned by `alarms`. etcd raises it again if the cause persists. Clearing an inactive
+   * alarm is not an error.
+   */
   async disarm(alarm: Alarm, options?: CallOptions): Promise<{ readonly header?: Header }> {
     return this.#caller.call('maintenance.disarm', options, () => checkAlarm(alarm));
   }
 
   /**
-   * Gives the space that compaction has freed in the database of one member back to the file system. The member answers
-   * nothing meanwhile: do one at a time, the leader last. etcd's answer carries nothing.
+   * Defragments the database of one member, which returns the space freed by compaction to the file system.
+   * The member serves no requests in the meantime, so defragment one member at a time, and the leader last.
+   * etcd's response has no content.
    *
-   * `timeoutMs` is Infinity if not given: it takes seconds per gigabyte, and goes on after a timeout. If the member is gone, this
-   * rejects.
+   * `timeoutMs` defaults to Infinity, because defragmentation takes seconds per gigabyte and continues after
+   * a timeout. The call rejects if the member goes down.
    */
   async defragment(options: MemberOptions = {}): Promise<void> {
     const { timeoutMs = Infinity, endpoint = this.#endpoints.pick() } = options;
-    // With an endpoint, since a repetition must not go to another member than the first attempt.
+    // Pin the endpoint, so that a retry goes to the same member as the first attempt.
     await this.#caller.call('maintenance.defragment', { ...options, timeoutMs, endpoint }, () => ({}));
   }
 
   /**
-   * A checksum of the keys and their history on one member. Members that have the same hash at the same `revision` and
-   * `compactRevision` have the same data.
+   * Returns a checksum of the keys and their history on one member. Members that return the same hash for the
+   * same `revision` and `compactRevision` have the same data.
    *
    * @throws CompactedError, FutureRevisionError
    */
@@ -83,10 +93,11 @@ export class Maintenance {
   }
 
   /**
-   * Makes another member the leader; resolves when it is. Finds the present leader among `store.endpoints`.
+   * Transfers Raft leadership to another member, and resolves when the transfer is complete. The current
+   * leader must be among `store.endpoints`.
    *
-   * @throws InvalidRequestError for a learner, or an id that no member has; UnavailableError if the leader is at none of the
-   * endpoints in use: `cluster.sync` may help
+   * @throws InvalidRequestError if the target is a learner or not a member; UnavailableError if none of the
+   *   endpoints is the leader, in which case `cluster.sync` may help
    */
   async moveLeader(targetId: bigint, options: CallOptions = {}): Promise<void> {
     const what = 'maintenance.moveLeader';
@@ -108,16 +119,18 @@ export class Maintenance {
   }
 
   /**
-   * Saves the database of one member, keys and history, to a file, from which `etcdutl snapshot restore` (before etcd 3.5
-   * `etcdctl snapshot restore`) makes a new cluster; this library does not restore. Use `--bump-revision` there if your etcd
-   * has it: fencing tokens are revisions, and must not begin again from lower numbers.
+   * Saves the database of one member, including its history, to a file. This library does not restore
+   * snapshots: use `etcdutl snapshot restore` (`etcdctl snapshot restore` before etcd 3.5) to create a new
+   * cluster from the file. Pass `--bump-revision` if your etcd supports it, because fencing tokens are
+   * revisions and must never decrease.
    *
-   * Guarantees: under `path` stands nothing or a whole snapshot, on the disk, whose checksum is right. What has failed
-   * leaves nothing behind; what was killed, a file named `path` with a number and `.part`. Only as much as a few pieces
-   * of 32 kB is ever held in memory. Readable by its owner alone: it holds all data, and hashes of passwords.
+   * The file appears at `path` only when it is complete, flushed to disk and verified against its checksum. A
+   * failed call leaves no file behind; a killed process leaves `<path>.<id>.part`. Only a few 32 kB chunks
+   * are held in memory at a time. Only the owner can read the file, because it contains all data and the
+   * password hashes.
    *
-   * @throws AlreadyExistsError if there is such a file and `overwrite` is not set; UnavailableError also for a stream that
-   * broke off or was damaged on the way; Node's own error for what the file system refuses
+   * @throws AlreadyExistsError if the file exists and `overwrite` is not set; UnavailableError, including for
+   *   an interrupted or corrupted stream; the Node.js error if a file system operation fails
    */
   async snapshot(path: string, options: SnapshotOptions = {}): Promise<SavedSnapshot> {
     return saveSnapshot(
@@ -127,7 +140,7 @@ export class Maintenance {
     );
   }
 
-  /** The endpoint of the leader: the first that says it is. */
+  /** Returns the first endpoint whose member reports that it is the leader. */
   async #leader(what: string, signal: AbortSignal | undefined, until: number): Promise<string> {
     const isLeader = ({ header, leader }: MemberStatus): boolean => header.memberId === leader;
     const endpoint = await this.#caller.findEndpoint(isLeader, signal, this.#remainingMs(until));
@@ -147,7 +160,7 @@ function isNotLeader(error: unknown): boolean {
 
 function checkAlarm(alarm: Alarm): { memberId: bigint; type: 'nospace' | 'corrupt' } {
   const { type, memberId } = alarm;
-  // etcd would silently take another one for "none", and do nothing.
+  // etcd would silently treat any other type as "none" and do nothing.
   if (type !== 'nospace' && type !== 'corrupt')
     throw new TypeError(`an alarm that can be disarmed is nospace or corrupt, not ${JSON.stringify(type)}`);
   return { memberId: checkMemberId(memberId, 'alarm.memberId'), type };

@@ -2,16 +2,16 @@ import { type FileHandle, link, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { AlreadyExistsError } from '../../base/errors.js';
 
-/** What file systems without hard links answer. */
+/** The error codes of file systems that do not support hard links. */
 const noLinks: readonly string[] = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EINVAL'];
 
-/** A file that appears under its name only when it is complete. Call `finish` or `discard`. */
+/** A file that appears at its final path only when it is complete. Call either `finish` or `discard`. */
 export class PartialFile {
   readonly #path: string;
   readonly #partialPath: string;
   readonly #file: FileHandle;
 
-  /** @param id keeps it apart from others that are written for the same path */
+  /** @param id distinguishes this file from concurrent writes to the same path */
   static async create(path: string, id: bigint): Promise<PartialFile> {
     const partialPath = `${path}.${id.toString(16)}.part`;
     return new PartialFile(path, partialPath, await open(partialPath, 'wx', 0o600));
@@ -23,12 +23,16 @@ export class PartialFile {
     this.#file = file;
   }
 
-  /** Resolves when the bytes are written. Await it before the next piece, or all pieces pile up in memory. */
+  /** Appends bytes. Await each write before starting the next, or the chunks accumulate in memory. */
   async write(bytes: Uint8Array): Promise<void> {
-    await this.#file.writeFile(bytes); // goes on where the last one ended
+    await this.#file.writeFile(bytes); // continues at the current file position
   }
 
-  /** Gives the file its name. Resolves when it is on the disk. @throws AlreadyExistsError unless it may overwrite */
+  /**
+   * Flushes the file to disk and moves it to its final path.
+   *
+   * @throws AlreadyExistsError if the path exists and `mayOverwrite` is false
+   */
   async finish(mayOverwrite: boolean): Promise<void> {
     await this.#file.sync();
     await this.#file.close();
@@ -37,13 +41,16 @@ export class PartialFile {
     await syncDirectory(dirname(this.#path));
   }
 
-  /** Deletes the file. Never rejects, since the error that led here is the one to be told. */
+  /** Deletes the file. Never rejects, so that it cannot mask the error that caused the discard. */
   async discard(): Promise<void> {
     await this.#file.close().catch(() => {});
     await rm(this.#partialPath, { force: true }).catch(() => {});
   }
 
-  /** By a hard link: a rename would overwrite a file that has appeared there meanwhile. */
+  /**
+   * Moves the file with a hard link, because a rename would overwrite a file that was created in the
+   * meantime.
+   */
   async #moveToFreeName(): Promise<void> {
     try {
       await link(this.#partialPath, this.#path);
@@ -61,7 +68,7 @@ export function alreadyExists(path: string, cause?: unknown): AlreadyExistsError
   return new AlreadyExistsError(`there is a file ${path} already`, { cause });
 }
 
-/** Makes the new name outlive a power cut, where the system can do that. */
+/** Syncs a directory so that the new file name survives a power failure, on systems that support it. */
 async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path, 'r').catch(() => undefined);
   await directory?.sync().catch(() => {});

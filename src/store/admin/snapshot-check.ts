@@ -1,14 +1,17 @@
 import { createHash } from 'node:crypto';
 
 const trailerBytes = 32;
-/** What a database file is a multiple of. */
+/** The size of a database file is a multiple of this. */
 const sectorBytes = 512;
 
-/** Whether a stream of bytes is a whole snapshot: etcd sends the SHA-256 of the database after it. */
+/**
+ * Verifies that a byte stream is a complete snapshot. etcd appends the SHA-256 hash of the database to the
+ * stream.
+ */
 export class SnapshotCheck {
   readonly #hash = createHash('sha256');
   #size = 0;
-  /** The last bytes so far: they may be the checksum. */
+  /** The last bytes received, which may turn out to be the checksum. */
   #tail: Uint8Array = new Uint8Array();
 
   get size(): number {
@@ -25,7 +28,11 @@ export class SnapshotCheck {
     }
   }
 
-  /** Once, at the end. @returns what is wrong with it; undefined if nothing is */
+  /**
+   * Verifies the snapshot. Call it once, after the last chunk.
+   *
+   * @returns a description of the problem, or undefined if the snapshot is valid
+   */
   complaint(): string | undefined {
     if (this.#size % sectorBytes !== trailerBytes)
       return `it ends without a checksum, after ${this.#size} bytes`;
@@ -36,6 +43,6 @@ export class SnapshotCheck {
   #keepTail(bytes: Uint8Array): void {
     const from = Math.max(0, bytes.length - trailerBytes);
     this.#hash.update(bytes.subarray(0, from));
-    this.#tail = new Uint8Array(bytes.subarray(from)); // a copy: the rest of the piece can go
+    this.#tail = new Uint8Array(bytes.subarray(from)); // copy, so that the rest of the chunk can be freed
   }
 }

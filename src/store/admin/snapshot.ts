@@ -12,30 +12,35 @@ import { type AdminTransport, TransportError } from '../transport.js';
 
 export interface SnapshotProgress {
   readonly receivedBytes: number;
-  /** As far as is known: 32 bytes of checksum are added when the last piece has come. */
+  /** The expected size in bytes. It increases by 32 when the checksum arrives with the last chunk. */
   readonly totalBytes: number;
 }
 
 export interface SnapshotOptions extends MemberOptions {
-  /** Replaces a file of that name, once the new one is complete. @default false */
+  /** Replaces an existing file once the new snapshot is complete. @default false */
   readonly overwrite?: boolean | undefined;
   /**
-   * Called after each piece that was written; begins anew when a member breaks off and the next one is asked. What it throws
-   * ends the snapshot.
+   * Called after each chunk is written. Progress restarts from zero if a member fails and the next member is
+   * tried. If the callback throws, the snapshot is aborted.
    */
   readonly onProgress?: ((progress: SnapshotProgress) => void) | undefined;
-  /** Longest time for the whole, milliseconds. @default Infinity: only a member that falls silent for 30 s ends it */
+  /**
+   * The timeout for the whole snapshot, in milliseconds. Regardless of this option, a transfer fails if the
+   * member sends nothing for 30 s.
+   *
+   * @default Infinity
+   */
   readonly timeoutMs?: number | undefined;
 }
 
 export interface SavedSnapshot {
-  /** Of the member it was taken from. */
+  /** The endpoint of the member that provided the snapshot. */
   readonly endpoint: string;
-  /** Of the file. */
+  /** The size of the file in bytes. */
   readonly sizeBytes: number;
 }
 
-/** A member that sends nothing for this long is given up. */
+/** The transfer fails if a member sends nothing for this long. */
 const silenceMs = 30_000;
 
 interface Parts {
@@ -66,7 +71,7 @@ export async function saveSnapshot(
     return { endpoint, sizeBytes: await receive(source, file, overwrite, onProgress) };
   };
   try {
-    // A member that breaks off is followed by the next one, unless the caller has chosen it.
+    // Fail over to the next member, unless the caller specified an endpoint.
     const attempts = options.endpoint === undefined ? endpoints.all.length : 1;
     for (let attempt = 1; ; attempt++) {
       const endpoint = options.endpoint ?? endpoints.pick();
@@ -100,7 +105,7 @@ interface Source {
   readonly signal: AbortSignal;
 }
 
-/** @returns the size of the file */
+/** Writes the snapshot to `file`, verifies it, and returns its size in bytes. */
 async function receive(
   source: Source,
   file: PartialFile,
@@ -125,7 +130,7 @@ async function receive(
   }
 }
 
-/** The pieces of the snapshot. Throws also when nothing comes for `silenceMs`. */
+/** Yields the chunks of the snapshot. Throws if no chunk arrives for `idleTimeoutMs`. */
 async function* pieces({
   admin,
   endpoint,
@@ -145,7 +150,7 @@ async function* pieces({
     if (!silence.signal.aborted || signal.aborted) throw error;
     throw new TransportError('unavailable', `nothing came for ${silenceMs} ms`, { cause: error });
   } finally {
-    await stream.return(); // ends the stream if the reader has left early
+    await stream.return(); // closes the stream if the consumer stopped early
   }
 }
 

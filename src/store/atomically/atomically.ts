@@ -8,19 +8,22 @@ import { SnapshotReader } from './snapshot-reader.js';
 import { Staged, type Transaction } from './staged.js';
 import type { Store } from '../store.js';
 
-/** `timeoutMs` and `signal` end it between two steps: once the writes are sent, their answer is awaited. */
+/**
+ * Options for `atomically`. `timeoutMs` and `signal` take effect only between steps: once the writes are
+ * sent, the call waits for the response.
+ */
 export interface AtomicOptions extends WaitOptions {
-  /** How often the function is run at most. @default Infinity */
+  /** The maximum number of times to run the function. @default Infinity */
   readonly maxAttempts?: number;
 }
 
-/** How many keys a message names. */
+/** The maximum number of keys listed in an error message. */
 const namedKeys = 3;
 
 /**
- * Reads and writes several keys as if nobody else did anything in between: runs `body`, then writes all that it has put and
- * removed in one transaction, if nothing that it has read or is about to write has changed. Otherwise it runs `body` again,
- * after a pause: `body` may run several times, and should do nothing else.
+ * Reads and writes several keys in an optimistic transaction. Runs `body`, then commits its puts and removes
+ * atomically, provided that none of the keys it read or wrote has changed. On a conflict, it runs `body`
+ * again after a backoff. Because `body` may run several times, it should have no other side effects.
  *
  * ```ts
  * const count = await atomically(store, async (txn) => {
@@ -31,22 +34,27 @@ const namedKeys = 3;
  * ```
  *
  * Guarantees:
- * - Transactions are serializable. `body` sees the store at one revision, also in a run whose writes are refused.
- * - The writes are made once, also if an answer is lost; or this rejects with `OutcomeUnknownError`.
+ * - Transactions are serializable. `body` reads from a single revision, even in an attempt that later
+ *   conflicts.
+ * - The writes are applied exactly once, even if a response is lost, or the call rejects with
+ *   `OutcomeUnknownError`.
  *
- * Costs a round trip for the reads that `body` asks for at the same time, and one to write; a body that only reads commits
- * nothing. Keys that are written without being read are read at the end, in one more. An `atomically` inside of `body` is a
- * transaction of its own.
+ * Each group of concurrent reads costs one round trip, and the commit costs another. A read-only body commits
+ * nothing. Keys that are written without being read are read at the end, in one extra round trip. A nested
+ * `atomically` call is an independent transaction.
  *
- * If no answer to the writes comes, they are sent again in a way that cannot do them twice. Often that settles it. It cannot if
- * others may have written the same values just then, or if all keys that were written are new: then it rejects with
- * `OutcomeUnknownError`, and its message says whether a late copy may yet be applied. `conclave.atomically` always finds out.
+ * If the response to the commit is lost, the writes are resent in a way that cannot apply them twice, which
+ * often resolves the outcome. It does not if other clients may have written the same values concurrently, or
+ * if all written keys are new. The call then rejects with `OutcomeUnknownError`, and the message states
+ * whether a delayed request may still be applied. `conclave.atomically` always resolves the outcome.
  *
- * @param body gets the transaction to read and write with; what it returns is the result, what it throws is thrown, and then
- * nothing is written
- * @throws ConflictError after `maxAttempts`, naming the keys; WaitTimeoutError; the signal's reason
- * @throws UnavailableError: nothing was written; OutcomeUnknownError; InvalidRequestError if it is more than etcd takes in one
- * transaction (by default 126 keys read or written, 1.5 MB); NotFoundError if a lease is gone; AuthError
+ * @param body receives the transaction to read and write with. Its return value is the result of the call. If
+ *   it throws, nothing is written and the error is rethrown.
+ * @throws ConflictError after `maxAttempts`, listing the conflicting keys; WaitTimeoutError; the signal's
+ *   reason
+ * @throws UnavailableError, in which case nothing was written; OutcomeUnknownError; InvalidRequestError if
+ *   the transaction exceeds etcd's limits (by default 126 keys read or written, and 1.5 MB); NotFoundError if
+ *   a lease does not exist; AuthError
  */
 export function atomically<T>(
   store: Store,
@@ -56,13 +64,13 @@ export function atomically<T>(
   return runAtomically({ store, commit: (change) => commit(store, change) }, body, options);
 }
 
-/** @internal How the writes of a transaction are made. */
+/** A strategy for committing the writes of a transaction. @internal */
 export interface Committer {
   readonly store: Store;
   readonly commit: (change: ChangeSet, signal: AbortSignal) => Promise<Committed>;
 }
 
-/** @internal `atomically`, with another way to commit. */
+/** Implements `atomically` with a custom commit strategy. @internal */
 export async function runAtomically<T>(
   committer: Committer,
   body: (txn: Transaction) => T | Promise<T>,
@@ -93,7 +101,7 @@ export async function runAtomically<T>(
   }
 }
 
-/** The writes of one run were refused: others have changed what it relied on. */
+/** Signals that an attempt conflicted, because other clients changed keys that it depended on. */
 class LostRun extends Error {
   readonly on: string;
 
@@ -136,7 +144,7 @@ async function attempt<T>(
   return result;
 }
 
-/** etcd says only that there were too many operations. */
+/** Adds the key counts to etcd's error, which says only that there were too many operations. */
 function explained(error: unknown, { keys, ranges, writes }: ChangeSet): unknown {
   if (!isConclaveError(error, 'INVALID_REQUEST') || !/too many operations/.test(error.message)) return error;
   const relied = `relies on ${keys.length + ranges.length} keys and ranges and writes ${writes.length}`;

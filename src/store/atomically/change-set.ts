@@ -10,31 +10,32 @@ import {
 } from '../model/operations.js';
 import type { KeyValue, OpResult } from '../model/results.js';
 
-/** A key as it was at the revision of the snapshot. */
+/** A key and its state at the snapshot revision. */
 export interface KnownKey {
   readonly key: Uint8Array;
-  /** undefined: it was not there. */
+  /** The key-value pair, or undefined if the key did not exist. */
   readonly kv: KeyValue | undefined;
 }
 
-/** A key that is written. */
+/** A key that the transaction writes. */
 export interface PlannedWrite extends KnownKey {
   readonly op: PutOp | RemoveOp;
 }
 
-/** What one run of a transaction wants to be done, and what it has relied on. */
+/** The writes of one transaction attempt, and the reads that they depend on. */
 export interface ChangeSet {
-  /** At which it has read. */
+  /** The revision at which the attempt read. */
   readonly revision: bigint;
-  /** Everything that was read or is written: the same `key` as in `writes`. */
+  /** Every key that was read or is written. A written key has the same `key` object here as in `writes`. */
   readonly keys: readonly KnownKey[];
   readonly ranges: readonly KeyRange[];
   readonly writes: readonly PlannedWrite[];
 }
 
 /**
- * Compares that hold as long as nothing that the change relies on has changed. A range alone would not show a removal, so the
- * keys found in it are compared too. So are the keys that are written: a second copy of the request finds them changed.
+ * Builds comparisons that succeed only if nothing that the change depends on has been modified. A range
+ * comparison cannot detect deletions, so each key found in a range is compared too. Written keys are also
+ * compared, so that a duplicate request fails.
  */
 export function unchangedCompares({ revision, keys, ranges }: ChangeSet): Compare[] {
   return [
@@ -43,7 +44,11 @@ export function unchangedCompares({ revision, keys, ranges }: ChangeSet): Compar
   ];
 }
 
-/** Reads that tell what has changed, for `changedKeys`. @param withValues keys of which the values are read, too */
+/**
+ * Builds the reads that `changedKeys` uses to find the conflicting keys.
+ *
+ * @param withValues the keys whose values are also read
+ */
 export function conflictReads(
   { revision, keys, ranges }: ChangeSet,
   withValues: readonly KnownKey[] = [],
@@ -55,7 +60,11 @@ export function conflictReads(
   ];
 }
 
-/** @param results of `looks` */
+/**
+ * Returns the keys that have changed since the snapshot.
+ *
+ * @param results the results of `conflictReads`
+ */
 export function changedKeys({ keys }: ChangeSet, results: readonly OpResult[]): readonly string[] {
   const found = results.map((result) => (result.kind === 'get' ? result.kvs[0] : undefined));
   const changed = keys.filter(({ kv }, i) => (kv?.modRevision ?? 0n) !== (found[i]?.modRevision ?? 0n));
@@ -64,17 +73,19 @@ export function changedKeys({ keys }: ChangeSet, results: readonly OpResult[]): 
 }
 
 /**
- * A key that was there and is written. Once it has been written by anybody, no copy of the change can be applied any more: a
- * mod revision never returns. A key that was not there proves nothing, since it may be removed again.
+ * Returns a written key that already existed. Once any client writes that key, no duplicate of the change can
+ * be applied, because a mod revision never repeats. A key that did not exist gives no such guarantee, because
+ * it may be deleted again.
  */
 export function anchorOf({ writes }: ChangeSet): KeyValue | undefined {
   return writes.find(({ kv }) => kv !== undefined)?.kv;
 }
 
 /**
- * Whether the present values show that the change was not made. All of it is made at once, so one key is enough.
+ * Returns whether the current values prove that the change was not applied. The change is atomic, so one key
+ * is enough proof.
  *
- * @param results of `looks`, with the values of what is written
+ * @param results the results of `conflictReads`, including the values of the written keys
  */
 export function isSurelyNotDone({ keys, writes }: ChangeSet, results: readonly OpResult[]): boolean {
   const reads = new Map(keys.map(({ key }, i) => [key, results[i]]));
@@ -86,7 +97,7 @@ export function isSurelyNotDone({ keys, writes }: ChangeSet, results: readonly O
 }
 
 function mayBeFrom({ kv: before, op }: PlannedWrite, now: KeyValue): boolean {
-  if (now.createRevision !== before?.createRevision) return true; // removed and put again: the value before is unknown
+  if (now.createRevision !== before?.createRevision) return true; // deleted and re-created, so the previous value is unknown
   if (op.kind === 'remove' || now.modRevision === before.modRevision) return false;
   return now.version > before.version + 1n || equalBytes(now.value, op.value);
 }

@@ -13,16 +13,20 @@ import type { KeyValue, OpResult } from '../model/results.js';
 import { retry } from '../request/retry.js';
 import type { Store } from '../store.js';
 
-/** undefined if the change was made; otherwise the keys that others have changed: then it was not made, and never will be. */
+/**
+ * The outcome of a commit: undefined if the change was applied, or the keys that other clients modified if it
+ * was not applied and never will be.
+ */
 export type Committed = readonly string[] | undefined;
 
 /**
- * Makes a change, if nothing that it relies on has changed.
+ * Applies a change if nothing that it depends on has been modified.
  *
- * If no answer comes, it is sent again. It compares what it overwrites, so it is applied once, however many copies arrive. A
- * refused copy also rewrites one of its keys with the same value and lease, unless others have written that key since. If it
- * could, no earlier copy was applied, and none can be any more. If it could not, the present values may tell; they do not if
- * others may have written the same.
+ * If the response is lost, the request is resent. It compares the keys that it overwrites, so it is applied
+ * at most once, no matter how many duplicates arrive. If the comparisons of the resent request fail, it
+ * rewrites one of its keys with the same value and lease, provided that the key is unmodified. A successful
+ * rewrite proves that no earlier request was applied and that none can be applied later. Otherwise, the
+ * current values may reveal the outcome, unless other clients may have written the same values.
  *
  * @throws OutcomeUnknownError
  */
@@ -32,7 +36,7 @@ export async function commit(store: Store, change: ChangeSet): Promise<Committed
     const answer = await store.txn({ if: unchangedCompares(change), then, else: conflictReads(change) });
     return answer.succeeded ? undefined : changedKeys(change, answer.responses);
   } catch (error) {
-    // Over its quota the store would refuse the copy, too.
+    // If etcd is over quota, it would reject the resent request too.
     if (!isConclaveError(error, 'OUTCOME_UNKNOWN') || isSpaceExceeded(error)) throw error;
     const anchor = anchorOf(change);
     if (!anchor) throw onlyCreates(error);
@@ -56,10 +60,10 @@ async function settle(store: Store, change: ChangeSet, { anchor, error }: Unknow
   const parts = {
     if: unchangedCompares(change),
     then: change.writes.map(({ op }) => op),
-    else: [fence, ...conflictReads(change, change.writes)], // each key once: there may be as many as a transaction takes
+    else: [fence, ...conflictReads(change, change.writes)], // read each key only once, because the change may already be at the operation limit
   };
   const until = store.runtime.now() + store.timeoutMs;
-  const timeoutMs = Math.ceil(store.timeoutMs / 3); // so that a silent member is not all that is tried
+  const timeoutMs = Math.ceil(store.timeoutMs / 3); // leaves time to try other members if one is unresponsive
   const answer = await retry(store.runtime, () => store.txn(parts, { timeoutMs }), {
     until,
     again: (failure) => {
@@ -72,7 +76,7 @@ async function settle(store: Store, change: ChangeSet, { anchor, error }: Unknow
   if (answer.succeeded) return undefined;
   const [fenced, ...reads] = answer.responses as readonly [OpResult, ...OpResult[]];
   const isFenced = fenced.kind === 'txn' && fenced.succeeded;
-  // The look comes after the fence, in the same transaction: the anchor's key is among those that have changed.
+  // The reads follow the fence in the same transaction, so the anchor key is among the changed keys.
   if (isFenced || isSurelyNotDone(change, reads)) return changedKeys(change, reads);
   throw new OutcomeUnknownError(
     `${error.message.split(';')[0] ?? ''}; what it was to write has been written, by it or by others. No copy of it can be applied any more`,

@@ -4,7 +4,7 @@ import { readTogether } from '../read/read-together.js';
 import type { GetResult } from '../model/results.js';
 import type { Store } from '../store.js';
 
-/** What one transaction carries. */
+/** The maximum number of reads per transaction. */
 const readsAtATime = 100;
 
 interface Read {
@@ -13,9 +13,7 @@ interface Read {
   readonly reject: (error: unknown) => void;
 }
 
-/**
- * Reads the store at one revision: that of the first read. Reads that are started at the same time take one round trip.
- */
+/** Reads from a single revision, which the first read determines. Concurrent reads share one round trip. */
 export class SnapshotReader {
   readonly #store: Store;
   readonly #signal: AbortSignal;
@@ -29,12 +27,15 @@ export class SnapshotReader {
     this.#signal = signal;
   }
 
-  /** 0n before the first read is answered. */
+  /** The snapshot revision, or 0n until the first read completes. */
   get revision(): bigint {
     return this.#revision;
   }
 
-  /** Its revision has been compacted away, or a member that lags has not seen it: a new reader is needed. */
+  /**
+   * Whether the revision has been compacted, or a lagging member has not reached it. If so, a new reader is
+   * needed.
+   */
   get isUnreadable(): boolean {
     return this.#isUnreadable;
   }
@@ -48,7 +49,7 @@ export class SnapshotReader {
 
   async #drain(): Promise<void> {
     this.#isBusy = true;
-    await Promise.resolve(); // for the reads that are started right after this one
+    await Promise.resolve(); // lets reads that start in the same tick join the batch
     while (this.#waiting.length > 0) await this.#readAll(this.#waiting.splice(0, readsAtATime));
     this.#isBusy = false;
   }

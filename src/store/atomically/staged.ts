@@ -14,40 +14,53 @@ import {
 import type { KeyValue } from '../model/results.js';
 import type { SnapshotReader } from './snapshot-reader.js';
 
-/** A key and its value, as a transaction sees them. */
+/** A key and its value, as seen by a transaction. */
 export interface Pair {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }
 
-/** Options of `Transaction.put`. */
+/** Options for `Transaction.put`. */
 export interface StagedPutOptions {
-  /** Attach the key to this lease; 0n detaches it. @default 0n */
+  /** The lease to attach the key to. 0n detaches the key from its lease. @default 0n */
   readonly lease?: bigint;
-  /** Keep the present lease; the key must exist. @default false */
+  /** Keeps the key's current lease. The key must exist. @default false */
   readonly ignoreLease?: boolean;
 }
 
 /**
- * What the function given to `atomically` reads and writes with. Reads show the store at one revision, that of the first
- * read, and what this transaction itself has written. Writes are sent at the end, all in one.
+ * The transaction that `atomically` passes to its function. Reads see a snapshot at the revision of the first
+ * read, plus the transaction's own writes. Writes are buffered and committed together at the end.
  */
 export interface Transaction {
-  /** Aborts when `timeoutMs` or `signal` of `atomically` end it. Hand it to all else that the function waits for. */
+  /**
+   * Aborts when the `timeoutMs` of `atomically` elapses or its `signal` aborts. Pass it to anything else that
+   * the function awaits.
+   */
   readonly signal: AbortSignal;
-  /** The value; undefined if there is no such key. Reads that are asked for at the same time take one round trip. */
+  /**
+   * Returns the value of a key, or undefined if the key does not exist. Concurrent reads share one round
+   * trip.
+   */
   get(key: Bytes): Promise<Uint8Array | undefined>;
-  /** `get`, as UTF-8 text. */
+  /** Like `get`, but decodes the value as UTF-8. */
   getText(key: Bytes): Promise<string | undefined>;
-  /** All keys of a range, in order: `getAll(prefix('accounts/'))`. Keys that others add or remove are a conflict, too. */
+  /**
+   * Returns all pairs in a range in key order, for example `getAll(prefix('accounts/'))`. If another client
+   * adds or removes a key in the range, the transaction conflicts.
+   */
   getAll(target: RangeLike): Promise<readonly Pair[]>;
-  /** Nothing is sent now. @throws TypeError for bad arguments */
+  /**
+   * Buffers a write until the commit.
+   *
+   * @throws TypeError for invalid arguments
+   */
   put(key: Bytes, value: Bytes, options?: StagedPutOptions): void;
-  /** One key; nothing happens if it is not there. Nothing is sent now. */
+  /** Buffers the deletion of one key until the commit. Has no effect if the key does not exist. */
   remove(key: Bytes): void;
 }
 
-/** One run of the function: what it has read, and what it wants to write. */
+/** Records the reads and buffers the writes of one attempt. */
 export class Staged implements Transaction {
   readonly signal: AbortSignal;
   readonly #snapshot: SnapshotReader;
@@ -106,9 +119,9 @@ export class Staged implements Transaction {
   }
 
   /**
-   * Ends the run, and reads what was written without being read.
+   * Ends the attempt, and reads the keys that were written without being read.
    *
-   * @returns what is to be committed; undefined if nothing is to be written
+   * @returns the change to commit, or undefined if there is nothing to write
    */
   async end(): Promise<ChangeSet | undefined> {
     this.close();
@@ -116,7 +129,7 @@ export class Staged implements Transaction {
     await Promise.all(blind.map(([, op]) => this.#learn(keyOf(op))));
     const writes = [...this.#writes].flatMap(([name, op]) => {
       const known = this.#known.get(name);
-      // To remove what is not there is nothing to do.
+      // Removing a key that does not exist is a no-op.
       return known && (op.kind === 'put' || known.kv) ? [{ ...known, op }] : [];
     });
     if (writes.length === 0) return undefined;
@@ -124,7 +137,7 @@ export class Staged implements Transaction {
     return { revision, keys: [...this.#known.values()], ranges: [...this.#ranges], writes };
   }
 
-  /** From now on the function's calls are refused. */
+  /** Makes all further calls on this transaction fail. */
   close(): void {
     this.#isOver = true;
   }
@@ -160,7 +173,10 @@ export class Staged implements Transaction {
   }
 }
 
-/** Reads may be started together and awaited one after the other: if the first one fails, the others are never awaited. */
+/**
+ * Prevents unhandled rejections. If several reads are started together and awaited sequentially, a failure of
+ * the first leaves the others unawaited.
+ */
 function observed<T>(reading: Promise<T>): Promise<T> {
   reading.catch(() => {});
   return reading;

@@ -14,69 +14,82 @@ import {
   TransportError,
 } from '../transport.js';
 
-/** An answered renewal. What it proves counts from when it was SENT: the store's clock for the lease started no earlier. */
+/**
+ * A successful lease renewal. Measure the TTL from when the request was sent, because etcd restarted the TTL
+ * no earlier than that.
+ */
 export interface Renewal {
-  /** `Runtime.now()` when the request was written. */
+  /** The value of `Runtime.now()` when the request was sent. */
   readonly sentAt: number;
-  /** `Runtime.wallNow()` at the same moment. */
+  /** The value of `Runtime.wallNow()` when the request was sent. */
   readonly sentAtWall: number;
   readonly ttlSeconds: number;
 }
 
-/** A lease as granted. */
+/** The TTL and start time of a granted lease. */
 export interface GrantedLease {
   readonly ttlMs: number;
-  /** `Runtime.now()` when the grant was first sent. */
+  /** The value of `Runtime.now()` when the grant request was first sent. */
   readonly sentAt: number;
 }
 
 export interface KeepAliveListener {
   renewed(renewal: Renewal): void;
   /**
-   * There is a new leader: earlier renewals may have been answered by the former one after it was replaced, without effect.
-   * A renewal is sent at once; until it is answered nothing is certain.
+   * Called when there is a new Raft leader. The former leader may have acknowledged renewals after it was
+   * replaced, and those had no effect. A renewal is sent immediately, and the state of the lease is uncertain
+   * until the response arrives.
    */
   doubted?(): void;
-  /** The store says the lease does not exist. The last call. */
+  /** Called when etcd reports that the lease does not exist. No callbacks follow. */
   gone(): void;
   /**
-   * The store keeps refusing the renewal: its user may not write every key of the lease. It is tried again, ever more
-   * seldom.
+   * Called when etcd repeatedly rejects the renewal because the user lacks write permission for some key of
+   * the lease. Renewals continue with exponential backoff.
    */
   refused(error: ConclaveError): void;
-  /** Called before each renewal. A lease past its deadline must not be renewed: it would block the stream until revoked. */
+  /**
+   * Called before each renewal. Return false for a lease past its deadline, because renewing it would block
+   * the stream until the lease is revoked.
+   */
   mayRenew(): boolean;
 }
 
-/** A stream that leaves a renewal unanswered this long (or a sixth of the TTL, if that is longer) is replaced. */
+/**
+ * A stream is replaced if a renewal gets no response for this long, or for a sixth of the TTL if that is
+ * longer.
+ */
 const silenceMinMs = 500;
 const reconnectMinMs = 20;
 const reconnectMaxMs = 500;
-/** So many in a row: some versions also call it a lack of permission when a user or role has just been changed. */
+/**
+ * The number of consecutive rejections before the listener is notified. Some etcd versions also report
+ * "permission denied" right after a user or role was changed.
+ */
 const refusalsToBelieve = 4;
 
 interface UnansweredRenewal {
-  /** Counts the renewals of all leases. */
+  /** A sequence number across the renewals of all leases. */
   readonly number: number;
   readonly at: number;
   readonly atWall: number;
 }
 
-/** One lease on the stream. */
+/** A lease that is being kept alive on the shared stream. */
 export class KeptLease {
   readonly id: bigint;
   readonly listener: KeepAliveListener;
   ttlMs: number;
   dueAt: number;
-  /** To be renewed also if the renewal before is not answered yet. */
+  /** Whether to renew even if the previous renewal is still in flight. */
   isUrgent = false;
-  /** When it runs out, as far as its answered renewals say. */
+  /** When the lease expires, according to its successful renewals. */
   endsAt: number;
-  /** Sends on the current stream without an answer yet; answers come in their order. */
+  /** The renewals in flight on the current stream. Responses arrive in the same order. */
   pending: UnansweredRenewal[] = [];
-  /** Refusals in a row. */
+  /** The number of consecutive rejected renewals. */
   refusals = 0;
-  /** The end of the pause after the last of them, whatever happens to the stream meanwhile. */
+  /** When the backoff after the latest rejection ends. Reconnecting the stream does not reset it. */
   pausedUntil = 0;
   readonly #keeper: KeepAlive;
 
@@ -89,22 +102,22 @@ export class KeptLease {
     this.listener = listener;
   }
 
-  /** Sends a renewal now instead of at the next third of the TTL. */
+  /** Sends a renewal immediately instead of waiting until it is due. */
   renewNow(): void {
     this.#keeper.renewNow(this);
   }
 
-  /** No listener call after this returns. Idempotent. */
+  /** Stops renewing. The listener is not called after this returns. Idempotent. */
   stop(): void {
     this.#keeper.remove(this);
   }
 }
 
 /**
- * Keeps leases alive: one stream for all of them, each renewed every third of its TTL.
+ * Keeps leases alive over a single shared stream, renewing each lease every third of its TTL.
  *
- * An answer counts only on the current stream, matched first-in-first-out per lease to its own send, and only if the
- * member that answered is not behind the highest raft term seen.
+ * A response counts only if it arrives on the current stream, from a member that is not behind the highest
+ * Raft term seen. Responses are matched to the requests of each lease in FIFO order.
  */
 export class KeepAlive {
   readonly #transport: Transport;
@@ -113,12 +126,12 @@ export class KeepAlive {
   readonly #highWater: HighWater;
   readonly #leases = new Map<bigint, KeptLease>();
   #stream: { endpoint: string; stream: Stream<KeepAliveCommand> } | undefined;
-  /** The next renewal, and the next moment at which silence will have lasted too long. */
+  /** The timers for the next renewal and for the next response timeout. */
   readonly #timers: { due?: Timer; silent?: Timer } = {};
   #failures = 0;
   #connectAt = 0;
   #sent = 0;
-  /** When the stream has last said anything. */
+  /** When the stream last delivered a message. */
   #heardAt = 0;
   #closed = false;
 
@@ -131,9 +144,10 @@ export class KeepAlive {
   }
 
   /**
-   * The first renewal is due a third of the TTL after the grant was sent: at once, if its answer was slow.
+   * Starts keeping a lease alive. The first renewal is due a third of the TTL after the grant was sent, which
+   * is immediately if the grant was slow.
    *
-   * @throws RangeError for a TTL that is none; AlreadyExistsError; ClosedError
+   * @throws RangeError for an invalid TTL; AlreadyExistsError; ClosedError
    */
   add(id: bigint, { ttlMs, sentAt }: GrantedLease, listener: KeepAliveListener): KeptLease {
     if (!(ttlMs > 0 && ttlMs < Infinity)) throw new RangeError(`a lease cannot be kept for ${ttlMs} ms`);
@@ -160,14 +174,17 @@ export class KeepAlive {
     if (this.#leases.size === 0) this.#rest();
   }
 
-  /** Stops renewing everything, for good. */
+  /** Permanently stops renewing all leases. */
   close(): void {
     this.#closed = true;
     this.#leases.clear();
     this.#rest();
   }
 
-  /** Renewals are sent in a later step, since this may be called while the answer to one is handled. */
+  /**
+   * Marks all leases as due after a leader change. Sending is deferred, because this may be called while a
+   * response is being handled.
+   */
   #doubt(): void {
     for (const lease of this.#leases.values()) {
       lease.listener.doubted?.();
@@ -188,7 +205,10 @@ export class KeepAlive {
     this.#timers.silent?.cancel();
   }
 
-  /** Two timers for all: after a pause of this process renewals go out at once, but silence is judged only after reading. */
+  /**
+   * Schedules the two timers that all leases share. They are separate so that, after a process pause,
+   * renewals are sent immediately but timeouts are checked only after pending responses have been read.
+   */
   #schedule(): void {
     this.#stopTimers();
     let [dueAt, silentAt] = [Infinity, Infinity];
@@ -220,11 +240,11 @@ export class KeepAlive {
   #judge(dueAt: number): void {
     const now = this.#runtime.now();
     const lagMs = now - dueAt;
-    // This process stood still: there may be more to read than one turn brings.
+    // The process was paused, and reading the pending responses may take more than one event loop iteration.
     if (lagMs >= silenceMinMs / 2) return this.#judgeAt(now + 10);
     if (!this.#stream || !this.#isSilent(now)) return this.#schedule();
     const { endpoint } = this.#stream;
-    // In this order: the reset ends the stream too, and one failure must not count twice.
+    // Order matters: the reset also ends the stream, and the failure must not be counted twice.
     this.#broken(new TransportError('unavailable', 'keep-alive stream silent'));
     this.#transport.reset(endpoint);
   }
@@ -234,14 +254,18 @@ export class KeepAlive {
     return false;
   }
 
-  /** Does not look for silence: if this process stood still, the answers may not have been read yet. */
+  /**
+   * Sends the renewals that are due. Does not check for timeouts, because responses may still be unread after
+   * a process pause.
+   */
   #sendDue(): void {
     const now = this.#runtime.now();
     const due = [...this.#leases.values()].filter((lease) => lease.dueAt <= now && mayBeSent(lease));
-    // After a break all are due, and one answer comes after the other: who has the least time left goes first.
+    // After a reconnect all leases are due, and etcd responds sequentially. Renew the lease that expires
+    // first before the others.
     due.sort((a, b) => a.endsAt - b.endsAt);
     for (const lease of due) {
-      if (this.#leases.get(lease.id) !== lease) continue; // stopped by the listener of another
+      if (this.#leases.get(lease.id) !== lease) continue; // stopped by the listener of another lease
       if (!this.#stream && now < this.#connectAt) break;
       if (!this.#stream) this.#connect();
       this.#send(lease);
@@ -251,7 +275,7 @@ export class KeepAlive {
 
   #send(lease: KeptLease): void {
     if (!lease.listener.mayRenew()) return this.remove(lease);
-    if (this.#leases.get(lease.id) !== lease) return; // stopped by its own answer
+    if (this.#leases.get(lease.id) !== lease) return; // stopped during `mayRenew`
     const sent = { number: ++this.#sent, at: this.#runtime.now(), atWall: this.#runtime.wallNow() };
     lease.pending.push(sent);
     lease.isUrgent = false;
@@ -275,7 +299,7 @@ export class KeepAlive {
       },
     });
     this.#stream = { endpoint, stream };
-    // Answers to sends on an earlier stream can no longer be told apart: they do not count.
+    // Responses to renewals sent on an earlier stream cannot be matched, so those renewals are discarded.
     for (const lease of this.#leases.values()) lease.pending = [];
   }
 
@@ -289,8 +313,10 @@ export class KeepAlive {
   }
 
   /**
-   * From 3.4.42, 3.5.28 and 3.6.9 on etcd refuses a renewal by ending the stream. It answers in order, so it is the oldest
-   * one that has no answer. The others go on, on a new stream; this one is tried again, since permissions may be on their way.
+   * Handles a rejected renewal. Starting with 3.4.42, 3.5.28 and 3.6.9, etcd rejects a renewal by closing the
+   * stream. It responds in order, so the rejected renewal is the oldest one in flight. The other leases
+   * continue on a new stream. The rejected lease is retried, because its permissions may be about to be
+   * granted.
    */
   #refused(lease: KeptLease, error: TransportError): void {
     this.#disconnect();
@@ -301,7 +327,10 @@ export class KeepAlive {
       lease.listener.refused(toConclaveError(error, `keep-alive of lease ${lease.id.toString(16)}`, false));
   }
 
-  /** Everything is to be renewed on the next stream, at once; but two leases that are refused must not wake each other. */
+  /**
+   * Closes the stream and makes all leases due immediately. Rejected leases keep their backoff, so that two
+   * of them cannot keep triggering each other's retries.
+   */
   #disconnect(): void {
     this.#stream?.stream.close();
     this.#stream = undefined;
@@ -323,7 +352,8 @@ export class KeepAlive {
       error,
     }));
     const now = this.#runtime.now();
-    // The next endpoint is tried at once, since a lease has little time; only after that with pauses.
+    // Try the next endpoint immediately, because leases have little time to spare. Back off only after
+    // further failures.
     const ceilingMs = this.#failures === 1 ? 0 : backOffMs(this.#failures, reconnectMinMs, reconnectMaxMs);
     this.#connectAt = now + this.#runtime.random() * ceilingMs;
     this.#schedule();
@@ -352,25 +382,34 @@ export class KeepAlive {
       endpoint,
       latencyMs: this.#runtime.now() - sent.at,
     }));
-    // The timer is left as it is: it may wake for nothing, which costs less than looking at every lease per answer.
+    // Leave the timer unchanged: a spurious wakeup is cheaper than scanning all leases for each response.
     lease.listener.renewed({ sentAt: sent.at, sentAtWall: sent.atWall, ttlSeconds });
-    // It had to wait for this answer.
+    // The next renewal was waiting for this response.
     if (lease.dueAt <= this.#runtime.now()) this.#sendDue();
   }
 
-  /** When its oldest renewal will have waited too long, on a stream that says nothing else either. */
+  /**
+   * Returns when the oldest renewal of a lease times out, provided that the stream delivers no other
+   * messages.
+   */
   #silentAt({ pending: [oldest], ttlMs }: KeptLease): number {
     if (!oldest) return Infinity;
     return Math.max(oldest.at, this.#heardAt) + Math.max(silenceMinMs, ttlMs / 6);
   }
 }
 
-/** etcd answers one after the other: if it is slower than we ask, more renewals would only make the next answer later. */
+/**
+ * Allows one renewal in flight per lease unless it is urgent. etcd responds sequentially, so if it is slow,
+ * more renewals would only add delay.
+ */
 function mayBeSent({ pending, isUrgent }: KeptLease): boolean {
   return pending.length === 0 || isUrgent;
 }
 
-/** What etcd says of one lease. A proxy that lets nobody through has the same status, and is to be avoided. */
+/**
+ * Returns whether etcd rejected the renewal of a single lease. A proxy that denies all requests returns the
+ * same status, but counts as an endpoint failure.
+ */
 function isRefusal({ status, detail }: TransportError): boolean {
   return status === 'permission-denied' && detail.startsWith('etcdserver:');
 }

@@ -1,23 +1,25 @@
 import type { KeyRange } from './operations.js';
 
 /**
- * A key as a string with one character per byte. Unlike bytes it can be a key of a `Map`; and two of them compare as
- * their bytes do, natively.
+ * A key represented as a string with one character per byte. Unlike a byte array, it works as a `Map` key,
+ * and native string comparison gives byte order.
  */
 export type KeyText = string;
 
-/** The key as `KeyText`. */
+/** Converts a key to `KeyText`. */
 export function keyText(key: Uint8Array): KeyText {
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');
 }
 
-/** All keys from `first` up to but without `end`; without `end`, to the last key. */
+/**
+ * The keys from `first` (inclusive) to `end` (exclusive). If `end` is undefined, the span has no upper bound.
+ */
 export interface Span {
   readonly first: KeyText;
   readonly end: KeyText | undefined;
 }
 
-/** The range in one form: a single key is the span up to its immediate successor. */
+/** Normalizes a range. A single key becomes the span up to its immediate successor. */
 export function spanOf({ key, end }: KeyRange): Span {
   const first = keyText(key);
   if (end === undefined || end.length === 0) return { first, end: `${first}\0` };

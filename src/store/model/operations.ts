@@ -2,43 +2,53 @@ import { type Bytes, toBytes } from '../../base/bytes.js';
 import { checkInt64, checkWholeNumber } from '../../base/numbers.js';
 
 /**
- * The operations of the store as values: build them, keep them, send them with `store.do` or inside `store.txn`.
- * Builders check their arguments and fill in every default: what they return is exactly what is sent.
+ * Store operations as plain values, which can be built ahead of time and sent with `store.do` or inside
+ * `store.txn`. The builders validate their arguments and fill in all defaults, so they return exactly what is
+ * sent.
  */
 
-/** A key (no `end`), or all keys from `key` up to but without `end`. An `end` of one zero byte means "to the last key". */
+/**
+ * A single key if `end` is omitted, or the keys from `key` (inclusive) to `end` (exclusive). An `end` of one
+ * zero byte means no upper bound.
+ */
 export interface KeyRange {
   readonly key: Uint8Array;
   readonly end?: Uint8Array;
 }
 
-/** A single key, or what `prefix`, `range` and `fromKey` return. */
+/** A single key, or a range returned by `prefix`, `range` or `fromKey`. */
 export type RangeLike = Bytes | KeyRange;
 
 const zeroByte: Uint8Array = new Uint8Array([0]);
 
-/** All keys that start with `start`; all keys if it is empty. `/test/` finds `/test/key1` but not `/testspam`. */
+/**
+ * Returns the range of all keys that start with `start`, or of all keys if `start` is empty. For example,
+ * `/test/` matches `/test/key1` but not `/testspam`.
+ */
 export function prefix(start: Bytes): KeyRange {
   const key = toBytes(start, 'prefix');
   return key.length === 0 ? { key: zeroByte, end: zeroByte } : { key, end: prefixEnd(key) };
 }
 
-/** All keys `k` with `from <= k < end`. */
+/** Returns the range of all keys `k` with `from <= k < end`. */
 export function range(from: Bytes, end: Bytes): KeyRange {
   return { key: toBytes(from, 'key', 1), end: toBytes(end, 'range end', 1) };
 }
 
-/** All keys from `key` on, including it. */
+/** Returns the range of all keys greater than or equal to `key`. */
 export function fromKey(key: Bytes): KeyRange {
   return { key: toBytes(key, 'key', 1), end: zeroByte };
 }
 
-/** The smallest key greater than every key with this prefix: last byte + 1, 0xff carries, all 0xff means "to the end". */
+/**
+ * Returns the smallest key greater than every key with this prefix, by incrementing the last byte that is not
+ * 0xff. If all bytes are 0xff, returns the marker for "no upper bound".
+ */
 export function prefixEnd(key: Uint8Array): Uint8Array {
   for (let i = key.length - 1; i >= 0; i--) {
     const byte = key[i] ?? 0xff;
     if (byte === 0xff) continue;
-    const end = new Uint8Array(key.subarray(0, i + 1)); // not `slice`: that of a Buffer shares its bytes
+    const end = new Uint8Array(key.subarray(0, i + 1)); // not `slice`, which shares memory when called on a Buffer
     end[i] = byte + 1;
     return end;
   }
@@ -53,19 +63,27 @@ export type SortTarget = (typeof sortTargets)[number];
 export type SortOrder = (typeof sortOrders)[number];
 
 export interface GetOptions {
-  /** At most this many pairs; 0 means all. `count` in the result is the number before this limit. @default 0 */
+  /**
+   * The maximum number of pairs to return, or 0 for no limit. `count` in the result ignores this limit.
+   * @default 0
+   */
   readonly limit?: number;
-  /** Read the store as it was at this revision; 0n means now. @default 0n */
+  /** The revision to read at, or 0n for the latest. @default 0n */
   readonly revision?: bigint;
-  /** Order of the pairs. @default by key, ascending */
+  /** The sort order of the pairs. @default by key, ascending */
   readonly sort?: readonly [SortTarget, SortOrder];
-  /** Answered by one member from what it has, possibly stale, without asking the others. @default false */
+  /**
+   * Reads from one member's local data without consulting the others. The result may be stale. @default false
+   */
   readonly serializable?: boolean;
-  /** Leave the values out. @default false */
+  /** Omits the values. @default false */
   readonly keysOnly?: boolean;
-  /** Only count. @default false */
+  /** Returns only the count. @default false */
   readonly countOnly?: boolean;
-  /** Only pairs whose revision is within these, both included; 0n means no bound. @default 0n */
+  /**
+   * This option and the next three filter the pairs by revision. The bounds are inclusive, and 0n means no
+   * bound. @default 0n
+   */
   readonly minModRevision?: bigint;
   readonly maxModRevision?: bigint;
   readonly minCreateRevision?: bigint;
@@ -73,18 +91,18 @@ export interface GetOptions {
 }
 
 export interface PutOptions {
-  /** Attach the key to this lease; 0n detaches it. @default 0n */
+  /** The lease to attach the key to. 0n detaches the key from its lease. @default 0n */
   readonly lease?: bigint;
-  /** Return the pair as it was before. @default false */
+  /** Returns the previous key-value pair. @default false */
   readonly prevKv?: boolean;
-  /** Keep the present value; the key must exist. @default false */
+  /** Keeps the key's current value. The key must exist. @default false */
   readonly ignoreValue?: boolean;
-  /** Keep the present lease; the key must exist. @default false */
+  /** Keeps the key's current lease. The key must exist. @default false */
   readonly ignoreLease?: boolean;
 }
 
 export interface RemoveOptions {
-  /** Return the removed pairs. @default false */
+  /** Returns the deleted key-value pairs. @default false */
   readonly prevKv?: boolean;
 }
 
@@ -161,7 +179,7 @@ export function get(target: RangeLike, options: GetOptions = {}): GetOp {
 export function put(key: Bytes, value: Bytes, options: PutOptions = {}): PutOp {
   const { lease = 0n, prevKv = false, ignoreValue = false, ignoreLease = false } = options;
   const bytes = toBytes(value);
-  // The server refuses these two; saying so here names the argument.
+  // The server also rejects these two combinations, but these messages identify the argument.
   if (ignoreValue && bytes.length > 0) throw new TypeError('with ignoreValue the value must be empty');
   if (ignoreLease && lease !== 0n) throw new TypeError('with ignoreLease no lease can be given');
   checkInt64(lease, 'lease');
@@ -173,18 +191,21 @@ export function remove(target: RangeLike, options: RemoveOptions = {}): RemoveOp
 }
 
 export interface TxnParts<Then extends readonly Op[], Else extends readonly Op[]> {
-  /** All must hold. @default [] (always true) */
+  /** The comparisons, all of which must succeed for `then` to run. @default [] (always true) */
   readonly if?: readonly Compare[];
   readonly then?: Then;
   readonly else?: Else;
 }
 
-/** All compares, also those of nested transactions, see the state before the transaction; one revision for all its writes. */
+/**
+ * Builds a transaction. All comparisons, including those of nested transactions, see the state before the
+ * transaction. All writes share one revision.
+ */
 export function txn<const Then extends readonly Op[] = [], const Else extends readonly Op[] = []>(
   parts: TxnParts<Then, Else>,
 ): TxnOp<Then, Else> {
   checkParts(parts);
-  // An absent branch is the empty one, which is what its type parameter then says.
+  // An omitted branch is empty, which matches the default of its type parameter.
   return {
     kind: 'txn',
     if: parts.if ?? [],
@@ -193,7 +214,12 @@ export function txn<const Then extends readonly Op[] = [], const Else extends re
   };
 }
 
-/** Here, since a transport finds such a mistake only when the request counts as sent. @throws TypeError */
+/**
+ * Validates a transaction early, because the transport would detect the mistake only after the request counts
+ * as sent.
+ *
+ * @throws TypeError
+ */
 function checkParts({
   if: compares = [],
   then = [],
@@ -209,7 +235,7 @@ function checkParts({
   for (const op of [...then, ...otherwise]) checkOp(op);
 }
 
-/** @throws TypeError unless it looks like what `get`, `put`, `remove` or `txn` return */
+/** @throws TypeError unless `op` has the shape of a value returned by `get`, `put`, `remove` or `txn` */
 export function checkOp(op: unknown): void {
   const kind = hasField(op, 'kind') ? op.kind : undefined;
   const isWhole =
@@ -256,8 +282,9 @@ function compareNumber(target: NumberCompare['target']): CompareNumber {
 }
 
 /**
- * Conditions of a transaction. Over a range every key in it must satisfy the condition. An absent key (or an empty
- * range) has version, revisions and lease 0; a compare of its value is false.
+ * Builds the comparisons of a transaction. For a range, every key in the range must satisfy the comparison. A
+ * missing key (or an empty range) has a version, revisions and lease of 0, and any comparison of its value
+ * fails.
  */
 export const compare: {
   readonly version: CompareNumber;
@@ -281,7 +308,7 @@ function unknownResult(result: unknown): TypeError {
 }
 
 function checkedSort([target, order]: readonly [SortTarget, SortOrder]): readonly [SortTarget, SortOrder] {
-  // etcd would silently sort by key, ascending.
+  // etcd would silently fall back to sorting by key, ascending.
   if (!sortTargets.includes(target)) throw new TypeError(`unknown sort target ${JSON.stringify(target)}`);
   if (!sortOrders.includes(order)) throw new TypeError(`unknown sort order ${JSON.stringify(order)}`);
   return [target, order];
@@ -294,7 +321,11 @@ export function toRange(target: RangeLike): KeyRange {
   return { key: toBytes(target.key, 'key', 1), ...(target.end && { end: toBytes(target.end, 'range end') }) };
 }
 
-/** @throws TypeError, RangeError */
+/**
+ * Validates an optional revision, which defaults to 0n.
+ *
+ * @throws TypeError, RangeError
+ */
 export function revisionOption(revision: bigint | undefined, what: string): bigint {
   if (revision === undefined) return 0n;
   if (checkInt64(revision, what) < 0n) throw new RangeError(`${what} must not be negative`);

@@ -1,10 +1,10 @@
 import type { GetOp, Op, PutOp, RemoveOp, TxnOp } from './operations.js';
 
-/** Comes with every answer of the store. */
+/** The header included in every etcd response. */
 export interface Header {
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** The store's revision when it answered. For a write: the revision of that write. */
+  /** The cluster's revision at the time of the response. For a write, this is the revision of that write. */
   readonly revision: bigint;
   readonly raftTerm: bigint;
 }
@@ -12,22 +12,24 @@ export interface Header {
 export interface KeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** Revision of the put that created the key; unique per life of a key, ever increasing over lives. */
+  /**
+   * The revision of the put that created the key. It increases each time the key is deleted and re-created.
+   */
   readonly createRevision: bigint;
-  /** Revision of the latest put. */
+  /** The revision of the latest put. */
   readonly modRevision: bigint;
-  /** 1 at creation, +1 per put. */
+  /** Starts at 1 when the key is created, and increases by 1 with each put. */
   readonly version: bigint;
-  /** The lease it is attached to; 0n for none. */
+  /** The id of the lease that the key is attached to, or 0n if there is none. */
   readonly lease: bigint;
 }
 
 export interface GetResult {
   readonly kind: 'get';
   readonly kvs: readonly KeyValue[];
-  /** True if `limit` cut the answer short. */
+  /** Whether `limit` truncated the result. */
   readonly more: boolean;
-  /** Number of keys in the range, whatever the limit. */
+  /** The number of keys in the range, regardless of `limit`. */
   readonly count: number;
 }
 
@@ -42,7 +44,7 @@ export interface RemoveResult {
   readonly prevKvs: readonly KeyValue[];
 }
 
-/** Which branch ran, and the result of each of its operations in order. */
+/** The result of a transaction: which branch ran, and the results of that branch's operations in order. */
 export type TxnResult<
   Then extends readonly Op[] = readonly Op[],
   Else extends readonly Op[] = readonly Op[],
@@ -50,7 +52,7 @@ export type TxnResult<
   | { readonly kind: 'txn'; readonly succeeded: true; readonly responses: ResultsOf<Then> }
   | { readonly kind: 'txn'; readonly succeeded: false; readonly responses: ResultsOf<Else> };
 
-/** The result that belongs to an operation. */
+/** The result type of an operation. */
 export type ResultOf<O extends Op> = O extends GetOp
   ? GetResult
   : O extends PutOp
@@ -65,18 +67,21 @@ export type ResultsOf<Ops extends readonly Op[]> = { readonly [I in keyof Ops]: 
 
 export type OpResult = GetResult | PutResult | RemoveResult | TxnResult;
 
-/** What the reads among them have shown. */
+/** Returns the key-value pairs of all reads among the results. */
 export function kvsOf(results: readonly OpResult[]): readonly KeyValue[] {
   return results.flatMap((result) => (result.kind === 'get' ? result.kvs : []));
 }
 
-/** A result with the header of the answer it came in. */
+/** A result together with its response header. */
 export type Answer<T> = T & { readonly header: Header };
 
 export interface StoreEvent {
   readonly type: 'put' | 'delete';
-  /** For a delete only `key` and `modRevision` (the revision of the deletion) carry information. */
+  /**
+   * The key-value pair. For a delete, only `key` and `modRevision` (the revision of the deletion) are
+   * meaningful.
+   */
   readonly kv: KeyValue;
-  /** The pair before, if the watch asked for it and it is not compacted. */
+  /** The previous key-value pair, if the watch requested it and it has not been compacted. */
   readonly prevKv?: KeyValue;
 }

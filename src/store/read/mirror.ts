@@ -7,48 +7,70 @@ import type { KeyValue, StoreEvent } from '../model/results.js';
 import { retry } from '../request/retry.js';
 import type { Store } from '../store.js';
 
-/** How often a range is read beside its watch: some versions of etcd lose events (3.4.23 at compactions). */
+/**
+ * The interval of the periodic resync, which is needed because some etcd versions drop watch events (3.4.23,
+ * during compactions).
+ */
 const readEveryMs = 15_000;
 
-/** The keys of a range, and their values, at one revision. */
+/** The keys and values of a range at one revision. */
 export interface RangeState {
   readonly revision: bigint;
   readonly kvs: readonly KeyValue[];
-  /** When the read was sent that has shown it; undefined if the change of this very revision was watched. */
+  /**
+   * When the read that returned this state was sent, or undefined if the state comes from a watch event at
+   * this revision.
+   */
   readonly readAt?: number | undefined;
 }
 
-/** How a range has come to what it is at one revision. */
+/** An update to a range at one revision. */
 export interface RangeChange {
   readonly revision: bigint;
-  /** What has changed it since the one before; undefined if it was read: then anything may be different. */
+  /**
+   * The events since the previous update, or undefined if the range was re-read, in which case anything may
+   * have changed.
+   */
   readonly events: readonly StoreEvent[] | undefined;
-  /** All that it holds, by key. Only until the next change is asked for: then it goes on with that one. */
+  /**
+   * The full contents of the range, by key. The map is updated in place, so it is valid only until the next
+   * update is requested.
+   */
   readonly kvs: ReadonlyMap<KeyText, KeyValue>;
-  /** As in `RangeState`. */
+  /** See `RangeState.readAt`. */
   readonly readAt?: number | undefined;
 }
 
 export interface MirrorOptions {
   readonly signal: AbortSignal;
-  /** What is known already: only what comes after it is told. @default nothing: the present state is read, and told first */
+  /**
+   * A state that the caller already has. Only later changes are yielded.
+   *
+   * @default the current state is read and yielded first
+   */
   readonly known?: RangeState;
-  /** Reads no values. @default false */
+  /** Omits the values from reads. @default false */
   readonly keysOnly?: boolean;
-  /** Tells the present state as soon as a read shows that the watch is late; what was between is left out. @default false */
+  /**
+   * Skips to the current state as soon as a resync shows that the watch is lagging, omitting intermediate
+   * states. @default false
+   */
   readonly latestOnly?: boolean;
-  /** Called when a read has shown just what was told last, with the time at which it was sent. */
+  /** Called when a resync confirms the last yielded state, with the time at which the read was sent. */
   readonly onConfirmed?: (readAt: number) => void;
 }
 
-/** Ends a watch that has not told all: it is opened again where it stands, and nothing is left out. */
+/** Aborts a lagging watch. The watch is reopened at its last revision, so no changes are skipped. */
 const late = new Error('the watch is late');
-/** Ends a watch that has left out something: the range is read again. */
+/** Aborts a watch that has missed a change. The range is then re-read. */
 const wrong = new Error('the watch has left out a change');
 
-/** Ends a watch that had nothing to tell for long: if it broke, etcd would have to go through all that others have written. */
+/**
+ * Aborts a watch that has been idle for many revisions, so that it can restart at a later one. Otherwise, a
+ * reconnect would make etcd scan all the writes since its last event.
+ */
 class FarBehind extends Error {
-  /** At which nothing had changed. */
+  /** A revision up to which the range is known to be unchanged. */
   readonly revision: bigint;
 
   constructor(revision: bigint) {
@@ -60,13 +82,14 @@ class FarBehind extends Error {
 const farBehind = 10_000n;
 
 /**
- * A copy of a range, kept up to date: its present state, then the one after each revision that has changed it. Never
- * backwards, and none is invented. What was compacted away before it could be told is left out, and so is what etcd has lost:
- * then the present state follows, also if nothing has changed.
+ * Mirrors a range: yields its current state, and then its state after each revision that changes it. States
+ * never go backward, and every yielded state really existed. If changes were compacted before delivery or
+ * dropped by etcd, they are skipped and the current state is yielded, even if it is unchanged.
  *
- * One read and one watch, nothing per change. Goes on while the store is away. A slow reader makes the watch stop reading.
+ * Uses one read and one watch, with no request per change. Keeps retrying while etcd is unavailable. A slow
+ * consumer pauses the watch.
  *
- * @throws the signal's reason; ClosedError; AuthError if a permission was withdrawn
+ * @throws the signal's reason; ClosedError; AuthError if a permission was revoked
  */
 export async function* mirror(
   store: Store,
@@ -77,7 +100,10 @@ export async function* mirror(
     yield { revision, kvs: [...kvs.values()], readAt };
 }
 
-/** As `mirror`, for large ranges: a change costs what it changes. */
+/**
+ * Like `mirror`, but for large ranges: the cost of an update depends on the size of the change, not the size
+ * of the range.
+ */
 export async function* follow(
   store: Store,
   target: RangeLike,
@@ -108,7 +134,7 @@ export async function* follow(
   }
 }
 
-/** The present state. Waits while the store is away. */
+/** Reads the current state of a range, retrying while etcd is unavailable. */
 export async function readRange(
   store: Store,
   target: RangeLike,
@@ -125,11 +151,11 @@ export async function readRange(
   });
 }
 
-/** What a read and its watch have told. */
+/** The state delivered to the consumer so far, built from a read and the watch that follows it. */
 interface Told {
   revision: bigint;
   readonly kvs: Map<KeyText, KeyValue>;
-  /** Whether the reader waits for more. While it is busy, more may have come. */
+  /** Whether the consumer is waiting for the next update. While it is busy, more events may be buffered. */
   isAll: boolean;
 }
 
@@ -172,7 +198,10 @@ async function* changesAfter(
   }
 }
 
-/** Ends a watch that has not told of a change from one read to the next, or has left one out. Never rejects. */
+/**
+ * Runs the periodic resync. Aborts the watch if it has missed a change, or has not delivered a change between
+ * two consecutive reads. Never rejects.
+ */
 async function checkNowAndThen(
   store: Store,
   target: RangeLike,
@@ -187,11 +216,12 @@ async function checkNowAndThen(
     while (true) {
       await sleep(runtime, readEveryMs, { background: true, signal });
       const readAt = runtime.now();
-      // A store that does not answer proves nothing.
+      // A failed read says nothing about the watch.
       const answer = await store.get(target, { signal, keysOnly: true }).catch(() => undefined);
       const now = answer && told.isAll ? { revision: answer.header.revision, kvs: answer.kvs } : undefined;
       const fault = now && faultIn(told, now);
-      // The watch may just be about to tell what this read has shown, but not what the one before has.
+      // The watch may be about to deliver a change that this read found, but it should have delivered
+      // everything from the previous read.
       const oldFault = before && faultIn(told, before);
       if (now && !fault) onConfirmed?.(readAt);
       if (fault && latestOnly) over.abort(wrong);
@@ -201,11 +231,14 @@ async function checkNowAndThen(
       before = now;
     }
   } catch {
-    // It is over.
+    // The watch has ended.
   }
 }
 
-/** What is wrong with what was told, if it should have included all up to `seen`. What came later is not looked at. */
+/**
+ * Compares the delivered state with the read `seen`, ignoring later changes. Returns the error to abort the
+ * watch with if they differ.
+ */
 function faultIn({ revision, kvs }: Told, seen: RangeState): Error | undefined {
   const shown = new Map(seen.kvs.map((kv) => [keyText(kv.key), kv.modRevision]));
   const isOld = ({ modRevision }: KeyValue): boolean => modRevision <= seen.revision;

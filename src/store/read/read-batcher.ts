@@ -5,7 +5,7 @@ import { readTogether } from './read-together.js';
 import type { GetResult } from '../model/results.js';
 import type { Store } from '../store.js';
 
-/** The server takes 128 operations in a transaction. */
+/** The server allows 128 operations per transaction. */
 const maxReads = 120;
 
 export interface Reading {
@@ -18,7 +18,10 @@ interface Question {
   readonly answer: (reading: Promise<Reading>) => void;
 }
 
-/** Reads that are asked for in one turn of the event loop go together: thousands may wait for the same answer before they ask. */
+/**
+ * Batches the reads requested in the same event loop iteration. Thousands of callers may wake up on the same
+ * response and then all read.
+ */
 export class ReadsOfATurn {
   readonly #store: Store;
   readonly #runtime: Runtime;
@@ -29,7 +32,12 @@ export class ReadsOfATurn {
     this.#runtime = runtime;
   }
 
-  /** All at one revision. @param ops no more than a transaction takes @throws as `Store.txn` that only reads */
+  /**
+   * Runs reads at a single revision.
+   *
+   * @param ops the reads, which must fit in one transaction
+   * @throws the same errors as a read-only `Store.txn`
+   */
   read(ops: readonly GetOp[]): Promise<Reading> {
     const reading = new Promise<Reading>((answer) => this.#questions.push({ ops, answer }));
     if (!this.#runtime.afterArrivals) this.#ask();
@@ -37,7 +45,10 @@ export class ReadsOfATurn {
     return reading;
   }
 
-  /** One transaction in a turn of the event loop: to send thousands at once, and to hear of them, would keep it from turning. */
+  /**
+   * Sends one transaction per event loop iteration. Sending thousands together, and handling their responses,
+   * would block the event loop.
+   */
   #ask(): void {
     let count = 0;
     const tooMany = this.#questions.findIndex(({ ops }) => (count += ops.length) > maxReads);
@@ -58,7 +69,7 @@ export class ReadsOfATurn {
       const own = reading.then(
         ({ revision, results }) => ({ revision, results: results.slice(first, end) }),
         (error: unknown) => {
-          // Of another one, perhaps: it may not read what it asks for.
+          // The denied read may belong to another caller in the batch, so retry these reads separately.
           if (questions.length === 1 || !isConclaveError(error, 'AUTH')) throw error;
           return readTogether(this.#store, question.ops);
         },

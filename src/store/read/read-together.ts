@@ -3,13 +3,13 @@ import type { GetOp } from '../model/operations.js';
 import type { GetResult } from '../model/results.js';
 import type { Store } from '../store.js';
 
-/** Reads, all at one revision: one linearizable transaction. */
+/** Runs several reads at a single revision, in one linearizable transaction. */
 export async function readTogether<const Ops extends readonly GetOp[]>(
   store: Store,
   ops: Ops,
   options?: CallOptions,
 ): Promise<{ readonly revision: bigint; readonly results: { readonly [I in keyof Ops]: GetResult } }> {
   const { header, responses } = await store.txn({ then: ops }, options);
-  // Without conditions the only branch is the one that was asked for.
+  // With no comparisons, `then` always runs.
   return { revision: header.revision, results: responses as unknown as { [I in keyof Ops]: GetResult } };
 }

@@ -18,72 +18,98 @@ import { timerWithoutStalls } from './stall-timer.js';
 import { type Calls, type Method, type Transport, TransportError, type UnaryOptions } from '../transport.js';
 
 export interface CallOptions {
-  /** Rejects the call with the signal's reason; a mutation under way may still be applied. */
+  /** Rejects the call with the signal's reason when it aborts. A write in flight may still be applied. */
   readonly signal?: AbortSignal | undefined;
-  /** Longest time for the call with all its attempts, in milliseconds. @default the connection's `dialTimeoutMs` */
+  /**
+   * The timeout for the call, including all retries, in milliseconds. @default the connection's
+   * `dialTimeoutMs`
+   */
   readonly timeoutMs?: number | undefined;
 }
 
-/** What the store itself can say of a call. */
+/** Additional call options for use inside the store. */
 export interface RepeatableCallOptions extends CallOptions {
-  /** A second copy of this mutation changes nothing, so it is repeated until it is answered, like a read. @default false */
+  /** Marks the write as idempotent, so that it is retried like a read. @default false */
   readonly isRepeatable?: boolean;
-  /** Called before each attempt, as long as surely none of those before it was done. */
+  /** Called before each attempt, as long as no earlier attempt may have been applied. */
   readonly onSend?: () => void;
 }
 
-/** A request to a member, for `Caller.make`. */
+/** Describes a request for `Caller.make`. */
 export interface Request<T> {
-  /** Names it in messages. @param most how many of its keys @default 1 */
+  /**
+   * Describes the request for error messages.
+   *
+   * @param maxKeys the maximum number of keys to list. @default 1
+   */
   readonly what: (most?: number) => string;
   readonly isMutation: boolean;
-  /** Whether a member that knows no leader is to refuse it. */
+  /** Whether a member that has no leader should reject the request. */
   readonly requireLeader: boolean;
-  /** What its answer proves about the state of the store. Left out if whoever answers may belong to another one. */
+  /**
+   * What the response proves about the state of the cluster. Omitted if the responding member may belong to
+   * another cluster.
+   */
   readonly proof?: Proof;
-  /** The only member to ask. @default any, until one answers */
+  /** Pins the request to one member. @default any member, with failover */
   readonly endpoint?: string | undefined;
   readonly send: (endpoint: string, options: UnaryOptions) => Promise<T>;
 }
 
-/** Some answers come without a header. */
+/** A response. Some responses have no header. */
 interface Answered {
   readonly header?: Header;
 }
 
-/** A call under way: its limits, and what its attempts have shown. */
+/** The state of a call in flight: its limits and the results of its attempts so far. */
 interface Call<T> extends RetryOptions {
   readonly request: Request<T>;
   readonly onSend: RepeatableCallOptions['onSend'];
-  /** `Runtime.now()` at which its time is up. */
+  /** The deadline, as a value of `Runtime.now()`. */
   until: number;
-  /** Its time stands still with the event loop. */
+  /** Whether the timeout is paused while the event loop is blocked. */
   readonly skipsStalls: boolean;
-  /** Whether a second copy of the request could do harm. */
+  /** Whether a duplicate of the request could do harm. */
   readonly mayHarm: boolean;
-  /** Aborts when the caller or the connection ends the call. Each attempt that was given up has had its own. */
+  /**
+   * Aborts when the caller aborts the call or the connection is closed. It is replaced after each attempt
+   * that times out.
+   */
   signal: Cancellation;
   attempts: number;
   silences: number;
-  /** What went wrong last; silence only if there was nothing else. */
+  /** The most recent error. A timeout is recorded only if there was no other error. */
   lastError: TransportError | undefined;
-  /** How the first attempt failed that may have been carried out: later ones that surely were not do not change that. */
+  /**
+   * The error of the first attempt that may have been applied. The outcome stays unknown even if later
+   * attempts definitely fail.
+   */
   maybeDone: TransportError | undefined;
 }
 
-/** A silent member costs a read this long before the next one is asked; in each further round of all, twice as long. */
+/**
+ * How long a read waits for a member before failing over to the next. Doubles after each full round of the
+ * endpoints.
+ */
 const readAttemptMs = 1_500;
-/** If it was not another store, an old answer is just that; so are those that follow. */
+/**
+ * The minimum interval between checks for a replaced cluster. If a check finds none, further stale responses
+ * are most likely just stale.
+ */
 const doubtEveryMs = 10_000;
 
 /**
- * Makes requests: chooses the member, repeats what is safe to repeat, and says what happened.
+ * Sends requests: selects the endpoint, retries when it is safe, and converts failures to library errors.
  *
- * A read is repeated until it is answered. A mutation is repeated only if it surely was not done. If it may have been done,
- * the call ends at once with `OutcomeUnknownError`: only its author knows how to find out.
+ * A read is retried until it gets a response. A write is retried only if it was definitely not applied. If it
+ * may have been applied, the call fails immediately with `OutcomeUnknownError`, because only the caller knows
+ * how to determine the outcome.
  */
 export class Caller {
-  /** Whether the default time limit stands still with the event loop. One that a call names never does. */
+  /**
+   * Whether the default timeout is paused while the event loop is blocked. An explicit `timeoutMs` is never
+   * paused.
+   */
   skipsStalls = false;
   readonly #transport: Transport;
   readonly #runtime: Runtime;
@@ -103,7 +129,12 @@ export class Caller {
     this.#defaultTimeoutMs = defaultTimeoutMs;
   }
 
-  /** @throws RangeError for a bad `timeoutMs`, the signal's reason, ClosedError: nothing was sent; then as `Store` says */
+  /**
+   * Sends a request with retries and failover.
+   *
+   * @throws RangeError for an invalid `timeoutMs`, the signal's reason, or ClosedError before anything is
+   *   sent; afterward, the errors documented on `Store`
+   */
   async call<M extends Method>(
     method: M,
     request: Calls[M]['request'],
@@ -117,7 +148,7 @@ export class Caller {
     );
   }
 
-  /** `call`, for a request that is not among `Calls`. */
+  /** Like `call`, for a request that is not listed in `Calls`. */
   async make<T extends Answered>(request: Request<T>, options: RepeatableCallOptions = {}): Promise<T> {
     const { signal, isRepeatable = false, onSend } = options;
     const limitMs = checkTimeout(options.timeoutMs ?? this.#defaultTimeoutMs);
@@ -149,7 +180,10 @@ export class Caller {
     }
   }
 
-  /** New calls reject with `ClosedError`, and so do those under way, except a mutation that was sent: it is unknown. */
+  /**
+   * Rejects new calls and calls in flight with `ClosedError`. A write that was already sent fails with an
+   * unknown outcome instead.
+   */
   close(): void {
     this.#closed = true;
     this.#underWay.forEach(({ signal }) => signal.abort(undefined));
@@ -157,19 +191,19 @@ export class Caller {
 
   async #attempt<T extends Answered>(call: Call<T>): Promise<T> {
     const { request, signal, lastError } = call;
-    signal.throwIfAborted(); // the pause before may have ended together with the call
+    signal.throwIfAborted(); // the call may have been aborted just as the backoff ended
     const sentAt = this.#runtime.now();
     const remainingMs = call.until - sentAt;
-    // The pause has used up the time: what was wrong before it is the better message.
+    // The backoff used up the remaining time. The previous error is more informative than a timeout.
     if (lastError && remainingMs <= 0) throw lastError;
     if (!call.maybeDone) call.onSend?.();
     const endpoint = request.endpoint ?? this.#endpoints.pick();
     const timeoutMs = Math.min(remainingMs, this.#patienceMs(call));
     const giveUp = (): void => {
-      call.signal = new Cancellation(); // the call may go on
+      call.signal = new Cancellation(); // only this attempt is aborted; the call may continue
       signal.abort(undefined);
     };
-    // gRPC's own deadlines are wall-clock times; a Runtime timer is not fooled by a clock step.
+    // gRPC deadlines use the wall clock. A Runtime timer is not affected by clock adjustments.
     const timer = timeoutMs === Infinity ? undefined : this.#limit(call, timeoutMs, giveUp);
     const known = this.#highWater.latest;
     const wroteAt = request.isMutation ? sentAt : undefined;
@@ -200,7 +234,10 @@ export class Caller {
     return timerWithoutStalls(this.#runtime, timeoutMs, { onSkipped: (ms) => (call.until += ms), onDue });
   }
 
-  /** Finds out whether the store is another one: the answer is judged as any other. */
+  /**
+   * Checks whether the cluster was replaced, by sending an empty transaction whose response is evaluated like
+   * any other.
+   */
   #doubt(): void {
     const now = this.#runtime.now();
     if (now - this.#doubtedAt < doubtEveryMs || this.#closed) return;
@@ -208,14 +245,18 @@ export class Caller {
     this.call('txn', throughTheLog).catch(() => (this.#doubtedAt = -Infinity));
   }
 
-  /** How long one member may be silent before another is asked. */
+  /** Returns how long to wait for one member before failing over to another. */
   #patienceMs({ request, mayHarm, silences }: Call<unknown>): number {
     if (mayHarm || request.endpoint !== undefined) return Infinity;
-    // When all have been silent this long, the answer may just take longer.
+    // If every member has timed out, the request may simply need more time.
     return readAttemptMs * 2 ** Math.floor(silences / this.#endpoints.all.length);
   }
 
-  /** Whether to try again after an error. @throws an earlier error, if that tells more */
+  /**
+   * Returns whether to retry after an error.
+   *
+   * @throws an earlier error, if that one is more informative
+   */
   #mayTryAgain(error: unknown, call: Call<unknown>): boolean {
     if (call.signal.aborted || !(error instanceof TransportError)) return false;
     const { request, mayHarm, lastError } = call;
@@ -223,9 +264,9 @@ export class Caller {
     const isSilence = error.status === 'deadline-exceeded';
     if (outcome === 'unknown') call.maybeDone ??= error;
     if (!maySendAgain(error, mayHarm) || this.#runtime.now() >= call.until || isHopeless(error)) {
-      // For a read it makes no difference, and the latest error is the better message.
+      // This matters only for writes. For a read, the latest error is more informative.
       if (call.maybeDone && outcome === 'not-done' && request.isMutation) throw call.maybeDone;
-      // "Refused" tells more than that the last attempt had no time left.
+      // An error such as "connection refused" is more informative than the timeout of the last attempt.
       if (lastError && isSilence && !(mayHarm && outcome === 'unknown')) throw lastError;
       return false;
     }
@@ -244,7 +285,7 @@ export class Caller {
       return new ClosedError(`${what}: the connection was closed`, { cause: error });
     if (!(error instanceof TransportError)) return error;
     const ours = toConclaveError(error, what, mayHarm);
-    // Any of its keys may be the one that no role covers.
+    // List more keys, because any of them may be the one that the user's roles do not cover.
     if (ours.code === 'AUTH') return toConclaveError(error, request.what(10), mayHarm);
     if (!(ours instanceof UnavailableError)) return ours;
     const endpoints = endpoint ?? this.#endpoints.all.join(', ');
@@ -255,7 +296,7 @@ export class Caller {
   }
 }
 
-/** @param send how it gets to a member */
+/** @param send sends the request to a member */
 export function requestOf<M extends Method>(
   method: M,
   request: Calls[M]['request'],
@@ -275,7 +316,10 @@ function maySendAgain(error: TransportError, mayHarm: boolean): boolean {
   return outcome === 'not-done' || (outcome === 'unknown' && !mayHarm);
 }
 
-/** No repetition will mend a certificate that is not trusted, or a store that is full. */
+/**
+ * Returns whether retrying is pointless: authentication failed, a certificate is untrusted, or etcd is over
+ * quota.
+ */
 function isHopeless(error: TransportError): boolean {
   return isSpaceExceeded(error) || toConclaveError(error, '', false).code === 'AUTH';
 }
@@ -286,12 +330,16 @@ function isMutation(method: Method, request: Calls[Method]['request']): boolean 
   return method === 'txn' ? hasWrites(request as TxnOp) : !reads.has(method);
 }
 
-/** A transaction without a write in any branch is a read. */
+/** Returns whether any branch writes. A transaction without writes is treated as a read. */
 function hasWrites(txn: TxnOp): boolean {
   return [...txn.then, ...txn.else].some((op) => op.kind !== 'get' && (op.kind !== 'txn' || hasWrites(op)));
 }
 
-/** @param most how many keys of a transaction are named */
+/**
+ * Describes a request for error messages.
+ *
+ * @param maxKeys the maximum number of transaction keys to list
+ */
 export function describe(method: Method, request: Calls[Method]['request'], most = 1): string {
   if ('id' in request) return `${method} ${request.id.toString(16)}`;
   const keys = [...new Set(keysOf(request).map((key) => JSON.stringify(toText(key))))];
@@ -300,7 +348,10 @@ export function describe(method: Method, request: Calls[Method]['request'], most
   return `${method}${'if' in request ? ' on' : ''} ${keys.slice(0, most).join(', ')}${others}`;
 }
 
-/** Of a transaction what it may write or read, then what it compares. */
+/**
+ * Returns the keys of a request. For a transaction, the keys of its operations come first, then the keys that
+ * it compares.
+ */
 function keysOf(request: Calls[Method]['request']): readonly Uint8Array[] {
   if ('range' in request) return [request.range.key];
   if ('key' in request) return [request.key];

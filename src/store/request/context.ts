@@ -3,7 +3,10 @@ import type { Endpoints } from './endpoints.js';
 import type { HighWater } from './high-water.js';
 import type { Transport } from '../transport.js';
 
-/** What calls, watches and leases of a store share: the way to its members, and what these have shown. */
+/**
+ * The state that the calls, watches and leases of a store share: how to reach the members, and what they have
+ * reported.
+ */
 export interface StoreContext {
   readonly transport: Transport;
   readonly runtime: Runtime;

@@ -1,40 +1,53 @@
 import type { Runtime } from '../../base/runtime.js';
 import { backOffMs } from './retry.js';
 
-/** How long an endpoint is avoided after its first failure; doubles with each further one in a row. */
+/** How long an endpoint is avoided after its first failure. Doubles with each consecutive failure. */
 const firstPenaltyMs = 500;
 const maxPenaltyMs = 10_000;
-/** Every dial costs a login, and a busy etcd leaves some requests unanswered among many that it answers. */
+/**
+ * The minimum interval between reconnects. Each reconnect costs a login, and a busy etcd lets some requests
+ * time out while it serves many others.
+ */
 const dialEveryMs = 2_000;
 
 interface EndpointState {
   readonly endpoint: string;
   failures: number;
   avoidUntil: number;
-  /** How long it takes to answer a write at present; as long as was waited for it, if it has not answered. */
+  /**
+   * The current estimate of the write latency. A write that timed out counts with the time spent waiting for
+   * it.
+   */
   writeMs: number;
 }
 
 const unknownEndpoint = { failures: 0, avoidUntil: 0, writeMs: 0 } as const;
-/** What a quicker answer leaves of a slow one before it. */
+/** The factor by which the latency estimate decays with each faster write. */
 const memory = 0.8;
-/** etcd gives up a write itself after 5 s and two election timeouts. What took longer was this process, or its limit. */
+/**
+ * etcd times out a write after 5 s plus two election timeouts. A longer latency was caused by this process or
+ * by its own timeout.
+ */
 const maxPatienceMs = 15_000;
 
 /**
- * Which member to talk to.
+ * Selects the endpoint to use.
  *
- * Sticky: everything goes to one endpoint until it fails, so that streams and calls share a connection and see one
- * member's order. Which one comes first is drawn by chance, to spread clients over the members.
+ * Selection is sticky: all traffic goes to one endpoint until it fails, so that streams and calls share a
+ * connection and see the ordering of a single member. The first endpoint is chosen at random to spread
+ * clients across the members.
  */
 export class Endpoints {
   readonly #runtime: Runtime;
   #all: readonly EndpointState[];
   #current: EndpointState;
   #mayDialAt = -Infinity;
-  /** Called when the only endpoint has failed, now and then. It may be the address of several members: the next dial may find another one. */
+  /**
+   * Called, with rate limiting, when the only endpoint fails. The address may resolve to several members, so
+   * a reconnect may reach another one.
+   */
   onOnlyOneFailed: (endpoint: string) => void = () => {};
-  /** Called when `replace` has taken over a list. */
+  /** Called after `replace` has changed the list. */
   onReplaced: () => void = () => {};
 
   constructor(runtime: Runtime, endpoints: readonly string[]) {
@@ -49,7 +62,7 @@ export class Endpoints {
     return this.#all.map(({ endpoint }) => endpoint);
   }
 
-  /** From now on these, and no others; an empty list changes nothing. What is known of those that stay is kept. */
+  /** Replaces the list of endpoints, keeping the state of those that remain. An empty list is ignored. */
   replace(endpoints: readonly string[]): void {
     const all = endpoints.map(
       (endpoint): EndpointState => this.#find(endpoint) ?? { endpoint, ...unknownEndpoint },
@@ -66,20 +79,27 @@ export class Endpoints {
     this.#current = this.#find(endpoint) ?? this.#current;
   }
 
-  /** The endpoint to use now. Never refuses: if all have failed, the one whose penalty ends first. */
+  /** Returns the endpoint to use. If all endpoints have failed, returns the one whose penalty ends first. */
   pick(): string {
     const { avoidUntil } = this.#current;
     if (avoidUntil > 0 && avoidUntil > this.#runtime.now()) this.#current = this.#best();
     return this.#current.endpoint;
   }
 
-  /** How long the endpoint that is used now may take to answer a write: less would give up what is on its way. */
+  /**
+   * The minimum time to wait for a write on the current endpoint. A shorter timeout would abandon writes that
+   * are merely slow.
+   */
   get writePatienceMs(): number {
-    this.pick(); // it may be another one by now
+    this.pick(); // the current endpoint may have to change
     return Math.min(maxPatienceMs, 2 * this.#current.writeMs);
   }
 
-  /** @param wroteAt when the write was sent that it has answered, if it was one */
+  /**
+   * Records a response.
+   *
+   * @param wroteAt when the request was sent, if it was a write
+   */
   succeeded(endpoint: string, wroteAt?: number): void {
     const health = this.#find(endpoint);
     if (!health) return;
@@ -88,7 +108,11 @@ export class Endpoints {
       health.writeMs = Math.max(this.#runtime.now() - wroteAt, memory * health.writeMs);
   }
 
-  /** @param wroteAt when the write was sent that it has not answered, if that is why */
+  /**
+   * Records a failure.
+   *
+   * @param wroteAt when the request was sent, if it was a write that timed out
+   */
   failed(endpoint: string, wroteAt?: number): void {
     const health = this.#find(endpoint);
     if (!health) return;
@@ -112,7 +136,7 @@ export class Endpoints {
   }
 }
 
-/** An address for messages: a password in it, as in `https://user:password@host`, is left out. */
+/** Formats an endpoint for messages, redacting credentials such as those in `https://user:password@host`. */
 export function endpointText(endpoint: string): string {
   return JSON.stringify(endpoint.replace(/^(.*?:\/\/)?.*@/s, '$1...@'));
 }

@@ -1,7 +1,8 @@
 /**
- * Whether an etcd has a mend that is in all its versions from some on.
+ * Returns whether an etcd version includes a bug fix.
  *
- * @param patches the first release with it, by minor version of 3.x; later minor versions have it from their beginning
+ * @param patches the first patch release with the fix, for each 3.x minor version. Later minor versions
+ *   always include the fix.
  */
 export function hasMend(version: string, patches: Readonly<Record<number, number>>): boolean {
   const [major = 0, minor = 0, patch = 0] = version.split('.').map(Number);

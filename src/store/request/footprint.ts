@@ -1,7 +1,10 @@
 import { type KeyText, type Span, spanOf } from '../model/key-text.js';
 import type { KeyRange, Op, TxnOp } from '../model/operations.js';
 
-/** Keys and ranges of keys: in order, and none of them overlaps another. A commit of many is compared with each that may join it. */
+/**
+ * A set of keys and key ranges, kept sorted and disjoint, because a large batch is checked against every
+ * transaction that may join it.
+ */
 class KeySet {
   readonly #spans: Span[] = [];
 
@@ -17,7 +20,7 @@ class KeySet {
     for (const span of other.#spans) this.#add(span);
   }
 
-  /** Whether a key may be in both. */
+  /** Returns whether the two sets have a key in common. */
   meets(other: KeySet): boolean {
     if (this.#spans.length > other.#spans.length) return other.meets(this);
     return this.#spans.some((span) => {
@@ -39,7 +42,7 @@ class KeySet {
     this.#spans.splice(place, next - place, next === place ? span : { first, end });
   }
 
-  /** Of the first span that does not end before this key. */
+  /** Returns the index of the first span that ends after this key. */
   #placeOf(key: KeyText): number {
     let place = 0;
     for (let after = this.#spans.length; place < after;) {
@@ -53,9 +56,10 @@ class KeySet {
 }
 
 /**
- * What transactions may read and write, whichever of their branches run, and what they take up of a request.
+ * The keys that transactions may read or write in any branch, and how much of a request's limits they use.
  *
- * Those that do not conflict do the same one after the other, in any order, as all at once.
+ * Transactions that do not conflict have the same effect whether they run together or sequentially in any
+ * order.
  */
 export class Footprint {
   readonly #reads = new KeySet();
@@ -70,12 +74,15 @@ export class Footprint {
     return footprint;
   }
 
-  /** Of keys and values, without the few around them. */
+  /** The total size of the keys and values, excluding the small encoding overhead. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** The longest list of operations or conditions at each level, added up: what the server limits. */
+  /**
+   * The sum, over all nesting levels, of the longest list of operations or comparisons. This is the number
+   * that the server limits.
+   */
   get depth(): number {
     return this.#depth;
   }
@@ -84,12 +91,12 @@ export class Footprint {
     return !this.#writes.isEmpty;
   }
 
-  /** Whether it reads at a revision that it names, which may be compacted, or still to come. */
+  /** Whether a read specifies an explicit revision, which may be compacted or in the future. */
   get readsPast(): boolean {
     return this.#readsPast;
   }
 
-  /** Whether the one may write what the other may read or write. */
+  /** Returns whether either footprint may write a key that the other may read or write. */
   conflictsWith(other: Footprint): boolean {
     return (
       this.#writes.meets(other.#writes) ||
@@ -98,12 +105,12 @@ export class Footprint {
     );
   }
 
-  /** Counts a range as written, whatever is done there. */
+  /** Treats a range as written, regardless of the actual operations. */
   claim(range: KeyRange): void {
     this.#writes.add(range);
   }
 
-  /** Becomes that of both, beside each other in one request. */
+  /** Merges another footprint into this one, as if both transactions were siblings in one request. */
   add(other: Footprint): void {
     this.#reads.addAll(other.#reads);
     this.#writes.addAll(other.#writes);
@@ -111,7 +118,7 @@ export class Footprint {
     this.#depth = Math.max(this.#depth, other.#depth);
   }
 
-  /** @returns its depth */
+  /** @returns the depth of the transaction */
   #visit({ if: compares, then, else: otherwise }: TxnOp): number {
     for (const { range, operand } of compares) {
       this.#note(this.#reads, range);
@@ -123,7 +130,7 @@ export class Footprint {
     return Math.max(compares.length, then.length, otherwise.length) + below;
   }
 
-  /** @returns the depth that it adds */
+  /** @returns the depth that the operation adds */
   #visitOp(op: Op): number {
     if (op.kind === 'txn') return this.#visit(op);
     this.#note(op.kind === 'get' ? this.#reads : this.#writes, op.kind === 'put' ? op : op.range);

@@ -9,16 +9,19 @@ import { isSpaceExceeded, outcomeOf } from './outcome.js';
 import type { Answer, TxnResult } from '../model/results.js';
 import { type Transport, TransportError, type UnaryOptions } from '../transport.js';
 
-/** What no other transaction of the same commit may read or write: lines, for example. */
+/** Key ranges, such as wait queues, that no other transaction in the same batch may read or write. */
 export type Apart = readonly { readonly range: KeyRange }[];
 
 export interface GroupOptions {
   readonly apart?: Apart | undefined;
-  /** Others come in this turn of the event loop: it goes with them. @default false */
+  /**
+   * Waits until the end of this event loop iteration, to be batched with other transactions expected in it.
+   * @default false
+   */
   readonly withTurn?: boolean | undefined;
 }
 
-/** A transaction that waits for the next commit, or is a part of one. */
+/** A transaction that is waiting for the next batch or is part of one. */
 interface Member {
   readonly endpoint: string;
   readonly op: TxnOp;
@@ -26,57 +29,73 @@ interface Member {
   readonly options: UnaryOptions;
   readonly settle: (answer: Answer<TxnResult> | Promise<Answer<TxnResult>>) => void;
   readonly fail: (error: unknown) => void;
-  /** The commit in which it was sent, if it was one of several. */
+  /** The batch that it was sent in, unless it was sent alone. */
   sent: SentCommit | undefined;
 }
 
-/** Several that are under way as one request. */
+/** Several transactions in flight as one request. */
 interface SentCommit {
   readonly members: readonly Member[];
-  /** Ends the request. */
+  /** Aborts the request. */
   readonly over: Cancellation;
 }
 
-/** What will go as one request. */
+/** Transactions that will be sent as one request. */
 interface Commit {
   readonly members: Member[];
-  /** Of all of them. */
+  /** The combined footprint of the transactions. */
   readonly footprint: Footprint;
 }
 
-/** Before these etcd does not ask for permissions in nested transactions. */
+/** The first patch releases in which etcd checks permissions inside nested transactions. */
 const checksNested = { 4: 42, 5: 28, 6: 9 };
-/** How long the next commit waits for those under way: a silent etcd holds up no more than that. */
+/**
+ * How long the next batch waits for the requests in flight. This bounds the delay when etcd is unresponsive.
+ */
 const patienceMs = 20;
-/** So many that are urgent go without waiting for those under way. Of more the costs would be felt. */
+/**
+ * The maximum number of urgent transactions that bypass batching concurrently. More would have a noticeable
+ * cost.
+ */
 const maxUrgent = 4;
-/** etcd's `--max-txn-ops`: operations at one level, with those of the levels above. */
+/**
+ * etcd's `--max-txn-ops`, which limits the operations at one nesting level plus those of the enclosing
+ * levels.
+ */
 const maxDepth = 128;
-/** A third of etcd's `--max-request-bytes`: not every byte is counted. */
+/** A third of etcd's `--max-request-bytes`, because footprints do not count every byte. */
 const maxBytes = 512 * 1024;
-/** How many of the commits that are being put together are looked through for room: all would take long if thousands wait. */
+/**
+ * How many of the most recent batches are searched for room. Searching all of them would be slow with
+ * thousands of waiting transactions.
+ */
 const lookBack = 4;
-/** How many are put together in one turn of the event loop. */
+/** The maximum number of transactions batched in one event loop iteration. */
 const maxPerTurn = 256;
 
 /**
- * Sends a transaction at once if none is under way. Those that come meanwhile go together as soon as it is answered: a commit of
- * many costs etcd, and this process, little more than a commit of one.
+ * Batches transactions. A transaction is sent immediately if none is in flight. Transactions that arrive in
+ * the meantime are sent together when the response arrives, because a batch costs etcd and this process
+ * little more than a single transaction.
  *
- * Guarantees: each is answered as if all had been sent one by one, but that those of one commit share its revision. Those that
- * conflict are in different commits, and sent in the order in which they came.
+ * Each transaction gets the same result as if all had been sent individually, except that a batch shares one
+ * revision. Conflicting transactions go into different batches, which are sent in arrival order.
  */
 export class GroupCommit {
   readonly #transport: Transport;
   readonly #runtime: Runtime;
-  /** Those for which the others wait; undefined if there is none, and then nothing waits. */
+  /**
+   * The requests that new transactions wait for. If undefined, nothing is in flight and nothing is waiting.
+   */
   #underWay: { readonly sentAt: number } | undefined;
   readonly #waiting = new LinkedList<Member>();
   #timer: Timer | undefined;
   #urgent = 0;
-  /** Of a user: whether its permissions are checked in a commit as elsewhere, by endpoint. */
+  /**
+   * Whether each endpoint checks the user's permissions inside a batch as it does for a single transaction.
+   */
   readonly #isChecked = new Map<string, boolean>();
-  /** The store was over its quota when it was last asked to put something. */
+  /** Whether the latest put failed because etcd is over quota. */
   #isFull = false;
 
   constructor(transport: Transport, runtime: Runtime) {
@@ -84,7 +103,7 @@ export class GroupCommit {
     this.#runtime = runtime;
   }
 
-  /** As `Transport.unary`. @param apart see `CommitOptions.apart` */
+  /** Sends a transaction like `Transport.unary`, possibly in a batch. See `CommitOptions` for the options. */
   async send(
     endpoint: string,
     op: TxnOp,
@@ -100,12 +119,12 @@ export class GroupCommit {
     for (const { range } of apart) footprint.claim(range);
     return new Promise((settle, fail) => {
       const link = this.#waiting.add({ endpoint, op, footprint, options, settle, fail, sent: undefined });
-      whenAborted(options.signal, () => this.#giveUp(link)); // not forgotten: the signal is that of one call
+      whenAborted(options.signal, () => this.#giveUp(link)); // no cleanup needed, because the signal belongs to this call
       this.#startTimer();
     });
   }
 
-  /** The same for one that somebody waits for elsewhere. */
+  /** Like `send`, but bypasses batching if possible, for a transaction that another client is waiting for. */
   async sendUrgent(
     endpoint: string,
     op: TxnOp,
@@ -121,7 +140,7 @@ export class GroupCommit {
     }
   }
 
-  /** Until this turn of the event loop is over. */
+  /** Holds back transactions until the end of this event loop iteration. */
   #gather(): void {
     if (!this.#runtime.afterThisTurn) return;
     const turn = { sentAt: this.#runtime.now() };
@@ -144,11 +163,11 @@ export class GroupCommit {
       const { version } = await this.#transport.unary(endpoint, 'status', {}, options);
       this.#isChecked.set(endpoint, hasMend(version, checksNested));
     } catch {
-      this.#isChecked.delete(endpoint); // to be asked again
+      this.#isChecked.delete(endpoint); // query the version again next time
     }
   }
 
-  /** Its caller has given it up. */
+  /** Fails a transaction whose caller aborted it. */
   #giveUp(link: Link<Member>): void {
     const { sent, options, fail } = link.value;
     const reason: unknown = options.signal.reason;
@@ -171,7 +190,7 @@ export class GroupCommit {
       if (!isShared && this.#waiting.isEmpty) {
         if (this.#underWay === underWay) this.#underWay = undefined;
       } else if (this.#runtime.afterArrivals) {
-        this.#runtime.afterArrivals(next); // those that were answered together mostly ask again together
+        this.#runtime.afterArrivals(next); // callers that got their responses together tend to send their next requests together
       } else {
         next();
       }
@@ -199,7 +218,9 @@ export class GroupCommit {
     if (members.length === maxPerTurn) this.#runtime.afterArrivals?.(() => this.#sendWaiting());
   }
 
-  /** All that wait; but thousands are no reason for the event loop to stand still. */
+  /**
+   * Dequeues the waiting transactions, up to a limit so that thousands of them cannot block the event loop.
+   */
   #next(): readonly Member[] {
     const most = this.#runtime.afterArrivals ? maxPerTurn : Infinity;
     const members: Member[] = [];
@@ -212,8 +233,8 @@ export class GroupCommit {
   }
 
   /**
-   * In as few commits as can be. They all go at once: if one that conflicts with others waited for their answer, a semaphore would
-   * give out a permit for each round trip.
+   * Packs transactions into as few batches as possible. All batches are sent concurrently. If a conflicting
+   * batch waited for the previous response, a semaphore could grant only one permit per round trip.
    */
   #arrange(members: readonly Member[]): readonly Commit[] {
     const commits: Commit[] = [];
@@ -226,7 +247,10 @@ export class GroupCommit {
     return commits;
   }
 
-  /** The first of these with room for it, but none before one with which it conflicts. */
+  /**
+   * Returns the first batch that has room for the transaction and comes after every batch that conflicts with
+   * it.
+   */
   #placeFor(member: Member, commits: readonly Commit[]): Commit | undefined {
     const first = commits.findIndex((commit) => this.#mayJoin(member, commit));
     if (first < 0) return undefined;
@@ -239,16 +263,17 @@ export class GroupCommit {
     const [first] = members;
     return (
       first?.endpoint === endpoint &&
-      // What is given up on the way to a connection was never sent, and the transport says so to each that asked it.
+      // Do not batch while connecting. A request that is aborted then was never sent, which the transport can
+      // report only per request.
       this.#transport.isConnected?.(endpoint) !== false &&
-      // Without space only what deletes is done, and a put beside it would keep it from that.
+      // Over quota, only deletes succeed, and a put in the same batch would make them fail.
       (!this.#isFull || (firstPut([op]) === undefined) === (firstPut([first.op]) === undefined)) &&
       members.length + 1 + Math.max(footprint.depth, others.depth) <= maxDepth &&
       footprint.bytes + others.bytes <= maxBytes
     );
   }
 
-  /** Never rejects. */
+  /** Sends a batch and settles its transactions. Never rejects. */
   async #sendTogether(members: readonly Member[]): Promise<void> {
     const [first, ...others] = members;
     if (!first) return;
@@ -270,7 +295,8 @@ export class GroupCommit {
         for (const { fail } of members) fail(error);
         return;
       }
-      // Nothing of it was done, and one of them may be the only reason.
+      // Nothing was applied, and a single transaction may have caused the rejection. Resend them
+      // individually.
       const still = members.filter(({ options }) => !options.signal.aborted);
       await Promise.all(still.map((member) => this.#sendMemberAlone(member)));
     }
@@ -297,14 +323,15 @@ export class GroupCommit {
 }
 
 /**
- * One transaction of several. The server holds against its quota only what is put at the top level: nested puts pass it, even
- * under the alarm (measured on 3.4.23). So `probe`, one of the puts in them, is put beside them too, in a branch that never runs.
+ * Combines transactions into one. The server checks only top-level puts against its quota; nested puts
+ * succeed even during a `NOSPACE` alarm (measured on 3.4.23). To enforce the quota, the key of `probe`, one
+ * of the nested puts, is also put at the top level, in a branch that never runs.
  */
 function beside(ops: readonly TxnOp[], probe: PutOp | undefined): TxnOp {
   return txn({ then: ops, else: probe ? [put(probe.key, '')] : [] });
 }
 
-/** The first put in its nested transactions, if there is none beside them. */
+/** Returns the first nested put of a transaction that has no top-level put. */
 function hiddenPut(op: TxnOp): PutOp | undefined {
   let hidden: PutOp | undefined;
   for (const branch of [op.then, op.else])

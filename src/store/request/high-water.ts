@@ -2,30 +2,37 @@ import { report } from '../../base/diagnostics.js';
 import type { Proof } from './proof.js';
 import type { Header } from '../model/results.js';
 
-/** How far a store had come when it answered. */
+/** The revision and Raft term of a response. */
 export type Mark = Pick<Header, 'revision' | 'raftTerm'>;
 
 /**
- * The highest revision and raft term that a store has shown: an answer from below them is out of date.
+ * Tracks the highest revision and Raft term seen from the cluster. A response with lower values is stale.
  *
- * In one store both only grow. So if what has gone through its log is answered from below what was known before it was sent, the
- * store is another one: etcd was made anew, or restored from a snapshot.
+ * Both values only increase within one cluster. If a request went through the Raft log and its response has
+ * lower values than were known when it was sent, the cluster was replaced: etcd was re-created or restored
+ * from a snapshot.
  */
 export class HighWater {
-  // Fields, not accessors: each step of each call asks for them.
+  // These are fields instead of getters because every step of every call reads them.
   latest: Mark = { revision: 0n, raftTerm: 0n };
-  /** How often the store has become another one. */
+  /** The number of times that the cluster has been replaced. */
   generation = 0;
-  /** Called when the store has answered in another raft term than before: there is a new leader. */
+  /** Called when the Raft term changes, which indicates a new leader. */
   onNewTerm: () => void = () => {};
-  /** Called when the store is another one, which stands at `revision`. */
+  /** Called when the cluster has been replaced, with the revision of the new cluster. */
   onOtherStore: (revision: bigint) => void = () => {};
-  /** Called when something came from below: it is out of date, or the store is another one. */
+  /**
+   * Called for a response below the high-water mark. Either the response is stale or the cluster was
+   * replaced.
+   */
   onDoubt: () => void = () => {};
 
   /**
-   * @returns false if a higher raft term has been seen: the member that answered is cut off from the others, and does not know the
-   * present state. Seen on etcd 3.4.23: a stalled former leader "renewed" leases that the new one let expire.
+   * Records the revision and term of a response.
+   *
+   * @returns false if a higher Raft term has been seen, which means that the responding member is partitioned
+   *   and its state is stale. Observed on etcd 3.4.23: a stalled former leader acknowledged renewals of
+   *   leases that the new leader let expire.
    */
   sees({ revision, raftTerm }: Mark): boolean {
     const before = this.latest;
@@ -41,20 +48,23 @@ export class HighWater {
     return false;
   }
 
-  /** Takes note of what another thread has seen. That it has seen less says nothing about the store. */
+  /**
+   * Merges the mark of another thread. A lower mark is ignored, because it says nothing about the cluster.
+   */
   learns({ revision, raftTerm }: Mark): void {
     this.sees({ revision, raftTerm: raftTerm > this.latest.raftTerm ? raftTerm : this.latest.raftTerm });
   }
 
   /**
-   * Takes note of the answer to a request.
+   * Records the response to a request and checks whether it is current.
    *
-   * @param known `latest` when it was sent
-   * @returns false if it is out of date
+   * @param known the value of `latest` when the request was sent
+   * @returns false if the response is stale
    */
   accepts(header: Mark, known: Mark, proof: Proof): boolean {
     const isAhead = header.revision >= known.revision && header.raftTerm >= known.raftTerm;
-    // Of several that were under way when the store became another one, the first has told it.
+    // If several requests were in flight when the cluster was replaced, the first response has already
+    // reported it.
     const isTold = this.latest.revision < known.revision || this.latest.raftTerm < known.raftTerm;
     if (proof === 'logged' && !isAhead && !isTold) this.#isAnother(header, known);
     else this.sees(header);

@@ -16,9 +16,9 @@ import type { TransportError, TransportStatus } from '../transport.js';
 /**
  * What a failure means for the request.
  *
- * - `not-done`: it surely had no effect; it may be sent again, anywhere.
- * - `unknown`: it may have been applied, and may yet be applied at any later time.
- * - `refused`: it surely had no effect, and sending it again would change nothing.
+ * - `not-done`: the request definitely had no effect, and can be retried on any endpoint.
+ * - `unknown`: the request may have been applied, or may be applied at any later time.
+ * - `refused`: the request definitely had no effect, and a retry would fail the same way.
  */
 export type RequestOutcome = 'not-done' | 'unknown' | 'refused';
 
@@ -32,30 +32,32 @@ const unsupported: MakeError = (message, options) => new UnsupportedError(messag
 
 interface KnownAnswer {
   readonly says: RegExp;
-  /** @default `refused` with an `error`, otherwise by the status */
+  /** The outcome of the request. @default `refused` if `error` is set, otherwise derived from the status */
   readonly outcome?: RequestOutcome;
-  /** Every member would answer the same. @default only if it is `refused` */
+  /** Whether every member would respond the same way. @default true only if the outcome is `refused` */
   readonly isOfStore?: true;
-  /** How a request ends that is refused. @default by the status */
+  /** Creates the error for a rejected request. @default derived from the status */
   readonly error?: MakeError;
-  /** For people. @default what the store has said */
+  /** The explanation for the error message. @default etcd's own message */
   readonly meaning?: string;
 }
 
-/** What etcd says where the status alone does not tell, or tells less. The first one that matches counts. */
+/**
+ * etcd error messages that the gRPC status alone does not classify precisely enough. The first match wins.
+ */
 const knownAnswers: readonly KnownAnswer[] = [
-  { says: /too many requests/, outcome: 'not-done', isOfStore: true }, // of status "unknown"
+  { says: /too many requests/, outcome: 'not-done', isOfStore: true }, // has the status "unknown"
   { says: /rpc not supported for learner/, outcome: 'not-done' },
-  // To a change of the members that could cost the majority: it may pass when the others have come up.
+  // Rejects a membership change that could lose quorum. A retry may succeed once the other members are up.
   { says: /unhealthy cluster/, outcome: 'not-done' },
-  // Said before anything is looked at.
+  // Reported before the request is processed.
   { says: /etcdserver: no leader/, outcome: 'not-done' },
-  // The token was refused, not the request.
+  // The token was rejected, not the request.
   { says: /invalid auth token|revision of auth store is old/, outcome: 'not-done' },
-  // Not refused: the put that crosses the quota is applied, and answered so.
+  // Not a definite rejection: the put that exceeds the quota is applied and still gets this error.
   { says: /database space exceeded/, isOfStore: true },
 
-  // The request is too large. (If it is an answer, grpc-js writes "Received".)
+  // The request is too large. (For an oversized response, grpc-js capitalizes "Received".)
   { says: /^grpc: received message larger than max/, error: invalid },
   { says: /lease not found/, error: notFound, meaning: 'the lease does not exist (expired or revoked)' },
   { says: /key not found|(user|role) name not found|(role|permission) is not granted/, error: notFound },
@@ -81,15 +83,15 @@ const knownAnswers: readonly KnownAnswer[] = [
   { says: /invalid user ID or password/, error: denied, meaning: 'wrong user name or password' },
   { says: /user name is empty/, error: denied, meaning: 'the store wants a user name and password' },
   {
-    says: /password was given for no password user/, // of status "unknown"
+    says: /password was given for no password user/, // has the status "unknown"
     error: denied,
     meaning: 'this user has no password: connect with its certificate alone, without username and password',
   },
 ];
 
 /**
- * The statuses of a refusal, whether of the request or of the login before it. With any other one a request that was sent
- * may have been done.
+ * The statuses that mean a definite rejection of the request or of the preceding login. With any other
+ * status, a request that was sent may have been applied.
  */
 const refusals: { readonly [S in TransportStatus]?: MakeError } = {
   'invalid-argument': invalid,
@@ -113,15 +115,18 @@ export function outcomeOf(error: TransportError): RequestOutcome {
   return error.neverSent ? 'not-done' : 'unknown';
 }
 
-/** Whether another endpoint may answer otherwise: false if the store itself is the reason. */
+/**
+ * Returns whether another endpoint may respond differently, which is false if the cause is the cluster or the
+ * request.
+ */
 export function blamesEndpoint(error: TransportError): boolean {
   return outcomeOf(error) !== 'refused' && !knownAnswer(error)?.isOfStore;
 }
 
 /**
- * The one place where errors of a transport become ours.
+ * Converts a transport error to a library error. All such conversions go through this function.
  *
- * @param what names the request in the message, for example `put "a"`
+ * @param what describes the request in the message, for example `put "a"`
  */
 export function toConclaveError(error: TransportError, what: string, isMutation: boolean): ConclaveError {
   const options = { cause: error };
@@ -143,7 +148,7 @@ export function toConclaveError(error: TransportError, what: string, isMutation:
   }
 }
 
-/** One side does not trust the certificate of the other: no request gets through. */
+/** Returns whether either side rejected the other's certificate, in which case no request can succeed. */
 function isUntrusted({ neverSent, detail }: TransportError): boolean {
   return neverSent && /certificate|altname|self.signed|unable to verify|UNABLE_TO_/i.test(detail);
 }
@@ -170,7 +175,10 @@ function readFailure(error: TransportError, what: string, said: string): Conclav
   return new UnavailableError(`${what}: no answer (${said})`, options);
 }
 
-/** The answer of a store that is over its quota: puts fail, deletes and keep-alives work. */
+/**
+ * Returns whether the error, or one of its causes, reports that etcd is over quota. In that state, puts fail
+ * but deletes and keep-alives work.
+ */
 export function isSpaceExceeded(error: unknown): boolean {
   for (let e = error; e instanceof Error; e = e.cause)
     if (e.message.includes('database space exceeded')) return true;

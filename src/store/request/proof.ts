@@ -2,15 +2,17 @@ import { type GetOp, type Op, txn, type TxnOp } from '../model/operations.js';
 import type { Calls, Method } from '../transport.js';
 
 /**
- * What an answer proves about the store.
+ * What a response proves about the state of the cluster.
  *
- * - `logged`: it went through the log, so it stands above all that was known when it was sent.
- * - `present`: it should, but etcd 3.4.20 to 3.4.41 can give an old answer to a linearizable read.
- * - `nothing`: any member may answer from what it has.
+ * - `logged`: the request went through the Raft log, so the response is at least as recent as everything
+ *   known when it was sent.
+ * - `present`: the response should be equally recent, but etcd 3.4.20 to 3.4.41 can return stale data for a
+ *   linearizable read.
+ * - `nothing`: any member may respond from its local data.
  */
 export type Proof = 'logged' | 'present' | 'nothing';
 
-/** Goes through the log, changes nothing, and needs no permission. */
+/** A transaction that goes through the Raft log, changes nothing, and needs no permissions. */
 export const throughTheLog: TxnOp = txn({ then: [txn({})] });
 
 const logged: ReadonlySet<Method> = new Set<Method>(['put', 'remove', 'leaseGrant', 'leaseRevoke']);
@@ -22,7 +24,10 @@ export function proofOf(method: Method, request: Calls[Method]['request']): Proo
   return proofOfOperations([...then, ...otherwise]);
 }
 
-/** etcd answers only a transaction of nothing but ranges without its log, even if the others are never done. */
+/**
+ * etcd bypasses the Raft log only if a transaction consists entirely of reads, including the branch that does
+ * not run.
+ */
 function proofOfOperations(ops: readonly Op[]): Proof {
   if (ops.some(({ kind }) => kind !== 'get')) return 'logged';
   return ops.some((op) => op.kind === 'get' && !op.serializable) ? 'present' : 'nothing';

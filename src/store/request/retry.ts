@@ -3,40 +3,58 @@ import type { Signal } from '../../base/cancellation.js';
 import { type Runtime, sleep } from '../../base/runtime.js';
 
 export interface RetryOptions {
-  /** Whether to try again after this error; it may throw a better one. Not asked about `tryAgain`. @default never */
+  /**
+   * Returns whether to retry after this error, or throws a more informative error. Not called for `tryAgain`.
+   * @default never retry
+   */
   readonly again?: (error: unknown, attempt: number) => boolean;
-  /** Longest pause before the second attempt; doubles with each one. @default 20 */
+  /** The maximum backoff before the second attempt. Doubles with each attempt. @default 20 */
   readonly minDelayMs?: number;
-  /** @default 1000 */
+  /** The upper limit of the backoff. @default 1000 */
   readonly maxDelayMs?: number;
-  /** `Runtime.now()` at which a pause ends at the latest, for the last attempt or for `again` to say no. @default Infinity */
+  /**
+   * The value of `Runtime.now()` at which a backoff is cut short, to allow a last attempt or a last call of
+   * `shouldRetry`.
+   *
+   * @default Infinity
+   */
   readonly until?: number;
-  /** Ends a pause (rejecting with its reason): read when that begins. An attempt under way is never cut off: its result would be lost. */
+  /**
+   * Aborts a backoff and rejects with the signal's reason. This property is read at the start of each
+   * backoff. An attempt in flight is never interrupted, because its result would be lost.
+   */
   readonly signal?: Signal | undefined;
 }
 
-/** Thrown by an attempt that has dealt with what was in its way: `retry` goes on without asking `again`. */
+/**
+ * Thrown by an attempt that has already handled its failure. `retry` then retries without calling
+ * `shouldRetry`.
+ */
 export const tryAgain: Error = new Error('try again');
 
-/** The longest pause after so many failures in a row: doubles with each of them. */
+/** Returns the maximum backoff after a number of consecutive failures. It doubles with each failure. */
 export function backOffMs(failures: number, minMs: number, maxMs: number): number {
   return Math.min(maxMs, minMs * 2 ** failures);
 }
 
 /**
- * Runs `attempt` until it resolves or `again` says no, pausing in between: exponential back-off with full jitter.
+ * Runs `attempt` until it resolves or `shouldRetry` returns false, using exponential backoff with full
+ * jitter.
  *
- * p-retry drives the loop but is told to wait 0 ms; the pause is taken here, on the Runtime, so that virtual time
- * governs it. Its own `signal` is not used: it would throw away an answer that arrived together with the abort.
+ * p-retry drives the loop with a delay of 0 ms. The actual backoff uses the Runtime, so that it follows
+ * virtual time. The `signal` option of p-retry is not used, because it would discard a result that arrives
+ * together with the abort.
  */
 export async function retry<T>(
   runtime: Runtime,
   attempt: () => Promise<T>,
   options: RetryOptions = {},
 ): Promise<T> {
-  // p-retry wraps what is not an Error; a caller's abort reason may be anything, and must come out as it went in.
+  // p-retry wraps values that are not errors, but an abort reason can be any value and must be rethrown
+  // unchanged.
   let thrown: unknown;
-  // Nearly always this is all, and p-retry would cost a third of what is done for a request above its transport.
+  // Fast path: the first attempt almost always succeeds, and p-retry would account for a third of the
+  // per-request cost above the transport.
   try {
     return await attempt();
   } catch (error) {

@@ -1,15 +1,21 @@
 import type { Clock, Runtime, Timer } from '../../base/runtime.js';
 
-/** So much of each stall counts, at the most: time runs out also in a process that does nothing but compute. */
+/**
+ * Each stall counts for at most this long. Counting part of it ensures that timeouts still expire in a
+ * CPU-bound process.
+ */
 const stepMs = 100;
 
 export interface StallTimerListener {
-  /** So much time has passed, and has not counted. */
+  /** Called with elapsed time that was not counted toward the timeout. */
   readonly onSkipped: (ms: number) => void;
   readonly onDue: () => void;
 }
 
-/** A time limit that stands still while the event loop is blocked: a request made just before may not even have left the process. */
+/**
+ * Starts a timeout that pauses while the event loop is blocked, because a request made just before a stall
+ * may not even have been sent.
+ */
 export function timerWithoutStalls(runtime: Runtime, limitMs: number, listener: StallTimerListener): Timer {
   let timer = step(limitMs);
   return { cancel: () => timer.cancel() };
@@ -26,7 +32,7 @@ export function timerWithoutStalls(runtime: Runtime, limitMs: number, listener: 
   }
 }
 
-/** A clock whose timers are such limits. */
+/** Returns a clock whose timers pause while the event loop is blocked. */
 export function clockWithoutStalls(runtime: Runtime): Clock {
   return {
     now: () => runtime.now(),

@@ -10,18 +10,19 @@ import { WatchLink } from './watch-link.js';
 import { Watch, type WatchListener, type WatchSpec } from './watch.js';
 import { type Transport, TransportError, type WatchMessage, type WatchRequest } from '../transport.js';
 
-/** In a message about no watch, or about one that was never created. */
+/** The id in a message that refers to no watch, or to a watch whose creation was rejected. */
 const noWatchId = -1n;
 const reconnectMinMs = 20;
 const reconnectMaxMs = 1_000;
-/** etcd may be busy for long with what a watch has missed. */
+/** The upper limit of the idle timeout. etcd may need a long time to catch a watch up on missed events. */
 const maxPatienceMs = 60_000;
 
 /**
- * All watches of a connection, on one stream.
+ * Multiplexes all watches of a connection over one stream.
  *
- * Guarantees: each watch sees every matching event after its start exactly once and in order, in whole revisions, over
- * reconnects to any member; or it ends by saying why. It never ends silently, and a silent stream is replaced.
+ * Each watch receives every matching event after its start exactly once and in order, grouped by revision,
+ * even across reconnects to other members. Otherwise it fails with an error; it never ends silently. An
+ * unresponsive stream is replaced.
  */
 export class WatchHub {
   readonly #context: StoreContext;
@@ -33,12 +34,18 @@ export class WatchHub {
   #link: WatchLink | undefined;
   #reconnect: Timer | undefined;
   #failures = 0;
-  /** How long a stream may be silent: twice as long after each that was given up for that, and half as long with each sign of life. */
+  /**
+   * How long a stream may take to respond to a probe. Doubles after each timeout, and halves with each sign
+   * of activity.
+   */
   #patienceMs: number;
   #lastId = 0n;
   #closed = false;
 
-  /** @param heartbeatMs a stream that is silent this long is asked for a sign of life, and has twice that time to give one */
+  /**
+   * @param heartbeatMs how long a stream may be idle before it is probed; it then has twice this time to
+   *   respond
+   */
   constructor(context: StoreContext, heartbeatMs: number) {
     this.#context = context;
     this.#heartbeatMs = heartbeatMs;
@@ -63,28 +70,28 @@ export class WatchHub {
   }
 
   #attach(watch: Watch): void {
-    // A new id for every creation: late events that were sent to an earlier id are ignored.
+    // Use a new id for each creation, so that late events for an earlier id are ignored.
     watch.id = ++this.#lastId;
     this.#watches.set(watch.id, watch);
     if (this.#link) this.#link.create(watch);
     else if (!this.#reconnect) this.#connect();
   }
 
-  /** One function for all watches. */
+  /** The cancel callback, shared by all watches. */
   readonly #drop = (watch: Watch): void => {
     if (!this.#watches.delete(watch.id)) return;
     this.#link?.cancel(watch);
     if (this.#watches.size === 0) this.#rest();
   };
 
-  /** Nothing is watched: no stream, no timer. */
+  /** Closes the stream and cancels the timer when no watches remain. */
   #rest(): void {
     this.#reconnect?.cancel();
     this.#reconnect = undefined;
     this.#unlink();
   }
 
-  /** Forgets them all first: a listener may open new watches, which must not end. */
+  /** Fails all watches. Clears the map first, because a listener may open new watches, which must survive. */
   #endAll(error: ConclaveError): void {
     const watches = [...this.#watches.values()];
     this.#watches.clear();
@@ -92,7 +99,9 @@ export class WatchHub {
     for (const watch of watches) watch.end(error);
   }
 
-  /** Where the watches stand means nothing there: whoever watches has to read again. */
+  /**
+   * Fails all watches after the cluster was replaced. Their revisions are invalid, so watchers must re-read.
+   */
   #otherStore(revision: bigint): void {
     const text = `watch: the store is another one, at revision ${revision}: etcd was made anew, or restored from a snapshot`;
     this.#endAll(new CompactedError(text, revision));
@@ -124,7 +133,7 @@ export class WatchHub {
     link.startHeartbeat();
   }
 
-  /** A watch that sees nothing, of a key that may be watched. */
+  /** Builds a probe: a watch that filters out all events, on a key that this client is allowed to watch. */
   #question(): WatchRequest | undefined {
     const [watch] = this.#watches.values();
     if (!watch) return undefined;
@@ -148,7 +157,8 @@ export class WatchHub {
   #silent(link: WatchLink, silentMs: number): void {
     this.#patienceMs = Math.min(2 * this.#patienceMs, maxPatienceMs);
     const error = new TransportError('unavailable', `watch stream silent for ${silentMs} ms`);
-    // In this order: the reset ends the stream too. And it ends the calls that wait on the same dead connection.
+    // Order matters, because the reset also ends the stream. The reset fails the calls that are waiting on
+    // the same dead connection.
     this.#broken(link, error);
     this.#transport.reset(link.endpoint);
   }
@@ -177,7 +187,8 @@ export class WatchHub {
 
   #message(link: WatchLink, message: WatchMessage): void {
     const { revision } = message.header;
-    // That a watch was created proves nothing: etcd says so before it looks for what the watch has missed.
+    // A creation response does not count as activity, because etcd sends it before it looks up the missed
+    // events.
     if (link.heard(message.header) || message.events.length > 0)
       this.#patienceMs = Math.max(this.#patienceMs / 2, 2 * this.#heartbeatMs);
     if (message.watchId === noWatchId && !message.created) {
@@ -199,16 +210,17 @@ export class WatchHub {
   #canceled(link: WatchLink, watch: Watch, { compactRevision, cancelReason }: WatchMessage): void {
     const what = `watch ${JSON.stringify(toText(watch.spec.range.key))}`;
     if (compactRevision !== 0n) {
-      // etcd keeps it, and does not say how far the stream is until it is cancelled.
+      // etcd keeps the watch, and reports no progress for the stream until the watch is canceled.
       link.cancel(watch);
       const text = `${what}: events before revision ${compactRevision} have been compacted away`;
       return this.#finish(watch, new CompactedError(text, compactRevision));
     }
     const status = cancelReason.includes('permission denied') ? 'permission-denied' : 'failed-precondition';
     const error = new TransportError(status, cancelReason || `canceled by ${link.endpoint}`);
-    // Each change of a user or role makes signed tokens old: a watch that is refused for its token is created again on a new
-    // stream, as often as that happens. Some versions call it a lack of permission, so any other refusal is tried once more.
-    // Until the new stream is opened the other watches go on here; it serves all that are refused meanwhile.
+    // Any change to a user or role invalidates signed tokens, so a watch that is rejected for its token is
+    // always re-created on a new stream. Some etcd versions report this as "permission denied", so any other
+    // rejection is retried once. The other watches continue on this stream until the new one opens, and one
+    // reconnect covers all watches rejected in the meantime.
     if (outcomeOf(error) === 'not-done' || watch.refusals === 0) {
       const attempt = ++watch.refusals;
       report('conclave:retry', () => ({ what, attempt, error }));

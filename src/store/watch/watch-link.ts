@@ -5,34 +5,44 @@ import type { Header } from '../model/results.js';
 import type { Stream, WatchCommand, WatchMessage, WatchRequest } from '../transport.js';
 import type { Watch } from './watch.js';
 
-/** In the refusal of a creation. */
+/** The id in the response to a rejected creation. */
 const noWatchId = -1n;
-/** After a break thousands are created again, and the renewals of leases must not wait for all of them. */
+/**
+ * Limits the creations in flight. A reconnect may re-create thousands of watches, and lease renewals must not
+ * queue behind all of them.
+ */
 const maxUnanswered = 500;
-/** etcd reads all that has happened since the start of a watch that is opened again, and nobody can write meanwhile. */
+/**
+ * The lag in revisions at which progress is requested. To reopen a watch, etcd scans everything since its
+ * start revision, which blocks writes.
+ */
 const farBehind = 10_000n;
-/** How long a quiet watch may stand behind the store: what lies between may be compacted, and nobody could say what it was. */
+/**
+ * How long an idle watch may lag behind the cluster. If the revisions in between are compacted, it is
+ * impossible to tell whether the watch missed events.
+ */
 const staleMs = 60_000;
-/** Before these etcd may say that it is further than the events it has sent. */
+/** The first patch releases in which a progress notification cannot overtake events. */
 const tellsProgressInOrder = { 4: 25, 5: 8 };
 
 export interface WatchLinkOptions {
   readonly endpoint: string;
-  /** A stream that is quiet this long is asked for a sign of life. */
+  /** How long the stream may be idle before it is probed. */
   readonly heartbeatMs: number;
-  /** How long it may take to give one. */
+  /** Returns how long the stream may take to respond to a probe. */
   readonly patienceMs: () => number;
-  /** The creation of a watch whose answer is a sign of life; undefined if nothing is watched. */
+  /** Returns a request that creates a probe watch, or undefined if nothing is being watched. */
   readonly nextQuestion: () => WatchRequest | undefined;
   readonly onSilence: (silentMs: number) => void;
 }
 
 /**
- * One stream to one endpoint, with its heartbeat.
+ * A watch stream to one endpoint, with its heartbeat.
  *
- * A quiet stream is asked how far it is. From 3.4.38, 3.5.22 and 3.6.2 on etcd does not answer that while a watch waits for a
- * revision that is still to come, as one does after each reconnection to an idle store. What every version answers is the
- * creation of a watch, and its cancelation: so that is asked next, the one and the other in turn.
+ * An idle stream is probed with a progress request. Starting with 3.4.38, 3.5.22 and 3.6.2, etcd ignores that
+ * request while any watch is waiting for a future revision, which happens after each reconnect to an idle
+ * cluster. Every version responds to the creation and cancellation of a watch, so the fallback is to
+ * alternate between creating and canceling a probe watch.
  */
 export class WatchLink {
   stream: Stream<WatchCommand> = { send: () => {}, close: () => {} };
@@ -40,18 +50,21 @@ export class WatchLink {
   readonly #runtime: Runtime;
   readonly #options: WatchLinkOptions;
   readonly #over = new AbortController();
-  /** To be created when others are answered. */
+  /** The watches to create once earlier creations are acknowledged. */
   readonly #waiting = new Set<Watch>();
-  /** Creations without an answer, in their order. */
+  /** The ids of the creations in flight, in the order sent. */
   readonly #unanswered = new Set<bigint>();
   #timer: Timer | undefined;
   #heardAt: number;
   #asked: { readonly at: number; readonly revision: bigint } | undefined;
-  /** The id of the watch that was created as a question, until it is cancelled as the next one. */
+  /** The id of the probe watch, until the next probe cancels it. */
   #questionId: bigint | undefined;
-  /** Whether what it says of its progress comes after all events up to there; undefined until that matters. */
+  /**
+   * Whether this member sends a progress notification only after all earlier events. Undefined until it is
+   * needed.
+   */
   #isInOrder: boolean | undefined;
-  /** Up to where all events have come. */
+  /** The revision up to which all events have been received. */
   #progress = 0n;
   #progressAt: number;
 
@@ -85,9 +98,13 @@ export class WatchLink {
     }
   }
 
-  /** The id of the creation that this answers. etcd names none when it refuses one, but it answers in order. */
+  /**
+   * Returns the id of the creation that a message responds to. etcd omits the id when it rejects a creation,
+   * but it responds in order.
+   */
   answered({ watchId, canceled }: WatchMessage): bigint {
-    // Only then: a set that loses its oldest one again and again is slow to say which that is.
+    // Look up the oldest id only if necessary, because that is slow on a Set whose first element is deleted
+    // repeatedly.
     const id = watchId === noWatchId ? this.#oldestUnanswered() : watchId;
     this.#unanswered.delete(id);
     if (canceled && id === this.#questionId) this.#questionId = undefined; // there is nothing to cancel
@@ -100,19 +117,27 @@ export class WatchLink {
     return oldest;
   }
 
-  /** @returns whether it had been asked for a sign of life */
+  /**
+   * Records that a message arrived.
+   *
+   * @returns whether a probe was pending
+   */
   heard(header: Header): boolean {
     const { highWater } = this.#context;
     highWater.sees(header);
     const asked = this.#asked;
     this.#heardAt = this.#runtime.now();
     this.#asked = undefined;
-    // After a second of silence a member should have caught up. (A message about a compaction has no revision.)
+    // After a second of inactivity, the member should have caught up. (A compaction message has no revision.)
     if (asked && header.revision !== 0n && header.revision < asked.revision) highWater.onDoubt();
     return asked !== undefined;
   }
 
-  /** It has said how far it is. @returns whether all events up to there have come */
+  /**
+   * Records a progress notification.
+   *
+   * @returns whether all events up to that revision have been received
+   */
   progressed(revision: bigint): boolean {
     if (!this.#isInOrder) return false;
     this.#progress = revision;
@@ -136,7 +161,8 @@ export class WatchLink {
   #beat(dueAt: number): void {
     const { heartbeatMs, patienceMs, onSilence } = this.#options;
     const now = this.#runtime.now();
-    // If this process stood still, the answer may lie unread in the socket: ask again before judging.
+    // If the process was paused, the response may be unread in the socket. Probe again before declaring a
+    // timeout.
     const stoodStill = now - dueAt > heartbeatMs / 2;
     const silentMs = this.#asked && !stoodStill ? now - this.#asked.at : 0;
     if (silentMs >= patienceMs()) return onSilence(silentMs);
@@ -163,7 +189,7 @@ export class WatchLink {
     this.stream.send(question);
   }
 
-  /** Whether to ask also a busy stream how far it is, for the sake of its quiet watches. */
+  /** Returns whether to request progress even on a busy stream, so that its idle watches can advance. */
   #isBehind(now: number): boolean {
     const missing = this.#context.highWater.latest.revision - this.#progress;
     const isStale = missing > 0n && now - this.#progressAt >= staleMs;

@@ -7,32 +7,41 @@ import type { Watch } from './watch.js';
 import type { WatchHub } from './watch-hub.js';
 
 export interface WatchOptions {
-  /** First revision to deliver, for example the revision of a `get` plus one; 0n means from now. @default 0n */
+  /**
+   * The first revision to deliver, for example the revision of a `get` plus one. 0n delivers only future
+   * events. @default 0n
+   */
   readonly startRevision?: bigint;
-  /** Give each event the pair as it was before. @default false */
+  /** Includes the previous key-value pair in each event. @default false */
   readonly prevKv?: boolean;
-  /** Leave out events of these types. @default [] */
+  /** The event types to omit. @default [] */
   readonly exclude?: readonly ('put' | 'delete')[];
-  /** Yield signs of life too, at least each second while nothing happens. @default false */
+  /** Also yields progress notices, at least once per second while there are no events. @default false */
   readonly progress?: boolean;
-  /** Ends the watch with the signal's reason. */
+  /** Stops the watch, which then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export type WatchNotice =
-  /** Everything after `revision` (or from `startRevision` on) follows. */
+  /** The watch was created. All events after `revision` (or from `startRevision` on) will follow. */
   | { readonly kind: 'created'; readonly revision: bigint }
   /** All matching events of one revision. */
   | { readonly kind: 'events'; readonly revision: bigint; readonly events: readonly StoreEvent[] }
-  /** A sign of life, if asked for: the store has come that far. Before etcd 3.4.25 it may overtake events. */
+  /**
+   * The cluster has reached `revision`. Yielded only with the `progress` option. Before etcd 3.4.25, it may
+   * overtake events.
+   */
   | { readonly kind: 'progress'; readonly revision: bigint };
 
-/** A reader this many notices behind makes the watch stop reading; it goes on from there once the reader has caught up. */
+/**
+ * The watch pauses when this many notices are buffered, and resumes from the same revision once the consumer
+ * has caught up.
+ */
 const backlogLimit = 1_000;
 
 /**
- * The iterable form of a watch. Nothing is sent before the first `next()`; `break` cancels; an abort throws the signal's
- * reason; anything else that ends it is thrown too.
+ * Exposes a watch as an async iterator. Nothing is sent before the first `next()`, and `break` cancels the
+ * watch. It throws the signal's reason on abort, and any other error that ends the watch.
  */
 export async function* watchNotices(
   hub: WatchHub,

@@ -2,32 +2,40 @@ import type { ConclaveError } from '../../base/errors.js';
 import type { StoreEvent } from '../model/results.js';
 import type { WatchRequest } from '../transport.js';
 
-/** What to watch. */
+/** The range and options of a watch. */
 export type WatchSpec = Omit<WatchRequest, 'kind' | 'watchId'>;
 
-/** Called in order, never from inside `open`. Must not throw. */
+/**
+ * The callbacks of a watch. They are called in order, never synchronously from `open`, and must not throw.
+ */
 export interface WatchListener {
-  /** Once: everything after `revision` (or from `startRevision` on) will be delivered. */
+  /** Called once. All events after `revision` (or from `startRevision` on) will be delivered. */
   created(revision: bigint): void;
-  /** All matching events of one revision. */
+  /** Called with all matching events of one revision. */
   events(revision: bigint, events: readonly StoreEvent[]): void;
-  /** A sign of life. Before etcd 3.4.25 it may overtake events: conclude nothing about what was delivered. */
+  /**
+   * Called for a progress notification. Before etcd 3.4.25 it may overtake events, so it does not prove that
+   * they were delivered.
+   */
   progress?(revision: bigint): void;
-  /** Once, and the last call: the watch cannot go on (compacted, forbidden, closed). */
+  /**
+   * Called once, as the last callback, when the watch cannot continue (compacted, permission denied or
+   * closed).
+   */
   ended(error: ConclaveError): void;
 }
 
-/** One watch as its owner sees it; survives streams. */
+/** The owner's handle to a watch. It persists across stream reconnects. */
 export class Watch {
   id = 0n;
-  /** Creations refused in a row. */
+  /** The number of consecutive rejected creations. */
   refusals = 0;
   readonly spec: WatchSpec;
   readonly #listener: WatchListener;
   readonly #onCancel: (watch: Watch) => void;
-  /** The first revision that may have events to be delivered. */
+  /** The first revision that may have undelivered events. */
   #next: bigint;
-  /** Where the store was when it created this watch on the present stream. */
+  /** The cluster's revision when this watch was created on the current stream. */
   #createdAt: bigint | undefined;
   #announced = false;
   #over = false;
@@ -39,19 +47,22 @@ export class Watch {
     this.#next = request.startRevision;
   }
 
-  /** The revision to watch from in order to go on where this watch stopped; 0n before the store has answered. */
+  /**
+   * The revision from which to resume this watch. For a watch without a start revision, it is 0n until etcd
+   * responds.
+   */
   get nextRevision(): bigint {
     return this.#next;
   }
 
-  /** No listener call after this returns. Idempotent. */
+  /** Cancels the watch. The listener is not called after this returns. Idempotent. */
   cancel(): void {
     if (this.#over) return;
     this.#over = true;
     this.#onCancel(this);
   }
 
-  /** Creates this watch on a new stream. */
+  /** Returns the command that creates this watch on a new stream. */
   createCommand(): WatchRequest {
     this.#createdAt = undefined;
     return { kind: 'create', watchId: this.id, ...this.spec, startRevision: this.#next };
@@ -78,15 +89,21 @@ export class Watch {
   }
 
   /**
-   * The stream is at `revision`. @param isInOrder all events up to there have come, of the watches that it had when it said so: an
-   * earlier revision than that of its creation may have been said before
+   * Handles a progress notification for `revision`.
+   *
+   * @param isInOrder whether all events up to `revision` have been received. This covers only the watches
+   *   that existed when etcd sent the notification, so a revision that is not after this watch's creation is
+   *   ignored.
    */
   progress(revision: bigint, isInOrder: boolean): void {
     if (isInOrder && this.#createdAt !== undefined && revision > this.#createdAt) this.passOver(revision);
     if (this.#announced && !this.#over) this.#listener.progress?.(revision);
   }
 
-  /** What happened up to `revision` is known, also without this watch: it is not asked for again. */
+  /**
+   * Skips the revisions up to and including `revision`, whose changes are already known, so that a reconnect
+   * does not request them again.
+   */
   passOver(revision: bigint): void {
     if (this.#next !== 0n && revision >= this.#next) this.#next = revision + 1n;
   }
