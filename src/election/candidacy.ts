@@ -5,21 +5,24 @@ import type { Session } from '../session/session.js';
 import { contentOf, encodeTicket, type TicketFields } from '../line/ticket-value.js';
 import type { KeyValue } from '../store/model/results.js';
 
-/** How an election stores its candidates. */
+/** Defines how an election encodes its candidates. */
 export interface CandidateFormat {
-  /** @param since when the candidate entered the election, wall-clock milliseconds */
+  /** @param since when the candidate joined the election, in wall-clock milliseconds */
   write(session: Session, fields: CandidateFields, since: number): string;
-  /** The value of a candidate. Never throws: an observer must not end because of what somebody wrote. */
+  /** Returns a candidate's value. Never throws, so that malformed data cannot stop an observer. */
   valueOf(ticket: KeyValue): string;
-  /** When a candidate entered the election, if its ticket says so. Never throws. */
+  /** Returns when a candidate joined the election, if its ticket records that. Never throws. */
   sinceOf(ticket: KeyValue): number | undefined;
-  /** undefined if the ticket names none. Never throws. */
+  /** Returns a candidate's priority, or undefined if its ticket has none. Never throws. */
   priorityOf(ticket: KeyValue): number | undefined;
 }
 
 export type CandidateFields = Pick<TicketFields, 'value' | 'priority' | 'transferTo' | 'heldSince'>;
 
-/** For elections by name: the ticket has the value, the holder, and what it asks of the other candidates. */
+/**
+ * The format for named elections. The ticket contains the value, the holder, and any request for other
+ * candidates to yield.
+ */
 export const namedFormat: CandidateFormat = {
   write: ({ options }, fields, since) => encodeTicket(options.holder, since, fields),
   valueOf: (ticket) => contentOf(ticket)?.value ?? toText(ticket.value),
@@ -27,7 +30,10 @@ export const namedFormat: CandidateFormat = {
   priorityOf: (ticket) => contentOf(ticket)?.priority,
 };
 
-/** For elections by `{ path }`: the value alone, as other programs read and write it, even if it looks like a ticket of ours. */
+/**
+ * The format for `{ path }` elections. The ticket contains only the raw value, as other etcd clients expect.
+ * The value is never parsed, even if it looks like a Conclave ticket.
+ */
 export const pathFormat: CandidateFormat = {
   write: (_session, { value = '' }) => value,
   valueOf: (ticket) => toText(ticket.value),
@@ -35,14 +41,14 @@ export const pathFormat: CandidateFormat = {
   priorityOf: () => undefined,
 };
 
-/** @throws TypeError before anything is sent */
+/** @throws TypeError unless the value is a well-formed string */
 export function checkValue(value: unknown): string {
   if (typeof value !== 'string') throw new TypeError('the value must be a string');
   if (!value.isWellFormed()) throw new TypeError('the value contains a lone surrogate');
   return value;
 }
 
-/** The ticket of a candidate: the oldest one leads. */
+/** Returns the ticket spec of a candidate. The oldest ticket is the leader. */
 export function candidateSpec(format: CandidateFormat, fields: CandidateFields): TicketSpec {
   return {
     rule: noOlderTicket,
@@ -52,9 +58,10 @@ export function candidateSpec(format: CandidateFormat, fields: CandidateFields):
 }
 
 /**
- * Whether a waiting candidate should let another one pass: the one to whom the leader wants to hand over, or one of higher
- * priority. It then goes to the end of the line, so it yields once to each. The rule stays that the oldest candidate leads:
- * no younger one can forbid that.
+ * Decides whether a waiting candidate should yield to a younger candidate that has a higher priority or is
+ * the target of a leadership transfer. Yielding moves the candidate to the back of the wait queue, so it
+ * yields to each other candidate at most once. The admission rule is unchanged: the oldest candidate leads,
+ * and no younger candidate can prevent that.
  */
 export function shouldYield({ older, mine, younger }: Neighbours, priority: number): boolean {
   const [leader] = older;

@@ -17,50 +17,58 @@ import { Leadership } from './leadership.js';
 
 export interface CampaignOptions extends WaitOptions {
   /**
-   * Waiting candidates of lower priority let this one pass; a leader does not. Any number. Not with `{ path }`: other programs
-   * would not give way.
+   * The priority of this candidate, as any finite number. Waiting candidates with a lower priority yield to
+   * it, but the current leader is never preempted. Not supported with `{ path }`, because other etcd clients
+   * would not yield.
+   *
    * @default 0
    */
   readonly priority?: number;
 }
 
-/** The leader, as others see it. */
+/** The leader of an election, as seen by observers. */
 export interface Leader {
-  /** As given to `campaign`, or last proclaimed. */
+  /** The value passed to `campaign`, or to the most recent `proclaim`. */
   readonly value: string;
-  /** Larger than that of every earlier leader. */
+  /** The leader's fencing token, which is greater than the token of every earlier leader. */
   readonly fencingToken: bigint;
   readonly key: string;
 }
 
-/** A candidate of an election. The first one is the leader. */
+/** A candidate in an election. The first candidate is the leader. */
 export interface Candidate extends TicketInfo {
   readonly value: string;
   readonly priority?: number;
 }
 
 export interface Observation {
-  /** undefined: nobody leads. */
+  /** The current leader, or undefined if there is none. */
   readonly leader: Leader | undefined;
-  /** The revision of the store since which this is so. */
+  /** The etcd revision from which this observation applies. */
   readonly revision: bigint;
 }
 
 /**
- * Leader election: processes campaign under the same name, and the oldest candidate leads.
+ * A leader election. Processes campaign under the same name, and the oldest candidate is the leader.
  *
  * Guarantees:
- * - At any revision of the store there is at most one leader, and its lease has not run out. If a candidate loses its session
- *   while it waits, `campaign` rejects, and it never becomes the leader (unlike with Go's `concurrency.Election`).
- * - First come, first served, except for candidates that let others pass (`priority`, `transferTo`).
- * - Every leader's `fencingToken` is larger than that of all before it.
- * - `observe` reports every leader, and every time without one, in order.
  *
- * Not guaranteed: that an old leader has noticed its loss. It may be paused, and wake up when another one leads. Guard writes
- * to the store with `leadership.guard()`, and writes elsewhere with `leadership.fencingToken`. After a crash, the next
- * candidate leads once the lease has run out: after TTL + election of an etcd leader + TTL at the latest.
+ * - At any etcd revision there is at most one leader, and its lease has not expired. If a candidate loses its
+ *   session while waiting, `campaign` rejects and the candidate never becomes the leader (unlike Go's
+ *   `concurrency.Election`).
+ * - Candidates become leader in FIFO order, unless they yield because of `priority` or `transferTo`.
+ * - Each leader's `fencingToken` is greater than the token of every earlier leader.
+ * - `observe` reports every leader and every period without a leader, in order.
  *
- * This is the recipe of etcd's Go client (`concurrency.Election`). With `{ path }` it also uses the same keys.
+ * A former leader is not guaranteed to know that it lost the leadership. It may be paused, and resume after
+ * another process has taken over. Guard writes to etcd with `leadership.guard()`, and writes to other systems
+ * with `leadership.fencingToken`.
+ *
+ * If the leader crashes, the next candidate takes over when the lease expires. In the worst case, that takes
+ * twice the TTL plus the time that etcd needs to elect its own leader.
+ *
+ * The algorithm is the same as in etcd's Go client (`concurrency.Election`). With `{ path }`, the keys are
+ * also the same.
  */
 export class Election {
   readonly #connection: Connection;
@@ -68,7 +76,7 @@ export class Election {
   readonly #format: CandidateFormat;
   readonly #acquirer: Acquirer;
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name */
+  /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name */
   constructor(connection: Connection, place: Place) {
     this.#connection = connection;
     this.#line = lineOf(connection.namespace, 'election', place);
@@ -81,16 +89,20 @@ export class Election {
   }
 
   /**
-   * Enters the election and waits until this process leads. One round trip if there is no other candidate. Otherwise one round
-   * trip and a watch, and nothing more when its turn comes.
+   * Joins the election and waits until this process is the leader. Takes one round trip if there is no other
+   * candidate. Otherwise it takes one round trip and a watch, and no further request when the candidate
+   * becomes leader.
    *
-   * When this rejects, the candidate has left the election. If that is in doubt, it is settled in the background, at the
-   * latest when the session ends.
+   * If this rejects, the candidate has left the election. A ticket whose state is unknown is cleaned up in
+   * the background, at the latest when the session ends.
    *
-   * @param value what observers see
-   * @throws WaitTimeoutError naming the leader; the signal's own reason; SessionLostError; ClosedError; AlreadyHeldError in a
-   * callback that runs under this leadership; ConflictError if somebody removed the ticket; AuthError; ResourceExhaustedError
-   * if the store is over its quota
+   * @param value the value that observers see
+   * @throws WaitTimeoutError if `timeoutMs` elapses. The message identifies the leader.
+   * @throws the signal's reason if it aborts
+   * @throws AlreadyHeldError if called from a callback that already runs under this leadership
+   * @throws ConflictError if another client removed the ticket
+   * @throws ResourceExhaustedError if etcd is over quota
+   * @throws SessionLostError, ClosedError, AuthError
    */
   async campaign(value: string, options: CampaignOptions = {}): Promise<Leadership> {
     checkOptions(options, ['priority', 'timeoutMs', 'signal'], `${this.#line.title}: campaign`);
@@ -104,14 +116,19 @@ export class Election {
   }
 
   /**
-   * Runs `work` whenever this process leads, until `signal` aborts. Campaigns again after a loss, and after `work` has
-   * returned. Never runs `work` twice at a time, and resigns only when it has ended.
+   * Runs `work` whenever this process is the leader, until `signal` aborts. Campaigns again after the
+   * leadership is lost and after `work` returns. It never runs `work` concurrently with itself, and resigns
+   * only after `work` has finished.
    *
-   * When `signal` aborts, `leadership.signal` does, with the same reason, while this process still leads. This resolves when
-   * `work` has ended, or after `drainTimeoutMs`. If `work` still runs then, the leadership is released when it ends.
+   * When `signal` aborts, `leadership.signal` aborts with the same reason while this process is still the
+   * leader. The promise resolves when `work` finishes or `drainTimeoutMs` elapses. If `work` is still running
+   * at that point, the leadership is released when it finishes.
    *
-   * @throws the error of `work`, unless there is an `onError`; ClosedError (not an unhandled rejection if the call is not awaited);
-   * AuthError; SessionLostError on a Conclave that has only one session
+   * @throws the error thrown by `work`, unless `onError` is set
+   * @throws ClosedError if the Conclave is closed. This does not cause an unhandled rejection if you do not
+   *   await the call.
+   * @throws SessionLostError on a Conclave that is bound to a single session
+   * @throws AuthError
    */
   lead(work: (leadership: Leadership) => unknown, options: LeadOptions = {}): Promise<void> {
     const campaign = (value: string, wait: CampaignOptions): Promise<Leadership> =>
@@ -121,8 +138,11 @@ export class Election {
   }
 
   /**
-   * The current leader: the first in line. One read. A crashed leader counts until its lease has run out. With priorities, a
-   * candidate may be first for a moment and then let a more urgent one pass; it was never told that it leads.
+   * Returns the current leader, which is the first candidate in the wait queue. Takes one read.
+   *
+   * A crashed leader is reported until its lease expires. With priorities, this may briefly report a
+   * candidate that then yields to a higher-priority candidate, without its `campaign` ever resolving in
+   * between.
    */
   async leader(): Promise<Leader | undefined> {
     this.#connection.closing.throwIfAborted();
@@ -132,9 +152,9 @@ export class Election {
   }
 
   /**
-   * The leader, then those who wait, in order. One read.
+   * Returns the leader followed by the waiting candidates, in order. Takes one read.
    *
-   * @throws ConflictError if a newer version of this library wrote a ticket
+   * @throws ConflictError if a ticket was written by a newer version of Conclave
    */
   async candidates(): Promise<readonly Candidate[]> {
     const [state] = await this.#acquirer.read();
@@ -142,13 +162,17 @@ export class Election {
   }
 
   /**
-   * The current leader, then each change: another leader, none (`undefined`), or a new value. Never goes back, never repeats
-   * itself and skips nothing, however slow the reader is; only changes that the store compacts before they are reported may be
-   * missing. Sees the same leaders as `leader()`. Sends nothing per change, and nothing before the first `next()`. `break`
-   * ends it.
+   * Yields the current leader, then each change: a new leader, no leader (`undefined`) or a new value. It
+   * reports the same leaders as `leader()`.
    *
-   * @throws the signal's reason; ClosedError; AuthError if a permission was withdrawn. Nothing else ends it: while the store
-   * is unreachable, it waits.
+   * Observations arrive in order, without duplicates or gaps, no matter how slowly you consume them. The only
+   * exception is changes that etcd compacts before they are delivered. No request is sent before the first
+   * `next()`, and none is sent per change. Use `break` to stop. While etcd is unreachable, the iterator keeps
+   * waiting.
+   *
+   * @throws the signal's reason if it aborts
+   * @throws ClosedError if the Conclave is closed
+   * @throws AuthError if a permission was revoked
    */
   async *observe(
     options: { readonly signal?: AbortSignal | undefined } = {},
@@ -158,7 +182,7 @@ export class Election {
     for await (const { kvs, revision } of observe(this.#connection, range, options, `${title}: observe`)) {
       const [ticket] = this.#line.stateOf(revision, kvs).tickets;
       const leader = ticket && this.#leaderOf(ticket);
-      // A leader also writes messages to the waiting candidates on its ticket. Those are no news for observers.
+      // A leader also uses its ticket to send messages to waiting candidates. Observers ignore those updates.
       const isNews = leader?.key !== last?.leader?.key || leader?.value !== last?.leader?.value;
       if (!last || isNews) yield (last = { leader, revision });
     }

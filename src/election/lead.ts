@@ -3,17 +3,20 @@ import type { Connection } from '../hold/client-context.js';
 import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../hold/whenever-held.js';
 import type { Leadership } from './leadership.js';
 
-/** `pauseMs`: the shortest time to stay out of the election after the callback has returned. */
+/**
+ * The options of `Election.lead`. `pauseMs` is the minimum time to stay out of the election after the
+ * callback returns.
+ */
 export interface LeadOptions extends WheneverHeldOptions {
-  /** What observers see. @default the holder's name, as given to `connect` */
+  /** The value that observers see. @default the `holder` name passed to `connect` */
   readonly value?: string;
-  /** See `CampaignOptions`. @default 0 */
+  /** The priority of this candidate. See `CampaignOptions`. @default 0 */
   readonly priority?: number;
 }
 
 const knownOptions = ['value', 'signal', 'priority', 'drainTimeoutMs', 'pauseMs', 'onError'];
 
-/** What `lead` needs of the election. */
+/** The part of an election that `lead` depends on. */
 export interface Contest {
   readonly title: string;
   campaign(
@@ -22,7 +25,7 @@ export interface Contest {
   ): Promise<Leadership>;
 }
 
-/** See `Election.lead`. */
+/** Implements `Election.lead`. */
 export async function lead(
   connection: Connection,
   contest: Contest,

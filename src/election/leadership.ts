@@ -8,7 +8,7 @@ import { TicketWriter } from '../line/ticket-writer.js';
 import type { Spot } from '../line/ticket.js';
 import { type CandidateFormat, type CandidateFields, checkValue, namedFormat } from './candidacy.js';
 
-/** The hold of the leader of an election. */
+/** The hold that represents the leadership of an election. */
 export class Leadership extends Hold {
   readonly #format: CandidateFormat;
   readonly #rewriter: TicketWriter;
@@ -23,21 +23,22 @@ export class Leadership extends Hold {
     this.#rewriter = new TicketWriter(grant.ticket);
     const { key, taken } = this.#spot;
     const mine = taken.tickets.find((ticket) => toText(ticket.key) === key);
-    // A new value on the ticket keeps the time at which the candidate entered.
+    // Rewriting the ticket must preserve the time at which the candidate joined.
     this.#since = (mine && format.sinceOf(mine)) ?? grant.ticket.session.options.runtime.wallNow();
   }
 
-  /** The value that observers see, as last proclaimed here. */
+  /** The value that observers see, as most recently set by this process. */
   get value(): string {
     return this.#fields.value ?? '';
   }
 
   /**
-   * Changes the value that observers see. One round trip; the token stays the same. Values are written in the order of the
-   * calls.
+   * Changes the value that observers see. Takes one round trip and does not change the fencing token. Values
+   * are written in call order.
    *
-   * @throws HoldLostError if the leadership is lost: nothing can be written then
-   * @throws ResourceExhaustedError if the store is over its quota: the value may have been written, or not; AuthError
+   * @throws HoldLostError if the leadership is lost, after which no value can be written
+   * @throws ResourceExhaustedError if etcd is over quota. The value may or may not have been written.
+   * @throws AuthError
    */
   async proclaim(value: string): Promise<void> {
     checkValue(value);
@@ -45,22 +46,28 @@ export class Leadership extends Hold {
     await this.#write({ ...this.#fields, value });
   }
 
-  /** Gives up the leadership. The next candidate leads at once, without waiting for a TTL. The same as `release`. */
+  /**
+   * Gives up the leadership. The next candidate becomes the leader immediately, without waiting for a TTL.
+   * Equivalent to `release`.
+   */
   async resign(): Promise<void> {
     await this.release();
   }
 
   /**
-   * Hands the leadership over to a waiting candidate. The others are asked to let it pass, and this leader resigns once the
-   * candidate is next in line. Under `lead`, this tells the callback to stop (`signal`) and resolves; the leader resigns when
-   * the callback has ended.
+   * Transfers the leadership to a waiting candidate. The other candidates are asked to yield, and this leader
+   * resigns once the target is next in the wait queue. Inside `lead`, this method aborts `signal` to stop the
+   * callback and then resolves; the leader resigns when the callback returns.
    *
-   * A candidate in between that does not react (a crashed one, or another program's) delays this until its lease ends. If the
-   * time runs out, the leader simply stays.
+   * If a candidate ahead of the target does not yield, because it crashed or is another kind of client, the
+   * transfer waits until that candidate's lease expires. If the transfer times out or is aborted, this
+   * process remains the leader.
    *
-   * @param key the key of the candidate's ticket, from `candidates()`
-   * @throws NotFoundError if no such candidate waits, or it has left; WaitTimeoutError; the signal's reason: this leader stays
-   * @throws HoldLostError; UnsupportedError for an election by `{ path }`
+   * @param key the key of the target's ticket, from `candidates()`
+   * @throws NotFoundError if no such candidate is waiting, or if it leaves. This process remains the leader.
+   * @throws WaitTimeoutError if `timeoutMs` elapses, or the signal's reason if it aborts
+   * @throws HoldLostError if the leadership is lost
+   * @throws UnsupportedError for a `{ path }` election
    */
   async transferTo(key: string, options: WaitOptions = {}): Promise<void> {
     const { session, title } = this.grant.ticket;
@@ -81,14 +88,14 @@ export class Leadership extends Hold {
     else await this.release();
   }
 
-  /** Withdraws the request again if the transfer fails. */
+  /** Asks the other candidates to yield, and withdraws the request if the transfer fails. */
   async #askToLetPass(key: string, wait: Wait): Promise<void> {
     try {
       await wait.race(this.#write({ ...this.#fields, transferTo: key }));
       await this.#untilNext(key, wait);
     } catch (error) {
       const { transferTo, ...fields } = this.#fields;
-      // Another transfer may have been requested since.
+      // Another transfer may have been requested in the meantime.
       if (transferTo === key) this.grant.ticket.session.runInBackground(this.#write(fields).catch(() => {}));
       throw error;
     }
@@ -104,7 +111,7 @@ export class Leadership extends Hold {
       return !seen.leads || seen.place <= 1;
     });
     if (!seen.leads) {
-      this.keyGone(this.key); // has no effect if it was released meanwhile
+      this.keyGone(this.key); // no effect if the leadership was released in the meantime
       this.assertHeld();
     }
     if (seen.place < 0) throw new NotFoundError(`no candidate ${key} waits in ${line.title}`);
