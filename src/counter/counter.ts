@@ -6,7 +6,7 @@ import { observe } from '../hold/observe.js';
 import { checkInteger, isInRange, readNumber } from './number-value.js';
 import { StoredNumber } from './stored-number.js';
 
-/** The value of a counter at one revision of the store. */
+/** The value of a counter at one etcd revision. */
 export interface CounterState {
   readonly value: bigint;
   readonly revision: bigint;
@@ -19,15 +19,18 @@ interface Addition {
 }
 
 /**
- * A shared counter: all processes that use the same name can add to it. It starts at 0 and stays until somebody removes its
- * key.
+ * A distributed counter, shared by every process that uses the same name. It starts at 0 and persists until
+ * its key is deleted.
  *
  * Guarantees:
- * - Each addition counts once, even if an answer, a session or a process is lost. `add` resolves with the value right after
- *   the addition: if all add 1, no two get the same value.
- * - Values are exact: bigints within signed 64 bits.
  *
- * While an addition of one object is under way, its next ones wait and share one transaction. Each gets a value of its own.
+ * - Each addition is applied exactly once, even if a response, a session or a process is lost. `add` resolves
+ *   with the value immediately after that addition, so if every caller adds 1, no two callers get the same
+ *   value.
+ * - Values are exact signed 64-bit integers, represented as bigints.
+ *
+ * While an addition is in flight, further additions on the same object are batched into one transaction. Each
+ * still gets its own result.
  */
 export class Counter {
   readonly #connection: Connection;
@@ -35,7 +38,7 @@ export class Counter {
   #waiting: Addition[] = [];
   #isBusy = false;
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name */
+  /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name */
   constructor(connection: Connection, name: string) {
     this.#connection = connection;
     const key = counterKey(connection.namespace, name);
@@ -43,13 +46,16 @@ export class Counter {
   }
 
   /**
-   * Adds to the counter. One round trip, and one more if another process has changed the counter since this one last did.
+   * Adds to the counter. Takes one round trip, plus one if another process changed the counter since this
+   * process last did.
    *
-   * @param amount may be negative @default 1
+   * @param amount the amount to add, which may be negative @default 1
    * @returns the value after the addition
-   * @throws UnavailableError: nothing was added; OutcomeUnknownError: the addition may have counted, or not
-   * @throws ConflictError if the sum would not fit into 64 bits, or if the stored value is not a number; AuthError; ClosedError;
-   * TypeError, RangeError for a bad amount
+   * @throws UnavailableError, in which case nothing was added
+   * @throws OutcomeUnknownError, in which case the addition may or may not have been applied
+   * @throws ConflictError if the sum would overflow 64 bits, or if the stored value is not a number
+   * @throws AuthError, ClosedError
+   * @throws TypeError, RangeError for an invalid amount
    */
   async add(amount: bigint | number = 1n): Promise<bigint> {
     const checked = checkInteger(amount, 'amount');
@@ -59,16 +65,21 @@ export class Counter {
     });
   }
 
-  /** One read. Needs no session. @throws ConflictError if the stored value is not a number; UnavailableError */
+  /**
+   * Returns the current value. Takes one read and needs no session.
+   *
+   * @throws ConflictError if the stored value is not a number
+   * @throws UnavailableError if etcd is unreachable
+   */
   async get(): Promise<CounterState> {
     return this.#number.read();
   }
 
   /**
-   * Sets the counter to `value` if it is at `expected`.
+   * Sets the counter to `value` if it currently equals `expected`.
    *
-   * @returns whether it did
-   * @throws as `add`
+   * @returns true if the counter was set
+   * @throws the same errors as `add`
    */
   async compareAndSet(expected: bigint | number, value: bigint | number): Promise<boolean> {
     const [from, to] = [checkInteger(expected, 'expected'), checkInteger(value, 'value')];
@@ -77,7 +88,11 @@ export class Counter {
     );
   }
 
-  /** Sets the counter, whatever its value is. One round trip. @throws as `add` */
+  /**
+   * Sets the counter unconditionally. Takes one round trip.
+   *
+   * @throws the same errors as `add`
+   */
   async set(value: bigint | number): Promise<void> {
     const checked = checkInteger(value, 'value');
     const what = `${this.#number.title}: set`;
@@ -85,10 +100,12 @@ export class Counter {
   }
 
   /**
-   * The current value, then each new one, in order. If the store compacts changes before they are reported, only the last of
-   * them is. Goes on while the store is unreachable.
+   * Yields the current value, then each new value in order. If etcd compacts changes before they are
+   * delivered, only the latest of them is yielded. The iterator keeps waiting while etcd is unreachable.
    *
-   * @throws the signal's reason; ConflictError if the stored value is not a number; ClosedError; AuthError
+   * @throws the signal's reason if it aborts
+   * @throws ConflictError if the stored value is not a number
+   * @throws ClosedError, AuthError
    */
   async *observe(
     options: { readonly signal?: AbortSignal | undefined } = {},
@@ -105,7 +122,7 @@ export class Counter {
 
   async #drain(): Promise<void> {
     this.#isBusy = true;
-    await Promise.resolve(); // other additions of this turn join in
+    await Promise.resolve(); // let other additions from this tick join the batch
     while (this.#waiting.length > 0) {
       const additions = this.#waiting.splice(0);
       try {
@@ -117,7 +134,7 @@ export class Counter {
     this.#isBusy = false;
   }
 
-  /** Adds one after the other, in one transaction. Leaves out additions that would go beyond 64 bits. */
+  /** Applies the additions in order, in one transaction. Skips any that would overflow 64 bits. */
   async #addAll(additions: readonly Addition[]): Promise<void> {
     let sums: readonly (bigint | undefined)[] = [];
     const next = (value: bigint): bigint | undefined => {

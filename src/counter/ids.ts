@@ -8,11 +8,16 @@ import { largest } from './number-value.js';
 import { StoredNumber } from './stored-number.js';
 
 export interface IdsOptions {
-  /** How many ids a process reserves at a time, 1 to 1,000,000. A crash loses the unused ones. @default 100 */
+  /**
+   * How many IDs a process reserves at a time, from 1 to 1,000,000. Unused IDs are lost if the process
+   * crashes.
+   *
+   * @default 100
+   */
   readonly block?: number;
 }
 
-/** Reserved ids: from `next` up to, but not including, `end`. */
+/** A range of reserved IDs, from `next` (inclusive) to `end` (exclusive). */
 interface Block {
   next: bigint;
   readonly end: bigint;
@@ -27,16 +32,22 @@ interface Waiting {
 const maxAtOnce = 1_000_000;
 
 /**
- * Unique numbers, from 1 up, for all processes that use the same name.
+ * A generator of unique integer IDs, starting at 1 and shared by every process that uses the same name.
  *
  * Guarantees:
- * - An id is given out once, even if an answer, a session or a process is lost, as long as nobody removes the key.
- * - The ids from one object increase.
  *
- * Not guaranteed: an order between processes, since each reserves blocks of its own; that there are no gaps; anything across
- * a restore of the store from a snapshot: ids that were given out after the snapshot are given out again.
+ * - Each ID is issued at most once, even if a response, a session or a process is lost, provided that the key
+ *   is not deleted.
+ * - The IDs from one `Ids` object are increasing.
  *
- * One transaction per block. The next block is reserved when half of one has been given out, so `next` rarely waits.
+ * Not guaranteed:
+ *
+ * - Ordering across processes, because each process reserves its own blocks.
+ * - A sequence without gaps.
+ * - Uniqueness after etcd is restored from a snapshot. IDs issued after the snapshot are issued again.
+ *
+ * Each block costs one transaction. The next block is reserved when half of the current block is used, so
+ * `next` rarely waits.
  */
 export class Ids {
   readonly #connection: Connection;
@@ -46,7 +57,7 @@ export class Ids {
   #waiting: Waiting[] = [];
   #isReserving = false;
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name or option */
+  /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
   constructor(connection: Connection, name: string, options: IdsOptions = {}) {
     const title = `ids ${JSON.stringify(name)}`;
     const key = idsKey(connection.namespace, name);
@@ -57,17 +68,23 @@ export class Ids {
   }
 
   /**
-   * The next id. No round trip if one is in reserve.
+   * Returns the next ID. Needs no round trip if a reserved ID is available.
    *
-   * @throws UnavailableError if none is in reserve and the store does not answer; OutcomeUnknownError; ConflictError if the
-   * stored value is not a number, or if all 64-bit numbers are used up; AuthError; ClosedError
+   * @throws UnavailableError if no reserved ID is left and etcd does not respond
+   * @throws ConflictError if the stored value is not a number, or if the 64-bit range is exhausted
+   * @throws OutcomeUnknownError, AuthError, ClosedError
    */
   async next(): Promise<bigint> {
     const [id] = await this.nextMany(1);
-    return id ?? 0n; // one was asked for
+    return id ?? 0n; // `nextMany(1)` always returns one ID
   }
 
-  /** The next `count` ids, in order. @param count 1 to 1,000,000 @throws as `next`; RangeError */
+  /**
+   * Returns the next `count` IDs in increasing order.
+   *
+   * @param count from 1 to 1,000,000
+   * @throws RangeError for an invalid count, and the same errors as `next`
+   */
   async nextMany(count: number): Promise<bigint[]> {
     checkWholeNumber(count, 'count', { max: maxAtOnce });
     this.#connection.closing.throwIfAborted();
@@ -77,7 +94,7 @@ export class Ids {
     });
   }
 
-  /** Serves the waiting calls in their order. Reserves more ids in the background if few are left. */
+  /** Serves waiting calls in order, and reserves more IDs in the background when few are left. */
   #serve(): void {
     while (this.#waiting[0] && this.#waiting[0].count <= this.#left()) {
       const { count, resolve } = this.#waiting.shift() as Waiting;
@@ -104,7 +121,7 @@ export class Ids {
 
   async #reserve(): Promise<void> {
     this.#isReserving = true;
-    await Promise.resolve(); // other calls of this turn join in
+    await Promise.resolve(); // let other calls from this tick join the batch
     const asked = this.#waiting.reduce((sum, { count }) => sum + count, 0);
     const size = BigInt(Math.max(asked - this.#left(), this.#block));
     let first = 0n;
@@ -120,7 +137,7 @@ export class Ids {
       );
       this.#blocks.push({ next: first, end: first + size });
     } catch (error) {
-      // If nobody waits yet, nobody is told: the next call that finds none in reserve tries again.
+      // If no call is waiting, the error is dropped. The next call that finds no reserved ID retries.
       for (const { reject } of this.#waiting.splice(0)) reject(error);
     }
     this.#isReserving = false;

@@ -2,7 +2,10 @@ import { toText } from '../base/bytes.js';
 import { ConflictError } from '../base/errors.js';
 import type { KeyValue } from '../store/model/results.js';
 
-/** The largest signed 64-bit number: programs in other languages can read it. */
+/**
+ * The largest signed 64-bit integer. Staying within this range lets clients in other languages read the
+ * value.
+ */
 export const largest: bigint = 2n ** 63n - 1n;
 const smallest = -(2n ** 63n);
 
@@ -11,9 +14,9 @@ export function isInRange(value: bigint): boolean {
 }
 
 /**
- * Reads a stored number: decimal text, nothing else. Without a key it is 0.
+ * Parses a stored number, which must be a plain decimal string. A missing key counts as 0.
  *
- * @throws ConflictError quoting what is stored instead
+ * @throws ConflictError for any other value, which the message quotes
  */
 export function readNumber(kv: KeyValue | undefined, title: string): bigint {
   if (!kv) return 0n;
@@ -25,7 +28,10 @@ export function readNumber(kv: KeyValue | undefined, title: string): bigint {
   );
 }
 
-/** @throws TypeError unless it is a bigint or a whole number; RangeError if it does not fit into signed 64 bits */
+/**
+ * @throws TypeError unless the value is a bigint or a number; RangeError unless it is an integer that fits in
+ *   signed 64 bits
+ */
 export function checkInteger(value: bigint | number, what: string): bigint {
   if (typeof value === 'number' && !Number.isSafeInteger(value))
     throw new RangeError(`${what} must be a whole number, and a bigint if it is large; got ${value}`);

@@ -7,28 +7,29 @@ import { retry } from '../store/request/retry.js';
 import type { Wait } from '../base/wait.js';
 import { readNumber } from './number-value.js';
 
-/** The number as the last answer showed it. */
+/** The value according to the most recent response. */
 interface Known {
   readonly value: bigint;
-  /** 0n: the key does not exist. */
+  /** 0n if the key does not exist. */
   readonly modRevision: bigint;
 }
 
 const absent: Known = { value: 0n, modRevision: 0n };
 
-/** Computes the new value from the old one; undefined: leave it as it is. */
+/** Computes the new value from the old value. Returns undefined to leave it unchanged. */
 type Next = (value: bigint) => bigint | undefined;
 
 /**
- * A number under one key, which many processes may change at the same time. Each change is made once, even if its answer is
- * lost: its transaction compares the revision it replaces and carries a receipt.
+ * A number stored under one key, which many processes may update concurrently. Each update is applied exactly
+ * once, even if its response is lost, because its transaction compares the revision that it replaces and
+ * writes a receipt.
  */
 export class StoredNumber {
   readonly key: string;
   readonly title: string;
   readonly #connection: Connection;
   #known = absent;
-  /** Of the store that has shown it. */
+  /** The `store.generation` in which `#known` was read. */
   #generation = 0;
 
   constructor(connection: Connection, key: string, title: string) {
@@ -37,7 +38,7 @@ export class StoredNumber {
     this.title = title;
   }
 
-  /** One read. @throws ConflictError if the stored value is not a number */
+  /** Reads the value with one request. @throws ConflictError if the stored value is not a number */
   async read(): Promise<{ readonly value: bigint; readonly revision: bigint }> {
     this.#connection.closing.throwIfAborted();
     const { kvs, header } = await this.#connection.store.get(this.key);
@@ -45,11 +46,11 @@ export class StoredNumber {
   }
 
   /**
-   * Replaces the value by one that `next` computes from it. One round trip if nobody else has changed the value since the last
-   * answer to this process, and one more each time somebody has.
+   * Replaces the value with the result of `next`. Takes one round trip if the value has not changed since
+   * this process last saw it, plus one for each concurrent change.
    *
    * @param next may be called several times; if it throws, nothing is written
-   * @returns whether it was replaced
+   * @returns true if the value was replaced
    */
   async replace(next: Next, wait: Wait): Promise<boolean> {
     let refusals = 0;
@@ -63,7 +64,7 @@ export class StoredNumber {
     });
   }
 
-  /** Writes a value, whatever the old one is. */
+  /** Writes a value unconditionally. */
   async overwrite(value: bigint, wait: Wait): Promise<void> {
     const result = await commitExactlyOnceAcrossSessions(
       this.#connection,
@@ -74,13 +75,13 @@ export class StoredNumber {
   }
 
   async #attempt(next: Next, signal: AbortSignal): Promise<boolean> {
-    // A change since the last call is not contention yet, so the second try comes at once.
+    // A change since the last call does not indicate contention, so the second attempt skips the backoff.
     const isReplaced = (await this.#try(next, signal)) ?? (await this.#try(next, signal));
     if (isReplaced === undefined) throw refused;
     return isReplaced;
   }
 
-  /** @returns undefined if somebody else was faster; `#known` is up to date then */
+  /** @returns undefined if another client changed the value first, in which case `#known` is up to date */
   async #try(next: Next, signal: AbortSignal): Promise<boolean | undefined> {
     const { store } = this.#connection;
     if (this.#generation !== store.generation) this.#known = absent;
@@ -88,7 +89,7 @@ export class StoredNumber {
     let { value: before, modRevision } = this.#known;
     let value = next(before);
     if (value === undefined) {
-      // The known value may be out of date.
+      // The cached value may be stale.
       const { kvs } = await store.get(this.key, { signal });
       ({ value: before, modRevision } = this.#learn(kvs[0]));
       value = next(before);
@@ -106,7 +107,8 @@ export class StoredNumber {
     if (result.isDone) {
       this.#known = { value, modRevision: result.revision };
     } else {
-      // The known value was wrong, even if it looks newer than the answer: the store may have been restored from a snapshot.
+      // The cached value was wrong, even if it looks newer than the response. etcd may have been restored
+      // from a snapshot.
       if (this.#known.modRevision === modRevision) this.#known = absent;
       this.#learn(kvsOf(result.responses)[0]);
     }
@@ -115,11 +117,11 @@ export class StoredNumber {
 
   #learn(kv: KeyValue | undefined): Known {
     const known = { value: readNumber(kv, this.title), modRevision: kv?.modRevision ?? 0n };
-    // Answers may come out of order.
+    // Responses may arrive out of order.
     if (known.modRevision >= this.#known.modRevision || kv === undefined) this.#known = known;
     return known;
   }
 }
 
-/** Thrown to try again with the current value. */
+/** Thrown to retry with the current value. */
 const refused = new Error('somebody else was faster');
