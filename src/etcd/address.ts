@@ -1,10 +1,10 @@
 import { endpointText } from '../store/request/endpoints.js';
 
-/** Where an endpoint is, for `net.connect`. */
+/** The network address of an endpoint, in the form that `net.connect` accepts. */
 export type Address = SocketFile | HostAndPort;
 
 interface SocketFile {
-  /** This machine: for certificates. */
+  /** The host name used to verify the server certificate. */
   readonly host: 'localhost';
   readonly path: string;
 }
@@ -17,15 +17,18 @@ interface HostAndPort {
 }
 
 /**
- * Of several addresses of a host Node gives up the first after 250 ms: too early for one far away, or if this process is busy
- * as it starts.
+ * Timeout for each connection attempt when a host has several addresses. Node's default of 250 ms is too
+ * short for a distant host, or for a process that is busy starting up.
  */
 const attemptMs = 1_000;
 
-/** On Linux. Of a longer path some systems take the beginning, which names another file. */
+/**
+ * The Linux limit on socket paths. Some systems truncate a longer path, which then refers to a different
+ * file.
+ */
 const maxPathBytes = 107;
 
-/** Whether it speaks TLS. */
+/** Returns whether the endpoint uses TLS. */
 export function isSafe(endpoint: string): boolean {
   return /^(https|unixs):/.test(endpoint);
 }
@@ -34,7 +37,7 @@ export function addressOf(endpoint: string): Address {
   const path = socketPath(endpoint);
   if (path !== undefined) return { host: 'localhost', path };
   const { protocol, hostname, port } = new URL(endpoint);
-  // An address has no port if it is the usual one of its scheme.
+  // `URL` omits the port if it is the default port of the scheme.
   const usualPort = protocol === 'http:' ? 80 : 443;
   return {
     host: hostname.replace(/^\[(.*)\]$/, '$1'),
@@ -44,26 +47,27 @@ export function addressOf(endpoint: string): Address {
   };
 }
 
-/** As whose the server sees the requests: `host:port`. */
+/** Returns the HTTP/2 `:authority` (`host:port`) for requests to an endpoint. */
 export function authorityOf(endpoint: string): string {
   return socketPath(endpoint) === undefined ? new URL(endpoint).host : 'localhost';
 }
 
 /**
- * The file of a unix socket, as etcd's own clients read it: `unix:///run/etcd.sock`, `unix:run/etcd.sock`, and `unix://name:0`
- * for the file `name:0`, which etcd makes in the folder in which it was started.
+ * Returns the path of a Unix socket endpoint, parsed the way etcd's own clients do: `unix:///run/etcd.sock`,
+ * `unix:run/etcd.sock`, or `unix://name:0` for the file `name:0`, which etcd creates in its working
+ * directory.
  *
- * @returns undefined for any other endpoint
+ * @returns undefined if the endpoint is not a Unix socket
  */
 export function socketPath(endpoint: string): string | undefined {
   return /^unixs?:(?:\/\/)?(.*)$/s.exec(endpoint)?.[1];
 }
 
-/** @throws TypeError */
+/** @throws TypeError if the path is empty, ambiguous or too long */
 export function checkSocketPath(endpoint: string, path: string): void {
   const named = endpointText(endpoint);
   if (path === '') throw new TypeError(`${named} names no file: expected unix:///path/of/the/socket`);
-  // To etcd's clients this is a relative path. Most often an absolute one was meant.
+  // etcd's clients treat this form as a relative path, but users usually mean an absolute one.
   if (/^unixs?:\/\/[^/]+\//.test(endpoint))
     throw new TypeError(
       `${named} is ambiguous: write unix:///${path} for the file /${path}, or unix:${path} for one in the working directory`,

@@ -1,19 +1,19 @@
 import { isStaleToken } from './transport-error.js';
 
-/** Proof of a login, sent with every call; undefined if none is needed. */
+/** The auth token sent with every call, or undefined if none is needed. */
 export type Token = string | undefined;
 
-/** Where tokens come from. */
+/** A source of auth tokens. */
 export interface Tokens {
-  /** What to authenticate a call with. */
+  /** Returns the token to authenticate a call with. */
   token(): Promise<Token>;
-  /** A new token, which the server cannot have forgotten. */
+  /** Returns a new token, which cannot have expired on the server yet. */
   freshToken(): Promise<Token>;
-  /** Another token after `refused` was refused; undefined without a login. */
+  /** Returns a replacement for a token that the server rejected, or undefined if no login is configured. */
   renewedToken(refused: Token): Promise<Token>;
 }
 
-/** Sends a request, and once more with a new token if the server refused the one it came with. */
+/** Sends a request. If the server rejects the token, retries once with a new token. */
 export async function authenticated<T>(tokens: Tokens, send: (token: Token) => Promise<T>): Promise<T> {
   const token = await tokens.token();
   try {
@@ -21,14 +21,14 @@ export async function authenticated<T>(tokens: Tokens, send: (token: Token) => P
   } catch (error) {
     if (!isStaleToken(error)) throw error;
     const renewed = await tokens.renewedToken(token);
-    if (renewed === token) throw error; // no login, or authentication is disabled: nothing better to show
+    if (renewed === token) throw error; // no login is configured, or authentication is disabled
     return send(renewed);
   }
 }
 
 /**
- * Keeps the token of one connection. However many calls need one, at most one login is under way: it costs the server a
- * password hash.
+ * Caches the auth token of one connection. Concurrent calls share a single login, because each login costs
+ * the server a password hash.
  */
 export class Authenticator {
   readonly #login: () => Promise<Token>;
@@ -39,12 +39,15 @@ export class Authenticator {
     this.#login = login;
   }
 
-  /** The latest token; logs in if there is none. */
+  /** Returns the latest token, logging in first if there is none. */
   token(): Promise<Token> {
     return this.#latest ?? this.fresh();
   }
 
-  /** A new token. Streams need one: they send theirs only once, and etcd forgets tokens that are not used. */
+  /**
+   * Returns a new token. Streams need one because they send their token only once, and etcd expires unused
+   * tokens.
+   */
   fresh(): Promise<Token> {
     if (this.#latest && this.#underWay) return this.#latest;
     this.#underWay = true;
@@ -53,12 +56,15 @@ export class Authenticator {
     });
     this.#latest = latest;
     latest.catch(() => {
-      if (this.#latest === latest) this.#latest = undefined; // the next call tries again
+      if (this.#latest === latest) this.#latest = undefined; // the next call retries the login
     });
     return latest;
   }
 
-  /** The token to use after `refused` was refused. A late refusal of an old token does not throw away a newer one. */
+  /**
+   * Returns a replacement for a rejected token. A late rejection of an old token does not discard a newer
+   * token.
+   */
   async renewed(refused: Token): Promise<Token> {
     const latest = await this.token();
     return latest === refused ? this.fresh() : latest;

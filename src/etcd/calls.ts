@@ -5,20 +5,20 @@ import { TransportError, type TransportStatus } from '../store/transport.js';
 import type { Token } from './authenticator.js';
 import { asTransportError } from './transport-error.js';
 
-/** Sent beside a request. */
+/** The metadata sent with a request. */
 export interface RequestHeaders {
   readonly token: Token;
   readonly requireLeader: boolean;
 }
 
-/** What has been sent, as far as it can be ended. */
+/** A started RPC that can be canceled. */
 export interface Cancellable {
   cancel(): void;
 }
 
 /**
- * One request or stream under way. It ends once: by the server, by its caller, or with its connection. Later ends are ignored,
- * so none of the three needs to know of the others.
+ * A request or stream in flight. The server, the caller or the connection can end it. Only the first of them
+ * takes effect, so they need no coordination.
  */
 export class ActiveCall {
   readonly #underWay: LinkedList<ActiveCall>;
@@ -28,7 +28,7 @@ export class ActiveCall {
   #rpc: Cancellable | undefined;
   #over = false;
 
-  /** @param underWay has it until it is over */
+  /** @param inFlight the list that contains this call until it is done */
   constructor(underWay: LinkedList<ActiveCall>, failed: (error: TransportError) => void) {
     this.#underWay = underWay;
     this.#failed = failed;
@@ -40,8 +40,9 @@ export class ActiveCall {
   }
 
   /**
-   * Opens the RPC; from here on the request may have left.
-   * @throws TransportError if the call ended while its connection was prepared.
+   * Starts the RPC. From this point on, the request may have been sent.
+   *
+   * @throws TransportError if the call ended while its connection was being prepared
    */
   start<R extends Cancellable>(open: () => R): R {
     if (this.#over) throw new TransportError('cancelled', 'ended before it was sent', { neverSent: true });
@@ -50,13 +51,13 @@ export class ActiveCall {
     return rpc;
   }
 
-  /** Calls `cleanup` once the call is over; at once if it is already. */
+  /** Calls `cleanup` when the call is done, or immediately if it is already done. */
   whenOver(cleanup: () => void): void {
     if (this.#over) cleanup();
     else this.#cleanups = [...this.#cleanups, cleanup];
   }
 
-  /** The end without an error. False if there was an end before. */
+  /** Marks the call as done without an error. Returns false if it was already done. */
   finish(): boolean {
     if (this.#over) return false;
     this.#over = true;
@@ -65,25 +66,25 @@ export class ActiveCall {
     return true;
   }
 
-  /** The end by an error, reported unless there was an end before. */
+  /** Fails the call and reports the error, unless the call is already done. */
   fail(error: unknown): void {
     if (!this.finish()) return;
     this.#rpc?.cancel();
     this.#failed(asTransportError(error));
   }
 
-  /** The end from this side, reported as an error. */
+  /** Aborts the call from the client side and reports an error. */
   abort(status: TransportStatus, detail: string, cause?: unknown): void {
     this.fail(new TransportError(status, detail, { neverSent: !this.#rpc, cause }));
   }
 
-  /** The end from this side, with nothing to report. */
+  /** Cancels the call from the client side without reporting an error. */
   cancel(): void {
     if (this.finish()) this.#rpc?.cancel();
   }
 }
 
-/** The calls of a transport by endpoint, so that they can be ended together. */
+/** Tracks the calls of a transport by endpoint, so that they can be aborted together. */
 export class ActiveCalls {
   readonly #underWay = new Map<string, LinkedList<ActiveCall>>();
 
@@ -93,7 +94,10 @@ export class ActiveCalls {
     return new ActiveCall(calls, failed);
   }
 
-  /** Runs `work` as a call: settles as `work` does, or rejects before it with what ends the call. */
+  /**
+   * Runs `work` as a tracked call. Settles with the result of `work`, or rejects early if the call is
+   * aborted.
+   */
   run<T>(endpoint: string, work: (call: ActiveCall) => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const call = this.begin(endpoint, reject);
@@ -106,7 +110,7 @@ export class ActiveCalls {
     });
   }
 
-  /** As `run`, and ends with the signal: soon, whatever the server does. */
+  /** Like `run`, but also rejects promptly when the signal aborts, regardless of what the server does. */
   runUntil<T>(signal: Signal, endpoint: string, work: (call: ActiveCall) => Promise<T>): Promise<T> {
     const cancelled = 'cancelled by the caller';
     if (signal.aborted)

@@ -13,8 +13,8 @@ import { asTransportError, errorText } from './transport-error.js';
 import { loginRpc, type RpcDefinition, toFrame } from './wire/rpcs.js';
 
 /**
- * One dial of one endpoint, and the login made there. When it fails it is thrown away, not dialled again: the next one
- * reads certificates and password anew.
+ * A single connection to one endpoint, together with its login. A failed connection is discarded instead of
+ * reconnected, and its replacement re-reads the certificates and the password.
  */
 export class Connection implements Tokens {
   readonly endpoint: string;
@@ -25,10 +25,13 @@ export class Connection implements Tokens {
   #http2: Promise<Http2Connection> | undefined;
   #socket: Socket | undefined;
   #isOpen = false;
-  /** Ends what is being dialled. */
+  /** Aborts the connection attempt. */
   readonly #dial = new AbortController();
 
-  /** @param onDown it takes no new calls: it has failed, or the server wants it to come to an end */
+  /**
+   * @param onDown called when the connection stops accepting calls, because it failed or the server is
+   *   closing it
+   */
   constructor(endpoint: string, settings: Settings, calls: ActiveCalls, onDown: () => void) {
     this.endpoint = endpoint;
     this.#settings = settings;
@@ -38,7 +41,7 @@ export class Connection implements Tokens {
     this.#authenticator = login && new Authenticator(() => this.#logIn(login));
   }
 
-  /** Whether a request would leave at once. */
+  /** Whether the connection is established, so that a request would be sent immediately. */
   get isOpen(): boolean {
     return this.#isOpen;
   }
@@ -55,7 +58,7 @@ export class Connection implements Tokens {
     return this.#authenticator?.renewed(refused);
   }
 
-  /** Sends a request, once, and waits for its one answer. */
+  /** Sends a request once and waits for its response. */
   async unary<Request, Response>(
     call: ActiveCall,
     definition: RpcDefinition<Request, Response>,
@@ -87,7 +90,7 @@ export class Connection implements Tokens {
     return definition.read(answer);
   }
 
-  /** Opens a stream; its end by the server ends the call. */
+  /** Opens a stream. The call fails when the server closes the stream. */
   async stream<Command, Message>(
     call: ActiveCall,
     definition: RpcDefinition<Command, Message>,
@@ -102,7 +105,7 @@ export class Connection implements Tokens {
         try {
           message = definition.read(bytes);
         } catch (error) {
-          call.fail(error); // thrown from here it would end the process
+          call.fail(error); // throwing from this listener would crash the process
           return;
         }
         received(message);
@@ -111,7 +114,7 @@ export class Connection implements Tokens {
     });
   }
 
-  /** Takes no more calls. Those under way run to their end; no socket outlives them. */
+  /** Stops accepting calls. Calls in flight run to completion, and then the socket is closed. */
   finish(): void {
     this.#http2?.then(
       (http2) => http2.finish(),
@@ -119,7 +122,10 @@ export class Connection implements Tokens {
     );
   }
 
-  /** Resolves once the socket is closed. Calls under way end as `unavailable`, unless they were ended before. */
+  /**
+   * Closes the connection immediately and resolves once the socket is closed. Calls still in flight fail as
+   * `unavailable`.
+   */
   async destroy(): Promise<void> {
     const socket = this.#socket;
     const isClosed = socket && !socket.closed && new Promise((resolve) => socket.once('close', resolve));
@@ -143,11 +149,11 @@ export class Connection implements Tokens {
     return call.start(() => new GrpcCall(http2, options, listener));
   }
 
-  /** With the first call: an administrator without a login needs nothing from here. */
+  /** Connects lazily on the first call, because administration without a login never uses this connection. */
   #dialled(): Promise<Http2Connection> {
     if (!this.#http2) {
       this.#http2 = this.#dialling('connecting', () => this.#open());
-      this.#http2.catch(this.#onDown); // also if nobody waits for it any more
+      this.#http2.catch(this.#onDown); // even if no call is waiting for the connection
     }
     return this.#http2;
   }
@@ -193,7 +199,9 @@ export class Connection implements Tokens {
             { username, password: text },
             { token: undefined, requireLeader: false },
           );
-        // Files and variables have a byte order mark before it, or a line end behind it. A password may, too.
+        // Passwords from files and environment variables often have a leading byte order mark or a trailing
+        // newline. Try the trimmed value first, then the original, because those characters may be part of
+        // the password.
         const typed = given.replace(/^\ufeff|\r?\n$/g, '');
         return logIn(typed).catch((error: unknown) => {
           if (typed !== given && isWrongPassword(error)) return logIn(given);
@@ -202,12 +210,15 @@ export class Connection implements Tokens {
       });
     } catch (error) {
       if (error instanceof TransportError && error.detail === 'etcdserver: authentication is not enabled')
-        return undefined; // so that a login can be deployed before authentication is enabled
+        return undefined; // allows credentials to be deployed before authentication is enabled
       throw error;
     }
   }
 
-  /** Bounds what comes before requests can be sent. All of its errors say `neverSent`, for the requests that wait. */
+  /**
+   * Runs a setup step (connecting or logging in) with `dialTimeoutMs` as its timeout. Every error is marked
+   * `neverSent`, because the requests that wait for the step have not been sent.
+   */
   async #dialling<T>(what: string, work: (call: ActiveCall) => Promise<T>): Promise<T> {
     const { runtime, dialTimeoutMs } = this.#settings;
     try {

@@ -10,19 +10,19 @@ import { type TlsOptions, toBuffer } from './tls.js';
 export interface DialOptions {
   readonly tls: TlsOptions;
   readonly connection: Pick<ConnectionOptions, 'serverName'>;
-  /** Destroys the socket. */
+  /** Destroys the socket when it aborts. */
   readonly signal: AbortSignal;
-  /** The way through a proxy. */
+  /** An established tunnel through a proxy. */
   readonly proxied?: Socket;
 }
 
-/** A socket to an endpoint, which need not be connected yet. */
+/** Returns a socket to an endpoint. The socket may still be connecting. */
 export function dial(endpoint: string, { tls, connection, signal, proxied }: DialOptions): Socket {
   const address = addressOf(endpoint);
   if (!isSafe(endpoint)) return proxied ?? connect({ ...address, signal });
   const { ca, cert, key } = tls;
   const serverName = connection.serverName ?? tls.serverName;
-  // An IP address is no name that could be asked for; the certificate is compared with it all the same.
+  // SNI does not allow IP addresses. The certificate is still verified against the address.
   const name: NodeTls =
     serverName !== undefined
       ? { servername: serverName }
@@ -43,7 +43,7 @@ export function dial(endpoint: string, { tls, connection, signal, proxied }: Dia
   } as NodeTls);
 }
 
-/** What these variables mean to every client of gRPC. */
+/** Reads the standard gRPC environment variables for TLS. */
 function fromEnvironment({
   GRPC_DEFAULT_SSL_ROOTS_FILE_PATH: roots,
   GRPC_SSL_CIPHER_SUITES: ciphers,
@@ -51,7 +51,11 @@ function fromEnvironment({
   return { ...(roots && { ca: readFileSync(roots) }), ...(ciphers && { ciphers }) };
 }
 
-/** @returns undefined if there is no proxy on the way to the endpoint */
+/**
+ * Opens a tunnel to an endpoint through the proxy that the environment specifies.
+ *
+ * @returns undefined if no proxy applies to the endpoint
+ */
 export async function throughProxy(endpoint: string, signal: AbortSignal): Promise<Socket | undefined> {
   const address = addressOf(endpoint);
   if ('path' in address) return undefined;

@@ -1,9 +1,9 @@
 import { readAddresses } from '../base/addresses.js';
 import type { TlsOptions } from './tls.js';
 
-/** The options of `new Etcd3` that mean something here. */
+/** The supported subset of the options of `new Etcd3()`. */
 export interface Etcd3Options {
-  /** With or without a scheme; without one, `credentials` decides between `https` and `http`. */
+  /** The endpoints. A host without a scheme uses `https` if `credentials` is set, and `http` otherwise. */
   readonly hosts: string | readonly string[];
   readonly credentials?: {
     readonly rootCertificate?: Uint8Array;
@@ -11,11 +11,11 @@ export interface Etcd3Options {
     readonly certChain?: Uint8Array;
   };
   readonly auth?: { readonly username: string; readonly password: string };
-  /** Channel options of `@grpc/grpc-js`. */
+  /** Channel options in the format of `@grpc/grpc-js`. */
   readonly grpcOptions?: Readonly<Record<string, string | number>>;
 }
 
-/** Refused rather than ignored: each of them breaks a promise of this library. */
+/** Options that are rejected instead of ignored, because each would break a guarantee of this library. */
 const refused: Readonly<Record<string, string>> = {
   faultHandling: 'a policy that re-sends a write can apply it twice; retries are decided in the store',
   dialTimeout: 'etcd3 never reads it; use dialTimeoutMs',
@@ -24,7 +24,7 @@ const refused: Readonly<Record<string, string>> = {
 
 const known: readonly string[] = ['hosts', 'credentials', 'auth', 'grpcOptions'];
 
-/** The same in the names of `EtcdTransportOptions`. */
+/** The etcd3 options, converted to the names of `EtcdTransportOptions`. */
 interface FromEtcd3 {
   readonly endpoints: readonly string[];
   readonly username?: string;
@@ -32,7 +32,7 @@ interface FromEtcd3 {
   readonly tls?: TlsOptions;
 }
 
-/** @throws TypeError naming the option that cannot be honoured. */
+/** @throws TypeError for an unsupported option; the message includes its name */
 export function fromEtcd3(options: Etcd3Options): FromEtcd3 {
   for (const name of Object.keys(options)) {
     const reason = refused[name];

@@ -5,7 +5,7 @@ import { asTransportError, statuses } from './transport-error.js';
 import { Splitter } from './wire/splitter.js';
 
 export interface GrpcCallOptions extends RequestHeaders {
-  /** Which call it is. */
+  /** The path that identifies the gRPC method. */
   readonly path: string;
   readonly userAgent: string;
   readonly maxAnswerBytes: number;
@@ -13,13 +13,16 @@ export interface GrpcCallOptions extends RequestHeaders {
 
 export interface GrpcCallListener {
   message(message: Uint8Array): void;
-  /** Comes once, and last; with an error unless the server has ended the call in good order. */
+  /**
+   * Called exactly once, as the last callback. `error` is undefined if the server completed the call
+   * successfully.
+   */
   ended(error: TransportError | undefined): void;
 }
 
 const contentType = 'application/grpc';
 
-/** A call of gRPC on a connection. */
+/** A gRPC call on an HTTP/2 connection. */
 export class GrpcCall implements StreamReceiver {
   readonly #listener: GrpcCallListener;
   readonly #messages: Splitter;
@@ -47,12 +50,12 @@ export class GrpcCall implements StreamReceiver {
     if (!this.#isOver) this.#stream.send(frame);
   }
 
-  /** The only message of this side, or the last one. */
+  /** Sends the client's last (or only) message. */
   end(frame: Uint8Array): void {
     if (!this.#isOver) this.#stream.end(frame);
   }
 
-  /** Nothing is told any more. */
+  /** Cancels the call. The listener is not called again. */
   cancel(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -111,7 +114,7 @@ export class GrpcCall implements StreamReceiver {
   }
 }
 
-/** Of a proxy, or of a server that is none of etcd's. As gRPC has it. */
+/** Maps the HTTP status of a proxy or a non-gRPC server to a status, following gRPC's conventions. */
 function statusOfHttp(code: number): TransportStatus {
   if (code === 401) return 'unauthenticated';
   if (code === 403) return 'permission-denied';
@@ -119,7 +122,7 @@ function statusOfHttp(code: number): TransportStatus {
   return [429, 502, 503, 504].includes(code) ? 'unavailable' : 'unknown';
 }
 
-/** What is not ASCII stands there as in an address. */
+/** Decodes `grpc-message`, in which non-ASCII characters are percent-encoded. */
 function decoded(field: ReceivedFields[string]): string {
   const text = String(field ?? '');
   try {

@@ -1,12 +1,14 @@
 import type { Etcd3Options } from './etcd3-options.js';
 import type { Keepalive } from './http2.js';
 
-/** What `etcd3.grpcOptions` says about requests, watches and leases, which grpc-js does not carry. */
+/**
+ * The settings from `etcd3.grpcOptions` that apply to requests, watches and leases, which do not use grpc-js.
+ */
 export interface ConnectionOptions {
   readonly keepalive: Keepalive;
-  /** Of the certificate; the host of the endpoint if it is undefined. */
+  /** The name to expect in the server certificate. If undefined, the host of the endpoint is used. */
   readonly serverName: string | undefined;
-  /** As whose the server sees a request; the host of the endpoint if it is undefined. */
+  /** The HTTP/2 `:authority` of requests. If undefined, the host of the endpoint is used. */
   readonly authority: string | undefined;
   readonly userAgent: string;
   readonly maxRequestBytes: number;
@@ -16,12 +18,15 @@ export interface ConnectionOptions {
 
 export type GrpcOptions = NonNullable<Etcd3Options['grpcOptions']>;
 
-/** etcd answers more frequent pings with "too many pings" and closes the connection. */
+/** etcd rejects more frequent pings with "too many pings" and closes the connection. */
 const minKeepaliveMs = 5_000;
-/** More than any answer that a program could use; what is announced as longer is not waited for. */
+/**
+ * The upper limit on message size, larger than any usable response. A message that declares more is rejected
+ * unread.
+ */
 const mostBytes = 1024 ** 3;
 
-/** @throws RangeError that names the option */
+/** @throws RangeError for an invalid value; the message includes the name of the option */
 export function fromGrpcOptions(options: GrpcOptions): ConnectionOptions {
   const { 'grpc.keepalive_time_ms': everyMs = 10_000, 'grpc.keepalive_timeout_ms': timeoutMs = 5_000 } =
     options;
@@ -42,7 +47,10 @@ export function fromGrpcOptions(options: GrpcOptions): ConnectionOptions {
   };
 }
 
-/** Warns of options without a counterpart, once each: they count for administration alone, which grpc-js carries. */
+/**
+ * Warns once about each option that this transport does not implement. Such options affect only
+ * administration, which uses grpc-js.
+ */
 export function warnOfOthers(options: GrpcOptions): void {
   const others = Object.keys(options).filter((name) => !known.includes(name) && !warnedOf.has(name));
   if (others.length === 0) return;
@@ -70,7 +78,7 @@ function textOf(option: string | number | undefined): string | undefined {
   return option === undefined || option === '' ? undefined : String(option);
 }
 
-/** -1 means no limit. */
+/** Parses a message size limit. -1 means no limit. */
 function limitOf(option: string | number | undefined): number {
   const bytes = Number(option ?? -1);
   return bytes < 0 ? mostBytes : Math.min(bytes, mostBytes);

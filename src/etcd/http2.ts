@@ -5,79 +5,86 @@ import { TLSSocket } from 'node:tls';
 import type { Runtime, Timer } from '../base/runtime.js';
 
 /**
- * What gRPC needs of HTTP/2, and all that is known of Node's own implementation of it: another one may take its place
- * without a change anywhere else.
+ * The subset of HTTP/2 that gRPC needs. This interface hides Node's implementation, so that it can be
+ * replaced without changes to other files.
  */
 export interface Http2Connection {
-  /** Opens a stream and sends its headers. Never throws; the receiver is not called before this returns. */
+  /** Opens a stream and sends its headers. Never throws, and never calls the receiver synchronously. */
   open(headers: Fields, receiver: StreamReceiver): Http2Stream;
-  /** Lets the streams run to their end, then closes the socket. */
+  /** Lets the open streams complete, then closes the socket. */
   finish(): void;
-  /** Ends every stream at once, and leaves no socket. */
+  /** Closes all streams and the socket immediately. */
   destroy(why: string): void;
 }
 
-/** Those without a value are not sent. */
+/** HTTP/2 header fields. Fields whose value is undefined are not sent. */
 export type Fields = Readonly<Record<string, string | undefined>>;
 
 export interface Http2Stream {
   send(bytes: Uint8Array): void;
-  /** Nothing more will be sent. */
+  /** Sends the last bytes and closes the client's side of the stream. */
   end(bytes: Uint8Array): void;
-  /** Ends it on both sides. Nothing is received any more. */
+  /** Closes both sides of the stream. The receiver is not called again. */
   reset(): void;
-  /** As `reset`, for a stream that the server has ended: it is told only if this side is still open. */
+  /**
+   * Like `reset`, for a stream that the server has ended. Sends a reset only if the client's side is still
+   * open.
+   */
   leave(): void;
 }
 
 export interface StreamReceiver {
-  /** At its beginning, and once more, as trailers, at its end. */
+  /** Called with the response headers, and again with the trailers at the end of the stream. */
   headers(fields: ReceivedFields): void;
   data(bytes: Uint8Array): void;
-  /** Comes once, and last. */
+  /** Called exactly once, as the last callback. */
   closed(end: StreamEnd): void;
 }
 
 export type ReceivedFields = Readonly<Record<string, string | string[] | number | undefined>>;
 
 export interface StreamEnd {
-  /** The server has not looked at it, and never will. */
+  /** Whether the stream was refused, which means that the server has not processed it and never will. */
   readonly wasRefused: boolean;
-  /** Why, if that is known. */
+  /** The reason why the stream closed, if known. */
   readonly why: string | undefined;
 }
 
 export interface Http2Options {
-  /** As whose the server sees the requests: `host:port`. */
+  /** The HTTP/2 `:authority` of requests (`host:port`). */
   readonly authority: string;
   readonly runtime: Runtime;
   readonly keepalive: Keepalive;
-  /** No new stream can be opened: it is closed, or the server wants it to come to an end. */
+  /** Called when no new streams can be opened, because the connection is closed or the server sent GOAWAY. */
   readonly onDown: () => void;
 }
 
-/** Finds a peer that is gone without a word while something is expected from it. */
+/** Settings for the pings that detect an unresponsive peer while streams are open. */
 export interface Keepalive {
   readonly everyMs: number;
   readonly timeoutMs: number;
 }
 
 /**
- * @param socket not yet connected
- * @returns once the server has greeted: whatever fails before that has carried no request
+ * Opens an HTTP/2 connection. Resolves once the server has sent its settings, so a failure before that point
+ * cannot have sent a request.
+ *
+ * @param socket a socket that may still be connecting
  */
 export function openHttp2(socket: Socket, options: Http2Options): Promise<Http2Connection> {
   return new Promise((resolve, reject) => {
-    // Only for what a request leaves open, which is nothing: whom it names is an option, and may be no address.
+    // The URL is a placeholder that only supplies defaults, and each request overrides them. The real
+    // authority is configurable and may not be valid in a URL.
     const session = connect('http://localhost', {
       createConnection: () => socket,
       settings: { enablePush: false, initialWindowSize: windowBytes },
-      // Otherwise Node refuses new streams while large answers arrive.
+      // Without this, Node refuses new streams while large responses are arriving.
       maxSessionMemory: Number.MAX_SAFE_INTEGER,
     });
     session.on('error', reject);
     session.on('close', () => reject(new Error('the server hung up before it greeted')));
-    // After an alert of TLS, such as the refusal of our certificate, Node waits for a socket that nobody closes.
+    // After a TLS alert, such as a rejected client certificate, Node would wait for a socket that is never
+    // closed.
     socket.on('error', (error) => {
       reject(error);
       socket.destroy();
@@ -89,7 +96,10 @@ export function openHttp2(socket: Socket, options: Http2Options): Promise<Http2C
   });
 }
 
-/** How much may be on its way to us, on a stream and on all of them: a few large answers do not wait for each other. */
+/**
+ * The flow-control window for each stream and for the connection, sized so that a few large responses do not
+ * block each other.
+ */
 const windowBytes = 8 * 1024 * 1024;
 
 class NodeHttp2 implements Http2Connection {
@@ -98,7 +108,10 @@ class NodeHttp2 implements Http2Connection {
   readonly #options: Http2Options;
   #openStreams = 0;
   #isFinishing = false;
-  /** Node gives each stream the code with which the connection has ended, also those that the server has worked on. */
+  /**
+   * Whether the connection ended with REFUSED_STREAM. Node copies that code to every stream, including
+   * streams that the server has already processed.
+   */
   #hasEndedAsRefused = false;
   #why: string | undefined;
   #timer: Timer | undefined;
@@ -108,7 +121,7 @@ class NodeHttp2 implements Http2Connection {
     this.#session = session;
     this.#options = options;
     session.on('error', (error: Error) => (this.#why ??= error.message));
-    session.unref(); // until something is under way: who asked for it may have given up
+    session.unref(); // until a stream opens, because the call that requested the connection may have been aborted
     session.on('goaway', (code) => {
       if (code === constants.NGHTTP2_REFUSED_STREAM) this.#hasEndedAsRefused = true;
       if (code !== constants.NGHTTP2_NO_ERROR)
@@ -117,7 +130,7 @@ class NodeHttp2 implements Http2Connection {
     });
     session.on('close', () => {
       this.#timer?.cancel();
-      socket.destroy(); // Node leaves it open until the peer has hung up, too
+      socket.destroy(); // Node would leave it open until the peer closes its side too
       options.onDown();
     });
   }
@@ -129,13 +142,14 @@ class NodeHttp2 implements Http2Connection {
       this.#session.ref();
       this.#pingLater();
     }
-    // Let go of at the end: Node keeps a stream, and all it can reach, until the next full garbage collection.
+    // Cleared when the call ends, because Node retains a stream and everything it references until the next
+    // full garbage collection.
     let told: StreamReceiver | undefined = receiver;
     let why: string | undefined;
     stream.on('response', (fields: ReceivedFields) => told?.headers(fields));
     stream.on('data', (bytes: Buffer) => told?.data(bytes));
     stream.on('trailers', (fields: ReceivedFields) => told?.headers(fields));
-    stream.on('error', (error: Error) => (why = error.message)); // 'close' comes as well
+    stream.on('error', (error: Error) => (why = error.message)); // 'close' is emitted as well
     stream.on('close', () => {
       const wasRefused = stream.rstCode === constants.NGHTTP2_REFUSED_STREAM && !this.#hasEndedAsRefused;
       told?.closed({ wasRefused, why: this.#why ?? why });
@@ -150,7 +164,8 @@ class NodeHttp2 implements Http2Connection {
       },
       leave: () => {
         told = undefined;
-        // Many servers take a thousand resets for an attack, and close the connection.
+        // Avoid unnecessary resets: many servers treat a thousand of them as an attack and close the
+        // connection.
         if (!stream.writableFinished) stream.close(constants.NGHTTP2_CANCEL);
       },
     };
@@ -167,13 +182,13 @@ class NodeHttp2 implements Http2Connection {
     this.#socket.destroy();
   }
 
-  /** Nothing is under way. */
+  /** Called when no streams are open. */
   #rest(): void {
     if (this.#isFinishing) this.destroy('the connection is closed');
-    else this.#session.unref(); // it does not keep the process alive
+    else this.#session.unref(); // an idle connection must not keep the process alive
   }
 
-  /** @returns undefined if the connection is down */
+  /** @returns undefined if the connection is closed */
   #request(headers: Fields): ClientHttp2Stream | undefined {
     if (this.#session.closed || this.#session.destroyed) return undefined;
     return this.#session.request({
@@ -190,7 +205,10 @@ class NodeHttp2 implements Http2Connection {
     return { send: () => {}, end: () => {}, reset: () => timer.cancel(), leave: () => {} };
   }
 
-  /** Only while streams are open: etcd takes pings on an idle connection for an attack, and closes it. */
+  /**
+   * Schedules the next ping. Pings are sent only while streams are open, because etcd treats pings on an idle
+   * connection as abuse and closes the connection.
+   */
   #pingLater(): void {
     const { runtime, keepalive } = this.#options;
     this.#timer?.cancel();
@@ -202,7 +220,8 @@ class NodeHttp2 implements Http2Connection {
     const { runtime, keepalive } = this.#options;
     const { bytesRead } = this.#socket;
     const judge = (): void => {
-      // Whatever has come is a sign of life: the answer to the ping may be behind a large one.
+      // Any received data shows that the peer is alive. The ping acknowledgment may be queued behind a large
+      // response.
       if (this.#socket.bytesRead > bytesRead) this.#pingLater();
       else this.destroy(`a ping was not answered within ${keepalive.timeoutMs} ms`);
     };

@@ -2,22 +2,32 @@ import type { Runtime } from '../base/runtime.js';
 import type { Etcd3Options } from './etcd3-options.js';
 import type { TlsOptions } from './tls.js';
 
-/** Where etcd is and how to prove who we are. Everything is checked before any I/O. */
+/** Options for connecting and authenticating to etcd. All of them are validated before any I/O. */
 export interface EtcdTransportOptions {
   /**
-   * `http://host:port`, `https://host:port`, `unix:///path` or `unixs:///path`, all of one cluster; in a text with commas between
-   * them. `host:port` is `http`, or with `tls` `https`. Give these or `etcd3`, not both.
+   * The endpoints of one cluster, as an array or a comma-separated string. Each is `http://host:port`,
+   * `https://host:port`, `unix:///path` or `unixs:///path`. A bare `host:port` uses `https` if `tls` is set,
+   * and `http` otherwise. Specify either `endpoints` or `etcd3`, not both.
    */
   readonly endpoints?: string | readonly string[];
-  /** Name of the etcd user; needs `password`. @default no authentication */
+  /** The name of the etcd user. Requires `password`. @default no authentication */
   readonly username?: string;
-  /** A function is called at each authentication, so a rotated password is picked up. */
+  /**
+   * The password of the etcd user. A function is called for each login, so it can return a rotated password.
+   */
   readonly password?: string | (() => string | Promise<string>);
-  /** For `https` and `unixs` endpoints only. A function is called at each new connection. @default the authorities Node trusts */
+  /**
+   * TLS settings, for `https` and `unixs` endpoints only. A function is called for each new connection.
+   *
+   * @default the certificate authorities that Node.js trusts
+   */
   readonly tls?: TlsOptions | (() => TlsOptions | Promise<TlsOptions>);
-  /** What one would give to `new Etcd3(...)`, for programs that have it already. */
+  /** Options in the format of `new Etcd3(...)`, for applications that already have such a configuration. */
   readonly etcd3?: Etcd3Options;
   readonly runtime: Runtime;
-  /** Bounds what comes before a request can be sent: `tls` and `password` functions and the authentication. */
+  /**
+   * The timeout in milliseconds for connection setup, including the `tls` and `password` functions and
+   * authentication.
+   */
   readonly dialTimeoutMs: number;
 }

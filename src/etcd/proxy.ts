@@ -2,13 +2,15 @@ import { request } from 'node:http';
 import { isIPv4, type Socket } from 'node:net';
 import { addAbortSignal } from 'node:stream';
 
-/** A proxy that the environment names: what `http_proxy` and its relatives mean to gRPC. */
+/**
+ * An HTTP proxy configured through `http_proxy` or a related environment variable, interpreted as gRPC does.
+ */
 export interface Proxy {
   readonly host: string;
   readonly port: number;
-  /** `user:password`. */
+  /** The proxy credentials as `user:password`. */
   readonly credentials: string | undefined;
-  /** The variable that names it. */
+  /** The environment variable that specifies the proxy. */
   readonly variable: string;
 }
 
@@ -16,7 +18,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 const proxyVariables = ['grpc_proxy', 'https_proxy', 'http_proxy'];
 
-/** The proxy on the way to a host; never one on the way to this machine itself. */
+/** Returns the proxy to use for a host, if any. Loopback addresses never use a proxy. */
 export function proxyFor(host: string, environment: Environment): Proxy | undefined {
   if (isLoopback(host)) return undefined;
   const variable = proxyVariables.find((name) => environment[name]);
@@ -37,7 +39,7 @@ export function isLoopback(host: string): boolean {
   return /^(localhost|.*\.localhost|127\.\d+\.\d+\.\d+|\[?::1\]?)$/i.test(host);
 }
 
-/** In `no_proxy`: the end of a name, an address, or a network such as 10.0.0.0/8. */
+/** Returns whether `no_proxy` excludes the host by name suffix, address, or network (such as 10.0.0.0/8). */
 function isExcepted(host: string, environment: Environment): boolean {
   const exceptions = (environment['no_grpc_proxy'] || environment['no_proxy'] || '').split(',');
   return exceptions
@@ -57,7 +59,7 @@ function numberOf(address: string): number {
   return address.split('.').reduce((number, part) => number * 256 + Number(part), 0);
 }
 
-/** Has the proxy connect to `target` (`host:port`), and hands out the way there. */
+/** Opens a CONNECT tunnel to `target` (`host:port`) through the proxy and returns its socket. */
 export function tunnel(proxy: Proxy, target: string, signal: AbortSignal): Promise<Socket> {
   const { host, port, credentials, variable } = proxy;
   const headers = {
@@ -70,8 +72,8 @@ export function tunnel(proxy: Proxy, target: string, signal: AbortSignal): Promi
   return new Promise((resolve, reject) => {
     request({ method: 'CONNECT', host, port, path: target, headers, agent: false, signal })
       .once('connect', ({ statusCode }, socket: Socket, head) => {
-        socket.on('error', () => {}); // until somebody else listens
-        addAbortSignal(signal, socket); // that of the request has no effect any more
+        socket.on('error', () => {}); // until the caller attaches its own listener
+        addAbortSignal(signal, socket); // the signal of the request does not apply to the tunnel
         if (statusCode !== 200) {
           socket.destroy();
           return reject(new Error(`${name} has answered with status ${statusCode ?? 'none'}`));

@@ -1,7 +1,7 @@
 import { TransportError } from '../store/transport.js';
 import { errorText } from './transport-error.js';
 
-/** Reads an option that may be a function. Its failure may pass, so it counts as an endpoint that is away. */
+/** Reads an option that may be a function. A failure may be transient, so it is reported as `unavailable`. */
 export async function secret<T>(option: string, read: () => T | Promise<T>): Promise<T> {
   try {
     return await read();

@@ -7,17 +7,17 @@ import { type ConnectionOptions, fromGrpcOptions, type GrpcOptions, warnOfOthers
 import type { EtcdTransportOptions } from './options.js';
 import { checkedTls, type TlsOptions } from './tls.js';
 
-/** The options once checked, each in one form however it was given. */
+/** The validated and normalized connection options. */
 export interface Settings {
   readonly endpoints: readonly string[];
   readonly login: Login | undefined;
   readonly tls: () => TlsOptions | Promise<TlsOptions>;
-  /** Whether the user has given `tls`. */
+  /** Whether the user specified `tls`. */
   readonly hasTls: boolean;
-  /** Whether the server may know this client as a user: by a login, or by its certificate. */
+  /** Whether the server may identify this client as a user, through a login or a client certificate. */
   readonly hasUser: boolean;
   readonly connection: ConnectionOptions;
-  /** For what grpc-js carries. */
+  /** Options for the administration calls, which use grpc-js. */
   readonly grpcOptions: GrpcOptions;
   readonly runtime: Runtime;
   readonly dialTimeoutMs: number;
@@ -28,7 +28,7 @@ export interface Login {
   readonly password: () => string | Promise<string>;
 }
 
-/** @throws TypeError or RangeError that names the option. */
+/** @throws TypeError or RangeError for an invalid option; the message includes its name */
 export function toSettings(options: EtcdTransportOptions): Settings {
   const { endpoints, username, password, tls } = merged(options);
   if (endpoints.length === 0)
@@ -69,12 +69,12 @@ function merged({ endpoints, etcd3, username, password, tls }: EtcdTransportOpti
   return { endpoints: [], ...theirs, ...own };
 }
 
-/** @throws TypeError */
+/** @throws TypeError if the endpoint is invalid */
 export function checkEndpoint(endpoint: string, withTls: boolean): void {
   const path = socketPath(endpoint);
   if (path !== undefined) checkSocketPath(endpoint, path);
   else checkHost(endpoint);
-  // Certificates are given for a safe connection, which this would not be.
+  // The user configured certificates and expects encryption, which this endpoint would not provide.
   if (withTls && !isSafe(endpoint))
     throw new TypeError(`tls is given, but ${endpoint} is not ${path === undefined ? 'https' : 'unixs'}`);
 }

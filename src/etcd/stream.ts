@@ -3,7 +3,7 @@ import type { ActiveCall } from './calls.js';
 import type { GrpcCall } from './grpc-call.js';
 import { type RpcDefinition, toFrame } from './wire/rpcs.js';
 
-/** A stream that takes commands from its first moment, and sends them once `open` has opened it. */
+/** A stream that accepts commands immediately and buffers them until `open` resolves. */
 export class EtcdStream<Command> implements Stream<Command> {
   readonly #call: ActiveCall;
   readonly #definition: RpcDefinition<Command, unknown>;

@@ -2,23 +2,31 @@ import { createSecureContext } from 'node:tls';
 
 import { errorText } from './transport-error.js';
 
-/** Certificates and keys are PEM. */
+/** TLS settings. Certificates and keys must be in PEM format. */
 export interface TlsOptions {
-  /** The authority that signed the servers' certificates. @default the authorities Node trusts */
+  /**
+   * The certificate authority that signed the server certificates.
+   *
+   * @default the certificate authorities that Node.js trusts
+   */
   readonly ca?: string | Uint8Array;
-  /** The client's certificate, with its intermediate ones; needs `key`. @default none */
+  /** The client certificate, including any intermediate certificates. Requires `key`. @default none */
   readonly cert?: string | Uint8Array;
   readonly key?: string | Uint8Array;
-  /** The name to expect in the server's certificate. @default the host of the endpoint; `localhost` for a unix socket */
+  /**
+   * The name to expect in the server certificate.
+   *
+   * @default the host of the endpoint, or `localhost` for a Unix socket
+   */
   readonly serverName?: string;
 }
 
-/** @throws TypeError for what is no certificate or key, or for one without the other. */
+/** @throws TypeError for an invalid certificate or key, or if only one of `cert` and `key` is set */
 export function checkedTls(tls: TlsOptions): TlsOptions {
   const { ca, cert, key } = tls;
   if ((cert === undefined) !== (key === undefined))
     throw new TypeError('tls.cert and tls.key need each other');
-  // Node takes an authority that is none for an empty list, and then blames the server.
+  // Node treats an invalid CA as an empty list, and then reports the server certificate as untrusted.
   if (ca !== undefined) checkPem('tls.ca', ca, 'certificate');
   if (cert !== undefined) checkPem('tls.cert', cert, 'certificate');
   if (key !== undefined) checkPem('tls.key', key, 'private key');
@@ -39,7 +47,11 @@ const pemKinds = {
   'private key': /PRIVATE KEY$/,
 };
 
-/** @throws TypeError that says what is wrong with it, in the ways in which people get it wrong */
+/**
+ * Checks a PEM value for common mistakes.
+ *
+ * @throws TypeError that describes the mistake
+ */
 function checkPem(name: string, value: string | Uint8Array, kind: keyof typeof pemKinds): void {
   const text = toBuffer(value).toString('latin1');
   const labels = [...text.matchAll(/-----BEGIN ([A-Z0-9 ]+)-----/g)].map(([, label = '']) => label);
@@ -55,7 +67,10 @@ function checkPem(name: string, value: string | Uint8Array, kind: keyof typeof p
     );
 }
 
-/** @internal Not for users, whose types may not know Buffer. */
+/**
+ * Converts to a Buffer. Not public, because a user's project may not have the type declarations for Buffer.
+ * @internal
+ */
 export function toBuffer(bytes: string | Uint8Array): Buffer {
   return typeof bytes === 'string'
     ? Buffer.from(bytes)

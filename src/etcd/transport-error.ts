@@ -1,6 +1,6 @@
 import { TransportError, type TransportStatus } from '../store/transport.js';
 
-/** Index is the gRPC status code; 0 is no error. */
+/** Statuses indexed by gRPC status code. Code 0 (OK) is not an error. */
 export const statuses: readonly TransportStatus[] = [
   'unknown',
   'cancelled',
@@ -21,32 +21,41 @@ export const statuses: readonly TransportStatus[] = [
   'unauthenticated',
 ];
 
-/** Callers get only this kind of error. Any other one comes from a defect, here or in what a caller passed. */
+/**
+ * Wraps any other error as `internal`, so that callers see only TransportError. Such an error indicates a
+ * bug, either in the transport or in the caller's arguments.
+ */
 export function asTransportError(error: unknown): TransportError {
   if (error instanceof TransportError) return error;
   return new TransportError('internal', errorText(error), { cause: error });
 }
 
-/** True if the connection failed, not the server behind it, whose texts all start with its name. */
+/**
+ * Returns whether the connection failed, as opposed to the server. etcd's own errors start with
+ * `etcdserver:`.
+ */
 export function isConnectionFailure({ status, detail }: TransportError): boolean {
   return status === 'unavailable' && !detail.startsWith('etcdserver:');
 }
 
-/** True if the server refused the token itself. It did so before it looked at the request, which is surely not done. */
+/**
+ * Returns whether the server rejected the auth token. It checks the token first, so the request was not
+ * applied.
+ */
 export function isStaleToken(error: unknown): boolean {
   if (!(error instanceof TransportError)) return false;
   return [
     'etcdserver: invalid auth token',
     'etcdserver: revision of auth store is old',
-    'etcdserver: user name is empty', // authentication was enabled after we found it disabled
+    'etcdserver: user name is empty', // authentication was enabled after this client found it disabled
   ].includes(error.detail);
 }
 
-/** What an error says. Of a host with several addresses there is one for each. */
+/** Returns the message of an error. For a host with several addresses, joins the errors of all attempts. */
 export function errorText(error: unknown): string {
   if (error instanceof AggregateError) return error.errors.map(errorText).join(', ');
   if (!(error instanceof Error)) return String(error);
-  // The message of OpenSSL has the number of a thread, and lines of its source.
+  // OpenSSL's full message includes a thread id and source locations, so use only the library and reason.
   const { library, reason } = error as { readonly library?: unknown; readonly reason?: unknown };
   return typeof library === 'string' && typeof reason === 'string' ? `${library}: ${reason}` : error.message;
 }

@@ -24,15 +24,16 @@ import { EtcdStream } from './stream.js';
 import { keepAliveRpc, type RpcDefinition, unaryRpcs, watchRpc } from './wire/rpcs.js';
 
 /**
- * Carries requests to a real etcd: one HTTP/2 connection to each endpoint that is in use.
+ * Sends requests to a real etcd cluster, using one HTTP/2 connection per endpoint in use.
  *
  * Guarantees:
- * - A request is sent once. The one exception: a server that refuses the *token* of a request has not looked at the
- *   request, so the transport logs in again and sends it a second time, once.
- * - An error that says `neverSent` left no byte of its request on a socket.
- * - Requests and streams end with their `reset` or `close`, also while the server, a login or an option's function hangs.
+ * - Each request is sent once, with one exception. If the server rejects the auth token, it has not processed
+ *   the request, so the transport logs in again and resends the request once.
+ * - If an error has `neverSent` set, no byte of the request was written to a socket.
+ * - `reset` and `close` end requests and streams even while the server, a login or an option function hangs.
  *
- * Not guaranteed: an end by time. Requests end by their signal, streams by their owner, who hears when they fall silent.
+ * The transport applies no timeouts to requests or streams. Callers abort requests through their signal, and
+ * the owner of a stream detects silence and closes it.
  */
 export class EtcdTransport implements Transport {
   readonly endpoints: readonly string[];
@@ -44,7 +45,11 @@ export class EtcdTransport implements Transport {
   readonly #admin: EtcdAdmin;
   #isClosed = false;
 
-  /** @throws TypeError or RangeError for options that cannot be used; nothing is dialled before the first call. */
+  /**
+   * Validates the options. Does not connect until the first call.
+   *
+   * @throws TypeError or RangeError for invalid options
+   */
   constructor(options: EtcdTransportOptions) {
     this.#settings = toSettings(options);
     this.endpoints = this.#settings.endpoints;
@@ -114,7 +119,7 @@ export class EtcdTransport implements Transport {
 
   async #end(endpoint: string, status: TransportStatus, detail: string): Promise<void> {
     const connection = this.#connections.get(endpoint);
-    // First, since a listener that is told of the end of its stream may open the next one at once.
+    // Remove the connection first, because a listener may open a new stream as soon as its old stream ends.
     this.#connections.delete(endpoint);
     this.#calls.abort(endpoint, status, detail);
     await connection?.destroy();
@@ -132,7 +137,7 @@ export class EtcdTransport implements Transport {
     });
     return new EtcdStream(call, definition, async () => {
       connection = this.#connection(endpoint);
-      // etcd checks watches and leases against the token their stream was opened with, for as long as it lives.
+      // For the whole life of a stream, etcd authorizes watches and renewals with the token that opened it.
       const token = await connection.freshToken();
       return connection.stream(call, definition, { token, requireLeader: true }, (message) =>
         listener.message(message),
@@ -155,7 +160,7 @@ export class EtcdTransport implements Transport {
     return connection;
   }
 
-  /** Calls under way on it go on; the next one dials anew. */
+  /** Retires a connection. Its calls in flight continue, and the next call opens a new connection. */
   #drop(connection: Connection): void {
     connection.finish();
     if (this.#connections.get(connection.endpoint) === connection)

@@ -10,8 +10,9 @@ import { type Etcd3, openPool } from './pool.js';
 import { Sockets } from './sockets.js';
 
 /**
- * One dial of one endpoint by grpc-js. When it fails it is thrown away, not dialled again: the next one reads certificates
- * anew, and has no gRPC backoff to wait for, since when to try again is decided above the transport.
+ * A single grpc-js connection to one endpoint. A failed channel is discarded instead of reconnected. Its
+ * replacement re-reads the certificates and skips the gRPC backoff, because the layer above the transport
+ * decides when to retry.
  */
 export class Channel {
   readonly #pool: Promise<ConnectionPool>;
@@ -26,7 +27,7 @@ export class Channel {
       this.#sockets.watch(pool);
       return pool;
     });
-    this.#pool.catch(() => {}); // every call on this connection reports it
+    this.#pool.catch(() => {}); // every call on this channel reports the error
   }
 
   async unary(
@@ -46,7 +47,7 @@ export class Channel {
     });
   }
 
-  /** A stream of messages from the server alone. Its error ends the call. */
+  /** Opens a server-streaming RPC. An error on the stream fails the call. */
   async serverStream(
     call: ActiveCall,
     [service, method]: readonly [Service, ReadMethod],
@@ -56,15 +57,18 @@ export class Channel {
     const { client, metadata } = await this.#prepare(service, headers);
     return this.#start(call, () => {
       const stream = client[method](request, metadata);
-      // At once: an error without a listener would end the process.
+      // Attach the listener synchronously: an unhandled 'error' event would crash the process.
       return stream.on('error', (error) => call.fail(isRpcError(error) ? toTransportError(error) : error));
     });
   }
 
-  /** Calls that were sent run to their end, unless they are ended too. No connected socket outlives them. */
+  /**
+   * Closes the channel. Calls in flight run to completion unless they are aborted, and then the sockets are
+   * closed.
+   */
   close(): void {
     this.#closed = true;
-    // Before the pool does it: that leaves a channel that is still connecting open for a second.
+    // Close the clients first: the pool would leave a channel that is still connecting open for a second.
     for (const client of this.#clients) client.close();
     this.#pool.then(
       (pool) => pool.close(),
@@ -75,7 +79,8 @@ export class Channel {
 
   async #prepare(service: Service, headers: RequestHeaders): Promise<{ client: Client; metadata: Metadata }> {
     const pool = await this.#pool;
-    // etcd3 resets the channels of a function that rejects, so this one only hands out what it is given.
+    // etcd3 resets its channels when this callback rejects, so the callback only returns the client and
+    // metadata.
     const { client, metadata } = await pool
       .withConnection(service, (connected) => ({
         client: connected.client as unknown as Client,
@@ -90,7 +95,10 @@ export class Channel {
     return { client, metadata };
   }
 
-  /** Opens an RPC, unless the connection was closed while it was prepared: grpc-js would throw an error of its own. */
+  /**
+   * Starts an RPC. Checks first that the channel was not closed during preparation, because grpc-js would
+   * throw its own error.
+   */
   #start<R extends Cancellable>(call: ActiveCall, open: () => R): R {
     if (this.#closed) throw closed();
     this.#underWay += 1;

@@ -11,11 +11,15 @@ import { snapshotPieces } from './snapshot-stream.js';
 
 export interface AdminOptions {
   readonly settings: Settings;
-  /** Who logs in at an endpoint. @throws TransportError if requests may not go there */
+  /**
+   * Returns the source of auth tokens for an endpoint.
+   *
+   * @throws TransportError if requests to that endpoint are not allowed
+   */
   readonly loginAt: (endpoint: string) => Tokens;
 }
 
-/** The connections over which members are administered. */
+/** Manages the connections used for administration, one per endpoint. */
 export class AdminConnections {
   readonly #etcd3: Etcd3;
   readonly #options: AdminOptions;
@@ -41,7 +45,7 @@ export class AdminConnections {
         const answer = await authenticated(this.#options.loginAt(endpoint), (token) =>
           channel.unary(call, rpc, message, { token, requireLeader }),
         );
-        return decode(answer as never); // what arrives is what the definitions of the RPC say
+        return decode(answer as never); // the RPC definition determines the type of the response
       }),
     );
   }
@@ -49,7 +53,7 @@ export class AdminConnections {
   snapshot(endpoint: string, signal: AbortSignal): AsyncGenerator<SnapshotPiece, void, undefined> {
     return snapshotPieces(this.#calls, endpoint, signal, (call) =>
       this.#connected(endpoint, async (channel) => {
-        // A new token: the refusal of an old one would not be noticed here.
+        // Use a fresh token, because this stream would not detect that a stale token was rejected.
         const token = await this.#options.loginAt(endpoint).freshToken();
         return channel.serverStream(call, ['Maintenance', 'snapshot'], {}, { token, requireLeader: false });
       }),
@@ -63,9 +67,9 @@ export class AdminConnections {
     }
   }
 
-  /** Runs `work` on the connection of an endpoint, and drops the connection if that is what failed. */
+  /** Runs `work` on the channel of an endpoint, and discards the channel if the connection failed. */
   async #connected<T>(endpoint: string, work: (channel: Channel) => Promise<T>): Promise<T> {
-    this.#options.loginAt(endpoint); // refuses an endpoint that is none
+    this.#options.loginAt(endpoint); // throws for an unknown endpoint
     const channel =
       this.#channels.get(endpoint) ?? new Channel(this.#etcd3, endpoint, this.#options.settings);
     this.#channels.set(endpoint, channel);

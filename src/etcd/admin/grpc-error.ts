@@ -1,15 +1,16 @@
 import { TransportError } from '../../store/transport.js';
 import { statuses } from '../transport-error.js';
 
-/** What grpc-js rejects with. */
+/** The error that grpc-js reports for a failed RPC. */
 export interface RpcError extends Error {
   readonly code: number;
   readonly details: string;
 }
 
 /**
- * The texts grpc-js 1.14 gives to calls for which it had no connection: nothing was written. Any other text may belong to
- * a request that arrived. test/etcd/failures.cluster.test.ts pins them to the situations.
+ * The messages that grpc-js 1.14 reports when a call had no connection, so nothing was sent. With any other
+ * message, the request may have reached the server. test/etcd/failures.cluster.test.ts verifies when each one
+ * occurs.
  */
 const neverSent: readonly string[] = [
   'No connection established',
@@ -17,10 +18,13 @@ const neverSent: readonly string[] = [
   'Name resolution failed',
 ];
 
-/** The connection was lost between choosing it and writing to it; grpc-js reports `INTERNAL`. */
+/**
+ * The connection was lost after it was selected but before anything was written. grpc-js reports this as
+ * `INTERNAL`.
+ */
 const notStarted = 'Failed to start HTTP/2 stream';
 
-/** What grpc-js 1.14 appends even if it has nothing to note. */
+/** The suffix that grpc-js 1.14 appends to messages even when the note is empty. */
 const emptyNote = /\.? *Resolution note: *$/;
 
 export function isRpcError(error: Error): error is RpcError {

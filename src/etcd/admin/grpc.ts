@@ -4,27 +4,28 @@ import type { Cancellable } from '../calls.js';
 import type { RpcError } from './grpc-error.js';
 
 /**
- * The part of grpc-js we use, in our own words: etcd3 generates its clients at run time and types them as their base
- * class, without the methods of the services.
+ * The gRPC services used for administration. This file declares its own types for the parts of grpc-js that
+ * we use, because etcd3 generates its clients at run time and types them as their base class, without the
+ * service methods.
  */
 
 export type Service = 'Cluster' | 'Maintenance' | 'Auth';
 
-/** Answered by a stream of messages from the server. */
+/** The server-streaming methods. */
 export type ReadMethod = 'snapshot';
 
 type ClientMethod = keyof ClusterClient | keyof MaintenanceClient | keyof AuthClient;
 
-/** As etcd3 names them, but for `hashKV`, which its generated clients write in another way. */
+/** The unary methods as etcd3 names them, except `hashKV`, which its generated clients spell `hashKv`. */
 export type UnaryMethod = Exclude<ClientMethod, ReadMethod | 'hashKV'> | 'hashKv';
 
 export interface Metadata {
   set(name: string, value: string): void;
 }
 
-/** A Readable of Node: nothing is read from the network before the reader asks for it. */
+/** A Node.js Readable with backpressure: data is read from the network only on demand. */
 export interface ServerStream extends Cancellable, AsyncIterable<unknown> {
-  /** Of the RPC; or of Node, when it is left before its end. */
+  /** Reports an RPC error, or a Node.js error if the consumer abandons the stream before it ends. */
   on(event: 'error', listener: (error: Error) => void): this;
 }
 

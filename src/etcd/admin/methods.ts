@@ -33,7 +33,7 @@ import type { Header } from '../../store/model/results.js';
 import { toBuffer } from '../tls.js';
 import type { Service, UnaryMethod } from './grpc.js';
 
-/** How a request and its answer are said in one of etcd's own RPCs. */
+/** Maps a request and its response to one of etcd's RPCs. */
 export interface Exchange<Request, Response> {
   readonly rpc: readonly [Service, UnaryMethod];
   readonly encode: (request: Request) => object;
@@ -41,9 +41,9 @@ export interface Exchange<Request, Response> {
 }
 
 /**
- * How each call that administers a cluster is said in etcd's own RPCs. The names of etcd3's enums are checked by their
- * effect in test/etcd/auth-admin.cluster.test.ts and maintenance.cluster.test.ts: one that it does not know silently
- * becomes the first of the enum.
+ * Maps each administration call to its etcd RPC. etcd3 silently replaces an unknown enum name with the first
+ * value of the enum, so test/etcd/auth-admin.cluster.test.ts and maintenance.cluster.test.ts verify the names
+ * by their effect.
  */
 export const adminMethods: {
   readonly [M in AdminMethod]: Exchange<AdminCalls[M]['request'], AdminCalls[M]['response']>;
@@ -160,14 +160,16 @@ function encodeRole({ name }: { readonly name: string }): { role: string } {
   return { role: name };
 }
 
-/** What needs no translation but its header. */
+/** Decodes a response in which only the header needs conversion. */
 function withHeader<Response extends { readonly header: IResponseHeader }>(
   response: Response,
 ): Omit<Response, 'header'> & { header: Header } {
   return { ...response, header: decodeHeader(response.header) };
 }
 
-/** etcd3's types say that it is always there; before 3.5 etcd leaves it out of what it answers about alarms. */
+/**
+ * Decodes an optional header. etcd3 types it as required, but etcd before 3.5 omits it from alarm responses.
+ */
 function maybeHeader({ header }: { readonly header: IResponseHeader | null }): { header?: Header } {
   return header ? { header: decodeHeader(header) } : {};
 }
@@ -217,7 +219,7 @@ function decodePermission({ permType, key, range_end }: IPermission): Permission
   return { access: accesses[permType], range };
 }
 
-/** A newer etcd may have more of them; etcd3 hands out their numbers. */
+/** The known alarm types. A newer etcd may add more, which etcd3 returns as numbers. */
 const alarmTypes: Readonly<Record<string, AlarmType>> = { Nospace: 'nospace', Corrupt: 'corrupt' };
 
 function decodeAlarm({ memberID, alarm }: IAlarmMember): Alarm {
@@ -233,12 +235,17 @@ function decodeHeader(header: IResponseHeader): Header {
   };
 }
 
-/** A single key must have no `range_end` at all: etcd takes an empty one for "all keys from here on". */
+/**
+ * Omits `range_end` for a single key, because etcd interprets an empty value as "all keys from this one on".
+ */
 function encodeRange({ key, end }: KeyRange): { key: Buffer; range_end?: Buffer } {
   return end?.length ? { key: toBuffer(key), range_end: toBuffer(end) } : { key: toBuffer(key) };
 }
 
-/** A copy, since etcd3 hands out a window on the whole message, which would live as long as the smallest key in it. */
+/**
+ * Copies the bytes. etcd3 returns a view of the whole message, so even a small key would keep the message in
+ * memory.
+ */
 function decodeBytes(bytes: Buffer): Uint8Array {
   return new Uint8Array(bytes);
 }

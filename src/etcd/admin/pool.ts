@@ -8,8 +8,9 @@ import type * as etcd3 from './etcd3.js';
 export type Etcd3 = typeof etcd3;
 
 /**
- * etcd3's pool, reduced to what can be trusted in it: certificates, channels, and the protobuf definitions. One host, so
- * it chooses nothing; no fault policies, so it re-sends nothing; no login, since its own forgets to renew tokens.
+ * Creates an etcd3 connection pool that is used only for its certificates, channels and protobuf definitions.
+ * It gets a single host, so it never selects an endpoint, and no fault policies, so it never retries. It gets
+ * no login either, because etcd3 fails to renew its tokens.
  */
 export function openPool(
   { ConnectionPool, noop }: Etcd3,
@@ -19,7 +20,7 @@ export function openPool(
 ): ConnectionPool {
   const path = socketPath(endpoint);
   return new ConnectionPool({
-    hosts: path === undefined ? endpoint : `unix:${path}`, // the one form that grpc-js reads as etcd does
+    hosts: path === undefined ? endpoint : `unix:${path}`, // the only form that grpc-js parses the same way as etcd
     ...(isSafe(endpoint) && { credentials: toCredentials(tls) }),
     grpcOptions: { ...channelDefaults, ...toServerName(tls), ...grpcOptions, ...channelRules(endpoint) },
     faultHandling: { host: () => noop, global: noop },
@@ -27,36 +28,44 @@ export function openPool(
 }
 
 const channelDefaults = {
-  // etcd bounds what it sends; grpc-js' 4 MB would fail large but legal answers after they were given.
+  // etcd limits its own responses. The 4 MB default of grpc-js would reject large but valid responses after
+  // they were sent.
   'grpc.max_receive_message_length': -1,
-  // Finds peers that are gone without a word. etcd closes connections that ping more often than every 5 s.
+  // Detects peers that disappear silently. etcd closes connections that ping more often than every 5 s.
   'grpc.keepalive_time_ms': 10_000,
   'grpc.keepalive_timeout_ms': 5_000,
 };
 
-/** Only ever compared: see `conclave.pool`. */
+/** A counter that makes the options of each pool unique. See `conclave.pool` below. */
 let pools = 0;
 
-/** Not open to the user: each is part of a promise of the transport. */
+/**
+ * Returns the channel options that users cannot override, because the guarantees of the transport depend on
+ * them.
+ */
 function channelRules(endpoint: string): Record<string, number> {
   pools += 1;
   return {
-    // The environment may name a proxy; this machine itself is never behind one.
+    // Never use the proxy from the environment for a loopback address.
     ...(isLoopback(addressOf(endpoint).host) && { 'grpc.enable_http_proxy': 0 }),
-    // etcd takes pings on an idle connection for an attack, and closes it.
+    // etcd treats pings on an idle connection as abuse and closes the connection.
     'grpc.keepalive_permit_without_calls': 0,
-    // A request is sent once; who may re-send what is decided in the store, and not in a DNS record either.
+    // Send each request once. Only the store layer decides what to retry; neither gRPC nor a DNS service
+    // config may do so.
     'grpc.enable_retries': 0,
     'grpc.service_config_disable_resolution': 1,
-    // grpc-js shares one socket between channels of equal options, all over the process. Options that differ give each
-    // pool a socket of its own, so a reset really dials, and does not touch the sockets of others.
+    // grpc-js shares one socket among all channels in the process that have equal options. A unique option
+    // gives each pool its own socket, so a reset really reconnects and does not affect other pools.
     'conclave.pool': pools,
   };
 }
 
 type Credentials = NonNullable<ConstructorParameters<typeof ConnectionPool>[0]['credentials']>;
 
-/** etcd3's types demand an authority; grpc-js takes its absence as Node's own list. */
+/**
+ * Converts the TLS options. etcd3's types require a CA, but grpc-js falls back to Node's trusted CAs without
+ * one.
+ */
 function toCredentials({ ca, cert, key }: TlsOptions): Credentials {
   const credentials: Partial<Credentials> = {
     ...(ca && { rootCertificate: toBuffer(ca) }),

@@ -7,7 +7,10 @@ import type { ActiveCall, ActiveCalls } from '../calls.js';
 import type { ServerStream } from './grpc.js';
 import { asTransportError } from '../transport-error.js';
 
-/** What `open` opens, read as fast as it is taken. It is a call like others, so it ends with them, too. */
+/**
+ * Yields the chunks of the stream that `open` returns, with backpressure. The stream is registered in
+ * `calls`, so it is aborted along with the other calls.
+ */
 export async function* snapshotPieces(
   calls: ActiveCalls,
   endpoint: string,
@@ -17,16 +20,16 @@ export async function* snapshotPieces(
   const end: { error?: TransportError } = {};
   let fail: (error: TransportError) => void = () => {};
   const ended = new Promise<never>((_, reject) => (fail = reject));
-  ended.catch(() => {}); // `end` tells it, too
+  ended.catch(() => {}); // the error is also reported through `end`
   const call = calls.begin(endpoint, (error) => {
     end.error = error;
     fail(error);
   });
   call.whenOver(whenAborted(signal, () => call.abort('cancelled', 'cancelled by the caller', signal.reason)));
   try {
-    const stream = await Promise.race([open(call), ended]); // a login may hang
+    const stream = await Promise.race([open(call), ended]); // the login may hang
     for await (const message of stream) {
-      if (end.error) break; // what was read before the end came is still handed out
+      if (end.error) break; // the stream still yields messages that it buffered before the failure
       yield decode(message as ISnapshotResponse);
     }
   } catch (error) {
@@ -34,11 +37,11 @@ export async function* snapshotPieces(
   } finally {
     call.cancel();
   }
-  // What is read to its end may have ended with an error all the same.
+  // A stream can be fully consumed and still have failed.
   if (end.error) throw end.error;
 }
 
-/** Without a copy: no piece is kept. */
+/** Decodes a chunk without copying it, because chunks are not retained. */
 function decode({ blob, remaining_bytes }: ISnapshotResponse): SnapshotPiece {
   return { bytes: blob, remainingBytes: BigInt(remaining_bytes) };
 }

@@ -2,35 +2,36 @@ import type { Socket } from 'node:net';
 
 import type { ConnectionPool } from 'etcd3/lib/connection-pool.js';
 
-/** Private parts of etcd3's pool. */
+/** The private fields of etcd3's pool that this file uses. */
 interface Opened {
   readonly hosts: readonly { readonly channelCredentials: ChannelCredentials }[];
 }
 
-/** Of grpc-js, from 1.13 on; the versions before it, which etcd3 allows, do not ask. */
+/** An internal hook of grpc-js 1.13 and later. Earlier versions, which etcd3 also allows, do not call it. */
 interface ChannelCredentials {
   _createSecureConnector?(...target: readonly unknown[]): Connector;
 }
 
 interface Connector {
-  /** Before a socket is connected. */
+  /** Called before a socket is connected. */
   waitForReady(): Promise<void>;
-  /** Before anything is sent on it. When it rejects, grpc-js destroys the socket. */
+  /** Called before anything is sent on the socket. If it rejects, grpc-js destroys the socket. */
   connect(socket: Socket): Promise<unknown>;
   getCallCredentials(): unknown;
   destroy(): void;
 }
 
 /**
- * The sockets of one pool, so that they end with it. grpc-js leaves some behind when a channel is closed: those whose
- * other side is silent, for as long as it is. And when a dial has failed, it dials once more after a backoff, also if
- * the channel was closed meanwhile, and that socket is never ended.
+ * Tracks the sockets of one pool so that they are closed with it. grpc-js leaks sockets in two cases when a
+ * channel is closed. A socket stays open for as long as its peer is unresponsive. And after a failed
+ * connection attempt, grpc-js reconnects once after a backoff, even if the channel has been closed, and never
+ * closes that socket.
  */
 export class Sockets {
   readonly #open = new Set<Socket>();
   #closed = false;
 
-  /** To be called before the pool is used. */
+  /** Starts tracking the sockets of a pool. Call it before the pool is used. */
   watch(pool: ConnectionPool): void {
     for (const { channelCredentials } of (pool as unknown as Opened).hosts) {
       const create = channelCredentials._createSecureConnector?.bind(channelCredentials);
@@ -38,7 +39,7 @@ export class Sockets {
     }
   }
 
-  /** Ends the open sockets, and refuses new ones. */
+  /** Destroys the open sockets and rejects new ones. */
   close(): void {
     this.#closed = true;
     for (const socket of this.#open) socket.destroy();

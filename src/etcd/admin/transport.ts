@@ -4,8 +4,9 @@ import type { AdminTransport, UnaryOptions } from '../../store/transport.js';
 import { AdminConnections, type AdminOptions } from './connections.js';
 
 /**
- * Administers a cluster through npm `etcd3`, on connections of its own: a member that is busy with its database for
- * seconds has not lost those who hold locks there. What it needs is loaded with the first of its calls.
+ * Administers a cluster through the npm package `etcd3`, which is loaded on the first call. It uses separate
+ * connections, so that a member that spends seconds on its database does not drop the connections of lock
+ * holders.
  */
 export class EtcdAdmin implements AdminTransport {
   readonly admit: AdminTransport['admit'];
@@ -31,7 +32,7 @@ export class EtcdAdmin implements AdminTransport {
   }
 
   async close(): Promise<void> {
-    const connections = await this.#connections?.catch(() => undefined); // if it could not be loaded, there is none
+    const connections = await this.#connections?.catch(() => undefined); // there are no connections if loading failed
     connections?.close();
   }
 
@@ -44,7 +45,10 @@ export class EtcdAdmin implements AdminTransport {
   }
 }
 
-/** `etcd3` reads files that lie beside it: in a program bundled into one file there are none. */
+/**
+ * Explains a failed import. `etcd3` reads files from its package directory, which a single-file bundle does
+ * not have.
+ */
 function notLoaded(error: unknown): never {
   const [why] = String(error).split('\n');
   throw new UnsupportedError(

@@ -13,11 +13,14 @@ import type { Calls, KeepAliveMessage, WatchMessage } from '../../store/transpor
 import { MalformedMessage, Reader } from './reader.js';
 
 /**
- * etcd's messages as results of the store. The numbers are those of the fields in etcd's `rpc.proto` and `kv.proto`; in each
- * answer 1 is the header. Fields that are not known here are passed over: a later etcd may have them.
+ * Decodes etcd's response messages. The field numbers come from etcd's `rpc.proto` and `kv.proto`; field 1 of
+ * every response is the header. Unknown fields are skipped, because later etcd versions may add some.
  */
 
-/** The answer to an operation: what `read` makes of it, with the header, which results within a transaction do not have. */
+/**
+ * Decodes a top-level response with `read` and adds its header. Results nested in a transaction have no
+ * header.
+ */
 export function readAnswer<T extends object>(message: Uint8Array, read: (from: Reader) => T): Answer<T> {
   return Object.assign(read(new Reader(message)), { header: readHeaderOf(message) });
 }
@@ -96,7 +99,7 @@ export function readWatchMessage(message: Uint8Array): WatchMessage {
   return { header, watchId, created, canceled, cancelReason, compactRevision, events };
 }
 
-/** The answer to a grant or a renewal. */
+/** Decodes the response to a lease grant or renewal. */
 export function readLease(message: Uint8Array): KeepAliveMessage {
   const from = new Reader(message);
   let lease = 0n;
@@ -124,7 +127,7 @@ export function readTimeToLive(from: Reader): Omit<Calls['leaseTimeToLive']['res
   return { id, ttlSeconds, grantedTtlSeconds, keys };
 }
 
-/** The ids of all leases. */
+/** Decodes the ids in a lease list response. */
 export function readLeaseIds(from: Reader): bigint[] {
   const ids: bigint[] = [];
   for (let field = from.field(); field !== 0; field = from.field()) {
@@ -156,7 +159,7 @@ export function readStatus(from: Reader): Omit<Calls['status']['response'], 'hea
   return { version, dbSizeBytes, leader };
 }
 
-/** The token that a login has given. */
+/** Decodes the token in a login response. */
 export function readToken(message: Uint8Array): string {
   const from = new Reader(message);
   let token = '';
@@ -201,10 +204,12 @@ function readKeyValue(from: Reader): KeyValue {
   return { key, value, createRevision, modRevision, version, lease };
 }
 
-/** They have no elements that somebody could change. */
+/** Safe to share, because an empty array has no elements to mutate. */
 const noBytes: Uint8Array = new Uint8Array();
 
-/** A message whose one field says which operation it answers. */
+/**
+ * Decodes the result of one operation in a transaction. The field number identifies the kind of operation.
+ */
 function readOpResult(from: Reader): OpResult {
   let result: OpResult | undefined;
   for (let field = from.field(); field !== 0; field = from.field()) {

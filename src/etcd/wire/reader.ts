@@ -1,11 +1,11 @@
 /**
- * Reads a protobuf message field by field. The bytes are somebody else's: whatever they are, reading them ends, with a
- * `MalformedMessage` if they are no message.
+ * Reads a protobuf message field by field. The input is untrusted: reading always terminates, and throws
+ * `MalformedMessage` if the bytes are not a valid message.
  */
 export class Reader {
   readonly #bytes: Uint8Array;
   #at = 0;
-  /** Of the message that is being read; those around it end here, or later. */
+  /** The end offset of the current message. Enclosing messages end at this offset or later. */
   #end: number;
   #depth = 0;
   #type = 0;
@@ -15,26 +15,29 @@ export class Reader {
     this.#end = bytes.length;
   }
 
-  /** The number of the next field; 0 at the end of the message. Its value is to be read or skipped before the next one. */
+  /**
+   * Returns the number of the next field, or 0 at the end of the message. Read or skip the value before
+   * calling it again.
+   */
   field(): number {
     if (this.#at === this.#end) return 0;
     if (this.#at > this.#end) throw new MalformedMessage('it ends within a field');
     let tag = this.#bytes[this.#at] ?? 0;
     if (tag < 0x80) this.#at++;
-    else tag = this.#varint(); // from field 16 on
+    else tag = this.#varint(); // field numbers from 16 up have multi-byte tags
     const field = Math.floor(tag / 8);
     if (field === 0) throw new MalformedMessage('a field has the number 0');
     this.#type = tag % 8;
     return field;
   }
 
-  /** For numbers that stay below 2^53. */
+  /** Reads an integer that is known to be below 2^53. */
   integer(): number {
     if (this.#type !== varint) throw this.#unexpected(varint);
     return this.#varint();
   }
 
-  /** Of a repeated field: the one that stands here, or all of them in one value. */
+  /** Reads a repeated integer field: a single element, or all elements if the field is packed. */
   integers(): number[] {
     if (this.#type === varint) return [this.#varint()];
     const end = this.#endOfValue();
@@ -53,7 +56,7 @@ export class Reader {
     const from = this.#at;
     const value = this.#varint();
     if (value <= Number.MAX_SAFE_INTEGER) return BigInt(value);
-    // In two halves, which are exact.
+    // Decode in two halves, each of which a number represents exactly.
     const middle = from + 7;
     const high = BigInt(this.#digits(middle, this.#at)) << 49n;
     return BigInt.asUintN(64, high + BigInt(this.#digits(from, middle)));
@@ -63,7 +66,7 @@ export class Reader {
     return BigInt.asIntN(64, this.uint64());
   }
 
-  /** A copy: a window would keep the whole message in memory for as long as the smallest key in it. */
+  /** Reads bytes as a copy. With a view, even a small key would keep the whole message in memory. */
   bytes(): Uint8Array {
     return new Uint8Array(this.#window());
   }
@@ -72,7 +75,7 @@ export class Reader {
     return decoder.decode(this.#window());
   }
 
-  /** Has `read` read the message in this field. */
+  /** Reads the nested message in the current field with `read`. */
   message<T>(read: (reader: Reader) => T): T {
     const end = this.#endOfValue();
     if (++this.#depth > maxDepth)
@@ -86,7 +89,7 @@ export class Reader {
     return value;
   }
 
-  /** Passes over the value: a field of a later version. */
+  /** Skips the value of the current field, such as a field added by a later etcd version. */
   skip(): void {
     switch (this.#type) {
       case varint:
@@ -106,7 +109,7 @@ export class Reader {
     }
   }
 
-  /** The bytes of a value that says its length. */
+  /** Returns a view of a length-delimited value. */
   #window(): Uint8Array {
     const end = this.#endOfValue();
     const window = this.#bytes.subarray(this.#at, end);
@@ -114,7 +117,7 @@ export class Reader {
     return window;
   }
 
-  /** Passes over the length of a value. @returns where the value ends that begins there */
+  /** Consumes the length prefix of a value and returns the offset at which the value ends. */
   #endOfValue(): number {
     if (this.#type !== lengthDelimited) throw this.#unexpected(lengthDelimited);
     const length = this.#varint();
@@ -126,7 +129,7 @@ export class Reader {
     return new MalformedMessage(`a field has the type ${this.#type} in place of ${type}`);
   }
 
-  /** Exact below 2^53. */
+  /** Reads a varint. The result is exact below 2^53. */
   #varint(): number {
     let value = 0;
     for (let scale = 1; this.#at < this.#end; scale *= 0x80) {
@@ -138,7 +141,7 @@ export class Reader {
     throw new MalformedMessage('it ends within a field');
   }
 
-  /** What the digits of a number, of seven bits each, say between two places. */
+  /** Decodes the 7-bit groups of a varint between two offsets. */
   #digits(from: number, to: number): number {
     let value = 0;
     for (let at = to - 1; at >= from; at--) value = value * 0x80 + ((this.#bytes[at] ?? 0) % 0x80);
@@ -146,19 +149,22 @@ export class Reader {
   }
 }
 
-/** The answer is none of etcd's. */
+/** Thrown when the bytes are not a valid etcd message. */
 export class MalformedMessage extends Error {
   override readonly name = 'MalformedMessage';
 }
 
-/** How a field is written: the low three bits of its tag. */
+/** Protobuf wire types, stored in the low three bits of a tag. */
 const varint = 0;
 const fixed64 = 1;
 const lengthDelimited = 2;
 const fixed32 = 5;
 
 const decoder = new TextDecoder();
-/** Transactions within transactions; each is two messages. The stack would bear several times as many. */
+/**
+ * Limits nested transactions, each of which adds two levels. The call stack could handle several times this
+ * depth.
+ */
 const maxDepth = 1_000;
-/** Of the tenth digit of a number, the last one that 64 bits can have. */
+/** The weight of the tenth byte of a varint, the last one that a 64-bit value can have. */
 const maxScale = 2 ** 63;

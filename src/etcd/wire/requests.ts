@@ -15,8 +15,8 @@ import type { WatchCommand } from '../../store/transport.js';
 import type { Writer } from './writer.js';
 
 /**
- * Operations of the store as etcd's messages. The numbers are those of the fields in etcd's `rpc.proto`, and stand from the
- * last to the first: see `Writer`.
+ * Encodes store operations as etcd request messages. The field numbers come from etcd's `rpc.proto`. Fields
+ * are written from last to first; see `Writer`.
  */
 
 export function writeGet(to: Writer, op: GetOp): void {
@@ -95,7 +95,10 @@ const operandFields: Readonly<Record<NumberCompare['target'], number>> = {
 };
 const watchFilters = { put: 0, delete: 1 } as const;
 
-/** A single key must have no end at all: etcd takes an empty one for "all keys from here on". */
+/**
+ * Omits the range end for a single key, because etcd interprets an empty value as "all keys from this one
+ * on".
+ */
 function writeRange(to: Writer, { key, end }: KeyRange): void {
   if (end) to.bytes(2, end);
   to.bytes(1, key);
@@ -110,7 +113,7 @@ function writeCompare(to: Writer, compare: Compare): void {
   to.integer(1, compareResults[compare.result]);
 }
 
-/** An operation within a transaction: a message whose one field says which it is. */
+/** Encodes one operation of a transaction. The number of its only field identifies the kind of operation. */
 function writeOp(to: Writer, field: number, op: Op): void {
   const before = to.length;
   switch (op.kind) {

@@ -24,7 +24,7 @@ import { Reader } from './reader.js';
 import { writeGet, writePut, writeRemove, writeTxn, writeWatchCommand } from './requests.js';
 import { Writer } from './writer.js';
 
-/** How one of etcd's calls is named and said. */
+/** The path, encoder and decoder of an etcd RPC. */
 export interface RpcDefinition<Request, Response> {
   readonly path: string;
   readonly write: (to: Writer, request: Request) => void;
@@ -108,7 +108,7 @@ export const loginRpc: RpcDefinition<{ readonly username: string; readonly passw
 
 const writer = new Writer();
 
-/** The message as gRPC sends it. */
+/** Encodes a request as a length-prefixed gRPC message. */
 export function toFrame<Request>({ write }: RpcDefinition<Request, unknown>, request: Request): Buffer {
   writer.clear();
   write(writer, request);

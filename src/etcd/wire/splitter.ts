@@ -2,18 +2,18 @@ import { TransportError } from '../../store/transport.js';
 import { MalformedMessage } from './reader.js';
 import { framePrefixBytes } from './writer.js';
 
-/** Takes the messages of gRPC out of the bytes of a stream, however those were cut on their way. */
+/** Splits a byte stream into gRPC messages, regardless of chunk boundaries. */
 export class Splitter {
   readonly #maxBytes: number;
   readonly #tooLong: (bytes: number) => string;
   #chunks: Uint8Array[] = [];
   #arrivedBytes = 0;
-  /** What has to be there before something can be done: a prefix, or a whole message behind it. */
+  /** The number of bytes needed to make progress: a length prefix, or the prefix and its whole message. */
   #neededBytes: number = framePrefixBytes;
 
   /**
-   * @param maxBytes of one message: a longer one is refused before it is there
-   * @param tooLong what is said then
+   * @param maxBytes the maximum size of a message; a longer message is rejected as soon as its prefix arrives
+   * @param tooLong builds the error message for that case
    */
   constructor(
     maxBytes: number,
@@ -23,12 +23,17 @@ export class Splitter {
     this.#tooLong = tooLong;
   }
 
-  /** Whether a message has begun and not come to its end. */
+  /** Whether a message has been received only partially. */
   get isWithinMessage(): boolean {
     return this.#arrivedBytes > 0;
   }
 
-  /** @returns the messages that are complete with this; they share its memory. @throws MalformedMessage, TransportError for one that is too long */
+  /**
+   * Adds a chunk.
+   *
+   * @returns the messages that this chunk completes; they may share its memory
+   * @throws MalformedMessage; TransportError if a message is too long
+   */
   push(chunk: Uint8Array): Uint8Array[] {
     this.#chunks.push(chunk);
     this.#arrivedBytes += chunk.length;

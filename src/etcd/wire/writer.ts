@@ -1,19 +1,24 @@
 /**
- * Writes protobuf messages, each from its last field to its first: the length of what a message contains is known by the
- * time it is written, so nothing is measured beforehand and nothing is copied twice.
+ * Writes protobuf messages backward, from the last field to the first. The length of a nested message is
+ * therefore known when its prefix is written, so no sizing pass or extra copy is needed.
  */
 export class Writer {
   #slab: Buffer = Buffer.allocUnsafeSlow(slabBytes);
-  /** The message stands between `#start` and `#end`; what is above belongs to messages that were taken. */
+  /**
+   * The current message is between `#start` and `#end`. Bytes after `#end` belong to frames that were already
+   * returned.
+   */
   #end: number = slabBytes;
   #start: number = slabBytes;
 
-  /** Forgets a message that was not taken: what could not be written to its end must not become part of the next one. */
+  /** Discards an unfinished message, so that a failed write cannot leak into the next message. */
   clear(): void {
     this.#start = this.#end;
   }
 
-  /** The message, behind the five bytes that gRPC puts before each. Nothing is written into it any more. */
+  /**
+   * Returns the message with the five-byte gRPC prefix. The writer never modifies the returned bytes again.
+   */
   takeFrame(): Buffer {
     const { length } = this;
     if (this.#start < framePrefixBytes) this.#grow(framePrefixBytes);
@@ -25,17 +30,20 @@ export class Writer {
     return frame;
   }
 
-  /** Of what has been written. Keep it, write the fields of a nested message, and close that with it. */
+  /**
+   * The number of bytes written so far. To write a nested message, save this value, write the fields, and
+   * pass it to `message`.
+   */
   get length(): number {
     return this.#end - this.#start;
   }
 
-  /** Makes a message of all that was written since the length was `before`. */
+  /** Wraps everything written since `length` was `before` in a nested message. */
   message(field: number, before: number): void {
     this.#number(field, lengthDelimited, this.#end - this.#start - before);
   }
 
-  /** Also if there are none: of a `oneof` that says something, too. */
+  /** Writes a bytes field even if it is empty, because presence is significant in a `oneof`. */
   bytes(field: number, value: Uint8Array): void {
     if (this.#start < value.length) this.#grow(value.length);
     this.#start -= value.length;
@@ -51,23 +59,26 @@ export class Writer {
     if (value) this.#number(field, varint, 1);
   }
 
-  /** An enum, or a number of up to 64 bits; a negative one as its two's complement. Left out if it is 0, as protobuf has it. */
+  /**
+   * Writes an enum or an integer of up to 64 bits, using two's complement for negative values. Omits 0, the
+   * protobuf default.
+   */
   integer(field: number, value: number | bigint): void {
     if (Number(value) !== 0) this.integerOrZero(field, value);
   }
 
-  /** Of a `oneof`, or repeated. */
+  /** Writes an integer even if it is 0, for `oneof` and repeated fields. */
   integerOrZero(field: number, value: number | bigint): void {
     if (value >= 0 && value <= Number.MAX_SAFE_INTEGER) this.#number(field, varint, Number(value));
     else this.#longNumber(field, BigInt.asUintN(64, BigInt(value)));
   }
 
-  /** The value of a field or its length, seven bits in each byte, and the tag before it. */
+  /** Writes a varint (the value or the length of a field), preceded by the field's tag. */
   #number(field: number, type: number, value: number): void {
     if (this.#start < maxNumberBytes) this.#grow(maxNumberBytes);
     let unit = 1;
     while (value >= unit * 0x80) unit *= 0x80;
-    // The last byte has no mark that another one follows.
+    // The last byte has no continuation bit.
     for (let mark = 0; unit >= 1; unit /= 0x80, mark = 0x80)
       this.#slab[--this.#start] = (Math.floor(value / unit) % 0x80) + mark;
     const tag = field * 8 + type;
@@ -75,7 +86,7 @@ export class Writer {
     this.#slab[--this.#start] = tag < 0x80 ? tag : (tag % 0x80) + 0x80;
   }
 
-  /** As `#number`, for a value that no number can hold. Its field is below 16. */
+  /** Like `#number`, for a value outside the safe integer range. The field number must be below 16. */
   #longNumber(field: number, value: bigint): void {
     if (this.#start < maxNumberBytes) this.#grow(maxNumberBytes);
     let unit = 1n;
@@ -85,7 +96,7 @@ export class Writer {
     this.#slab[--this.#start] = field * 8 + varint;
   }
 
-  /** Makes room for so many more bytes before the ones that are there. */
+  /** Makes room for `size` more bytes in front of the bytes already written. */
   #grow(size: number): void {
     const written = this.#slab.subarray(this.#start, this.#end);
     const slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, 2 * (written.length + size)));
@@ -96,11 +107,11 @@ export class Writer {
   }
 }
 
-/** How a field is written: the low three bits of its tag. */
+/** Protobuf wire types, stored in the low three bits of a tag. */
 const varint = 0;
 const lengthDelimited = 2;
 
-/** A number of 64 bits takes ten, its tag up to two. */
+/** A 64-bit varint takes up to ten bytes, and its tag up to two. */
 const maxNumberBytes = 12;
 export const framePrefixBytes = 5;
 const slabBytes = 64 * 1024;
