@@ -6,47 +6,63 @@ import type { Apart } from '../store/request/group-commit.js';
 import { tryAgain } from '../store/request/retry.js';
 import type { Session } from './session.js';
 
-/** What the store has answered to a transaction. */
+/** etcd's response to a transaction. */
 export interface CommitAnswer {
   readonly revision: bigint;
-  /** Of `then` if the conditions held, else of `else`. */
+  /** The results of `then` if the comparisons succeeded, and of `else` otherwise. */
   readonly responses: readonly OpResult[];
 }
 
-/** A transaction that leaves something by which it is known again: a ticket, a claim, a receipt. */
+/** A transaction that writes a key by which it can be recognized later: a ticket, a claim or a receipt. */
 export interface SettledCommit<Result> {
-  /** Reached before it is sent, and when it is answered. */
+  /** The probes to fire before the request is sent and after the response arrives. */
   readonly probes: readonly [sending: Probe, answered: Probe];
   readonly if: readonly Compare[];
   readonly then: readonly Op[];
-  /** Reads. */
+  /** The reads to run if the comparisons fail. */
   readonly else: readonly Op[];
-  /** Where no other transaction may do anything at the same revision. @default [] */
+  /** Key ranges that no other transaction may read or write at the same revision. @default [] */
   readonly apart?: Apart;
-  /** As for `Store.commit`. @default false */
+  /** Passed to `Store.commit`. @default false */
   readonly withTurn?: boolean;
-  /** `then` names other leases than that of the session. @default false */
+  /** Whether `then` refers to leases other than the session's lease. @default false */
   readonly namesOtherLeases?: boolean;
-  /** What was done. It may throw: then it is for the caller to undo it. */
+  /**
+   * Builds the result of a successful transaction. If it throws, the caller is responsible for undoing the
+   * writes.
+   */
   readonly done: (answer: CommitAnswer) => Result;
-  /** What a copy of the request had done that came before, as `else` shows it. @default nothing is looked for */
+  /**
+   * Checks the results of `else` for an earlier duplicate of this request that was applied, and returns its
+   * result.
+   *
+   * @default no check
+   */
   readonly doneBefore?: (answer: CommitAnswer) => Result | undefined;
-  /** The conditions did not hold, and nothing was done by this request. @returns undefined to try again */
+  /**
+   * Called when the comparisons failed and this request wrote nothing.
+   *
+   * @returns undefined to retry
+   */
   readonly refused: (answer: CommitAnswer) => Result | undefined | Promise<Result | undefined>;
   /**
-   * Finds out what became of it when the answer is lost, by `Epoch.fenceThenRead`: no copy of it can be applied after that.
+   * Determines the outcome when the response is lost. It must use `Epoch.fenceThenRead`, after which no
+   * duplicate of the request can be applied.
    *
-   * @returns undefined if nothing was done, and it may be tried again
+   * @returns undefined if the transaction was not applied and can be retried
    */
   readonly settle: (error: OutcomeUnknownError) => Promise<Result | undefined>;
 }
 
 /**
- * Sends a transaction once, under the session's epoch, and finds out what became of it before it settles: no copy of the
- * request that is still on its way can do anything later. Every ticket, claim and receipt is put by this.
+ * Sends a transaction once, guarded by the session's epoch, and determines its outcome before returning. No
+ * duplicate request still in flight can take effect afterward. All tickets, claims and receipts are written
+ * through this function.
  *
- * @throws `tryAgain` if the epoch had moved on, or the request is proved dead: to be called by `retry`
- * @throws SessionLostError; what the request was refused with; what `settle` throws
+ * Call it inside `retry`.
+ *
+ * @throws `tryAgain` if the epoch has advanced, or the request was not applied and never will be
+ * @throws SessionLostError; the error that etcd rejected the request with; any error from `settle`
  */
 export async function commitAndSettle<Result>(
   session: Session,
@@ -76,7 +92,7 @@ export async function commitAndSettle<Result>(
     if (before !== undefined) return before;
     const [sessionKv] = self ? kvsOf([self]) : [];
     if (!session.epoch.learn(sessionKv)) throw session.signal.reason;
-    session.assertAlive(); // in another store the conditions did not hold for other reasons
+    session.assertAlive(); // if the cluster was replaced, the comparisons failed for unrelated reasons
     const result = sessionKv?.modRevision === epoch.operand ? await commit.refused(refusal) : undefined;
     if (result !== undefined) return result;
   } catch (error) {

@@ -2,18 +2,18 @@ import type { Runtime } from '../base/runtime.js';
 import type { Renewal } from '../store/lease/keep-alive.js';
 
 /**
- * Until when a lease can be trusted, judged by this process alone.
+ * Tracks how long a lease can be trusted, using only the clocks of this process.
  *
- * The server counts the TTL from a moment after the renewal was SENT, so `sent + TTL` is never later than its own end of
- * the lease; the margin covers clocks that run at different rates and the time a caller needs to stop.
+ * The server restarts the TTL at some point after a renewal was sent, so `sent + TTL` is never later than the
+ * expiry on the server. The margin covers clock drift and the time that a caller needs to stop.
  */
 export class Deadline {
   readonly #runtime: Runtime;
   #latest: Renewal;
-  // Fields, not accessors: each step of each call asks for them.
-  /** By the monotonic clock. */
+  // These are fields instead of getters because every step of every call reads them.
+  /** The deadline on the monotonic clock. */
   at = 0;
-  /** When the renewal that counts, at first the grant, was sent. */
+  /** When the latest accepted renewal (initially the grant) was sent. */
   sentAt = 0;
   ttlMs = 0;
   marginMs = 0;
@@ -29,9 +29,10 @@ export class Deadline {
   }
 
   /**
-   * True if the wall clock has run ahead of the monotonic one since the last counted renewal was sent: the machine may
-   * have been suspended (the monotonic clock of Linux stands still then) while the store's clock went on. What goes
-   * unnoticed may not use up the margin, which is there for slow clocks and slow callers: half of it at the most.
+   * Returns whether the wall clock has advanced further than the monotonic clock since the latest accepted
+   * renewal was sent. If so, the machine may have been suspended, which stops the monotonic clock on Linux
+   * while etcd's clock keeps running. The threshold is half of the margin, so that an undetected suspension
+   * leaves the rest for clock drift and slow callers.
    */
   isSuspect(): boolean {
     const { sentAt, sentAtWall } = this.#latest;

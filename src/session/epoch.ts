@@ -14,7 +14,7 @@ import type { GetResult, KeyValue } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { Origin } from './open-lease.js';
 
-/** What the store showed at one revision. */
+/** The results of reads at a single revision. */
 export interface FencedRead {
   readonly revision: bigint;
   readonly results: readonly GetResult[];
@@ -25,20 +25,21 @@ interface Question {
   readonly answer: (look: FencedRead) => void;
 }
 
-/** Reads one transaction can carry besides the put: the server's limit is 128 operations. */
+/** The number of reads that fit in a transaction along with the put. The server's limit is 128 operations. */
 const readsPerBump = 127;
 
 /**
- * Settles requests whose answer was lost.
+ * Resolves the outcome of requests whose response was lost.
  *
- * Such a request may be applied at any later time. So every request that creates something compares the mod revision of
- * the session's own key (the epoch), and to settle one that key is put again ("fence, then read"): every copy sent
- * before is then dead for ever, and what the same transaction reads is the final truth about it.
+ * Such a request may still be applied at any later time. Every request that creates something therefore
+ * compares the mod revision of the session key, which is called the epoch. To resolve an outcome, the session
+ * key is written again ("fence, then read"). After that, no earlier request can be applied, and the reads in
+ * the same transaction show the final outcome.
  */
 export class Epoch {
   readonly #store: Store;
   readonly #runtime: Runtime;
-  /** Shows the session's key, for `learn`. */
+  /** Reads the session key. Pass the result to `observe`. */
   readonly read: GetOp;
   readonly #key: string;
   readonly #leaseId: bigint;
@@ -51,7 +52,7 @@ export class Epoch {
   #questions: Question[] = [];
   #bumping = false;
 
-  /** @param onGone called when the session key turns out to be gone */
+  /** Calls `onGone` when it finds that the session key has been deleted. */
   constructor(
     store: Store,
     runtime: Runtime,
@@ -69,19 +70,26 @@ export class Epoch {
     this.#onGone = onGone;
   }
 
-  /** The latest known revision at which the session's key was put: it was there then. */
+  /** The latest known mod revision of the session key. The key existed at this revision. */
   get revision(): bigint {
     return this.#modRevision;
   }
 
-  /** Part of every transaction that creates or overwrites something: kills it once the epoch has moved on. */
+  /**
+   * Returns the comparison that every transaction must include if it creates or overwrites a key. It fails
+   * once the epoch has advanced.
+   */
   guard(): Compare {
     if (this.#guard?.operand !== this.#modRevision)
       this.#guard = compare.modRevision(this.#key, '=', this.#modRevision);
     return this.#guard;
   }
 
-  /** Takes note of the session key as an answer has shown it. @returns false if the session is over */
+  /**
+   * Updates the epoch from the session key in a response.
+   *
+   * @returns false if the session key is gone
+   */
   learn(kv: KeyValue | undefined): boolean {
     if (kv?.createRevision !== this.#createRevision) {
       this.#onGone();
@@ -92,10 +100,12 @@ export class Epoch {
   }
 
   /**
-   * Proves that no request sent before this call will be applied after the revision returned, and shows `ops` at it.
-   * Tries until it is answered. One transaction settles all that ask while another is under way.
+   * Guarantees that no request sent before this call is applied after the returned revision, and reads `ops`
+   * at that revision. Retries until etcd responds. Calls made while a fence is in flight are batched into the
+   * next transaction.
    *
-   * @throws SessionLostError when the session ends first; then nothing leased can be applied any more
+   * @throws SessionLostError if the session is lost first; nothing that depends on its lease can be applied
+   *   after that
    */
   async fenceThenRead(ops: readonly GetOp[]): Promise<FencedRead> {
     const answered = new Promise<FencedRead>((resolve) => this.#questions.push({ ops, answer: resolve }));
@@ -106,13 +116,13 @@ export class Epoch {
   async #answerAll(): Promise<void> {
     this.#bumping = true;
     while (this.#questions.length > 0 && !this.#ended.aborted) {
-      // Rejects only when the session has ended, which everyone who asks is told by `#ended`, or the store is closed.
+      // Rejects only if the store is closed or the session is lost, which callers detect through `#ended`.
       await this.#bump(this.#nextQuestions()).catch(() => {});
     }
     this.#bumping = false;
   }
 
-  /** As many as one transaction can carry; one at least. */
+  /** Dequeues as many pending reads as fit in one transaction, and always at least one. */
   #nextQuestions(): readonly Question[] {
     let reads = 0;
     const tooMany = this.#questions.findIndex(({ ops }) => (reads += ops.length) > readsPerBump);
@@ -134,7 +144,8 @@ export class Epoch {
       {
         signal: this.#ended,
         maxDelayMs: 500,
-        // Also after a withdrawn permission, for example: without the proof the line would be blocked for good.
+        // Retry other errors too, such as a revoked permission. Without the fence, the wait queue would be
+        // blocked permanently.
         again: (error) => {
           if (error instanceof NotFoundError) this.#onGone();
           return !this.#ended.aborted && !isConclaveError(error, 'CLOSED');
@@ -158,11 +169,11 @@ export class Epoch {
 export interface EpochOptions {
   readonly key: string;
   readonly leaseId: bigint;
-  /** The session key as created. */
+  /** The revisions of the session key at creation. */
   readonly kv: Origin;
-  /** How long a bump may stay unanswered before it is sent again. */
+  /** Returns how long to wait for the response to an epoch bump before resending it. */
   readonly requestTimeoutMs: () => number;
-  /** Aborts when the session is over. */
+  /** Aborts when the session is lost or closed. */
   readonly ended: AbortSignal;
   readonly onGone: () => void;
 }

@@ -1,14 +1,14 @@
-/** Who stands behind a ticket, as stored in it. */
+/** Identifies the process that owns a ticket. It is stored in the value of the ticket. */
 export interface Holder {
-  /** As given to `connect`; by default host and process id. */
+  /** The name passed to `connect`. By default, it consists of the host name and the process id. */
   readonly name: string;
   readonly host: string;
   readonly pid: number;
-  /** The namespace in which its session lives. */
+  /** The namespace of the holder's session. */
   readonly ns: string;
 }
 
-/** For messages. */
+/** Formats a holder for messages. */
 export function describeHolder({ name, host, pid }: Holder): string {
   return `${name} (host ${host}, pid ${pid})`;
 }

@@ -1,15 +1,20 @@
 import { checkNumber } from '../base/numbers.js';
 
-/** Who renews the leases of sessions. */
+/** Options that control how session leases are renewed. */
 export interface KeepAliveOptions {
   /**
-   * With `'thread'` a worker thread renews them, too: code that blocks the event loop keeps what it holds, for up to `maxStallMs`.
-   * Not on `memory:`, and not in a bundle. @default 'main'
+   * Where leases are renewed. With `'thread'`, a worker thread renews them in addition to the main thread, so
+   * code that blocks the event loop keeps its holds for up to `maxStallMs`. The thread is not available with
+   * `memory:` or in a bundle.
+   *
+   * @default 'main'
    */
   readonly keepAlive?: 'main' | 'thread';
   /**
-   * With `keepAlive: 'thread'`: how long the event loop may be blocked at a stretch before the process counts as hung and loses its
-   * sessions. Milliseconds, from a second to a day. @default 300000
+   * How long the event loop may be blocked continuously before the process is considered hung and loses its
+   * sessions. In milliseconds, from one second to one day. Requires `keepAlive: 'thread'`.
+   *
+   * @default 300000
    */
   readonly maxStallMs?: number;
 }
@@ -18,7 +23,12 @@ const defaultStallMs = 300_000;
 const shortestStallMs = 1_000;
 const longestStallMs = 86_400_000;
 
-/** @returns undefined if no thread is asked for @throws TypeError, RangeError */
+/**
+ * Validates the options and returns the effective `maxStallMs`.
+ *
+ * @returns undefined if no keep-alive thread is requested
+ * @throws TypeError, RangeError
+ */
 export function maxStallOf({ keepAlive = 'main', maxStallMs }: KeepAliveOptions): number | undefined {
   if (!['main', 'thread'].includes(keepAlive))
     throw new TypeError(`keepAlive must be 'main' or 'thread', got ${keepAlive}`);

@@ -15,10 +15,11 @@ const restartMinMs = 100;
 const restartMaxMs = 30_000;
 
 /**
- * The main thread's side of the keep-alive thread, one for all sessions of a store: sends the heartbeats, hands on the news, and
- * replaces a thread that has died.
+ * Manages the keep-alive thread from the main thread. It sends heartbeats, dispatches the thread's events to
+ * sessions, and restarts the thread if it dies. All sessions of a store share one instance.
  *
- * The thread renews beside the main thread, not in its place. So without it all is as if none had been asked for.
+ * The main thread keeps renewing leases too, so while the thread is down, sessions behave as if it had not
+ * been enabled.
  */
 export class KeepAliveThread {
   readonly #store: Store;
@@ -28,7 +29,7 @@ export class KeepAliveThread {
   #thread: Thread | undefined;
   #heartbeat: Timer | undefined;
   #restart: Timer | undefined;
-  /** Threads that have ended since one has renewed anything. */
+  /** The number of thread exits since a thread last renewed a lease. */
   #failures = 0;
 
   constructor(store: Store, options: KeepAliveThreadOptions) {
@@ -45,7 +46,7 @@ export class KeepAliveThread {
 
   start(): void {
     const { startThread, maxStallMs, watchHeartbeatMs } = this.#options;
-    // A stall may begin just before the next heartbeat is due.
+    // A stall may start just before the next heartbeat is due.
     const patienceMs = maxStallMs + this.#heartbeatMs;
     try {
       this.#thread = startThread(
@@ -71,12 +72,15 @@ export class KeepAliveThread {
     return session;
   }
 
-  /** Hands on all that the thread has said, also in the middle of a computation. Those who are told may call it again. */
+  /**
+   * Dispatches all pending events from the thread synchronously, so it works while the event loop is blocked.
+   * It is reentrant.
+   */
   catchUp(): void {
     for (let next = this.#thread?.receive(); next; next = this.#thread?.receive()) this.#hear(next);
   }
 
-  /** Resolves when the thread has ended. Idempotent. */
+  /** Stops the thread and resolves when it has exited. Idempotent. */
   async close(): Promise<void> {
     const thread = this.#thread;
     this.#thread = undefined;
@@ -95,7 +99,10 @@ export class KeepAliveThread {
     this.#thread?.send({ ...command, knowledge: { generation, endpoints, mark: context.highWater.latest } });
   }
 
-  /** By a timer, and not by a look at a hold: an endless loop may look, too. */
+  /**
+   * Schedules the next heartbeat. Only a timer sends heartbeats; checking a hold does not, because an
+   * infinite loop may do that too.
+   */
   #beatLater(): void {
     const beat = (): void => {
       this.#send({ kind: 'heartbeat' });

@@ -21,13 +21,14 @@ interface KeptSession {
 }
 
 /**
- * What runs in the keep-alive thread: renews leases and watches over keys as the main thread does, over a connection of its own, for
- * as long as heartbeats come. It only tells what it has seen; what can be trusted is for each `Session` to say.
+ * Runs in the keep-alive thread. While heartbeats arrive, it renews leases and monitors keys like the main
+ * thread does, over its own connection. It only reports what it observes; each `Session` decides whether it
+ * is still valid.
  */
 export class Keeper {
   readonly #options: KeeperOptions;
   readonly #sessions = new Map<bigint, KeptSession>();
-  /** `generation` as the main thread counts. */
+  /** The thread's store, and the main thread's `generation` for which it was opened. */
   #current: { readonly store: Store; readonly generation: number } | undefined;
   #watchdog: Timer | undefined;
 
@@ -41,7 +42,7 @@ export class Keeper {
     if (message.kind === 'keep') return this.#keep(store, message);
     if (message.kind === 'learn') return;
     const session = this.#sessions.get(message.leaseId);
-    if (!session) return; // the news of its end is on its way
+    if (!session) return; // the session has ended, and the event that reports it is in flight
     switch (message.kind) {
       case 'renew':
         return session.lease.renewNow();
@@ -67,7 +68,7 @@ export class Keeper {
   }
 
   #learn({ generation, mark, endpoints }: Knowledge): Store {
-    // Revisions and terms of the store before mean nothing in this one, and its sessions are lost.
+    // The cluster was replaced: its old revisions and Raft terms are meaningless, and its sessions are lost.
     if (this.#current?.generation !== generation) {
       void this.close();
       this.#current = { store: new Store(this.#options.openTransport(), this.#options), generation };
@@ -92,8 +93,8 @@ export class Keeper {
       renewed: (renewal) => tell({ kind: 'renewed', renewal, answeredAt: runtime.now() }),
       doubted: () => (store.generation === generation ? tell({ kind: 'new-term' }) : onGone()),
       gone: onGone,
-      refused: () => {}, // the main thread is refused, too, and keeps the reason
-      mayRenew: () => true, // the deadline is not known here: the main thread's own renewals move it, too
+      refused: () => {}, // the main thread gets the same rejection and records the reason
+      mayRenew: () => true, // this thread does not know the deadline, which the main thread's renewals also extend
     });
     const keys = new LinkedList<MonitoredKey>();
     const monitor = new SessionMonitor(store, runtime, {
@@ -112,7 +113,8 @@ export class Keeper {
     const { runtime, patienceMs } = this.#options;
     this.#watchdog?.cancel();
     if (this.#sessions.size === 0) return;
-    // Their leases run out by themselves: what still computes needs the margin to find out.
+    // Let the leases expire instead of revoking them: code that is still running needs the margin to detect
+    // the loss.
     this.#watchdog = runtime.setTimer(patienceMs, () => this.#endAll({ kind: 'stalled' }), { isLimit: true });
   }
 

@@ -12,22 +12,24 @@ import type { KeepAliveThread } from './keep-alive-thread.js';
 export interface SessionOptions {
   readonly runtime: Runtime;
   readonly namespace: string;
-  /** Whole seconds, in milliseconds. */
+  /** The TTL in milliseconds. Must be a multiple of 1000. */
   readonly ttlMs: number;
-  /** Shown to others as who holds or waits. */
+  /** Identifies this process to others as a holder or waiter. */
   readonly holder: Holder;
-  /** Keeps the session while the event loop is blocked. @internal */
+  /** Keeps the session alive while the event loop is blocked. @internal */
   readonly thread?: KeepAliveThread | undefined;
 }
 
-/** The session key as it was created: its create revision, and the first epoch. */
+/** The revisions of the session key at creation: its create revision and the first epoch. */
 export type Origin = Pick<KeyValue, 'createRevision' | 'modRevision'>;
 
 /**
- * Grants a lease and puts the session key under it. Both requests can be repeated: the lease's id is ours, and the put
- * only creates. Nothing may be sent under the session before the revisions of its key are known.
+ * Grants a lease and creates the session key on it. Both requests are safe to retry, because the client
+ * chooses the lease id and the put only creates the key. The session must not send any request before the
+ * revisions of its key are known.
  *
- * @throws UnavailableError if that does not succeed within the store's time limit. What it leaves ends with the lease.
+ * @throws UnavailableError if this does not succeed within the store's timeout. Anything left behind expires
+ *   with the lease.
  */
 export async function openLease(
   store: Store,
@@ -47,12 +49,15 @@ export async function openLease(
     });
     return { lease, kv };
   } catch (error) {
-    store.lease.revoke(lease.id).catch(() => {}); // It ends by itself in one TTL.
+    store.lease.revoke(lease.id).catch(() => {}); // if this fails, the lease expires after one TTL
     throw asUnavailable(error);
   }
 }
 
-/** Half of the time that is left, so that a member that is silent leaves some for the next one. */
+/**
+ * Allows an attempt half of the remaining time, so that an unresponsive member leaves time to try the next
+ * one.
+ */
 function patience(remainingMs: number): number {
   return Math.max(500, remainingMs / 2);
 }
@@ -79,10 +84,13 @@ async function createKey(
   return kv;
 }
 
-/** What may be over the next time; a store over its quota, too, which a waiter sits out. */
+/** Errors that may be transient. This includes etcd being over quota, which a waiter waits out. */
 const passing = ['OUTCOME_UNKNOWN', 'NOT_FOUND', 'RESOURCE_EXHAUSTED'] as const;
 
-/** Opening can always be tried again: the next attempt is another lease. */
+/**
+ * Converts transient errors to UnavailableError. Opening a session is always safe to retry, because each
+ * attempt uses a new lease.
+ */
 function asUnavailable(error: unknown): unknown {
   return passing.some((code) => isConclaveError(error, code)) && error instanceof Error
     ? new UnavailableError(`no session could be opened: ${error.message}`, { cause: error })

@@ -4,20 +4,22 @@ import type { Answer, GetResult, KeyValue } from '../store/model/results.js';
 import { retry } from '../store/request/retry.js';
 import type { Session } from './session.js';
 
-/** How often to look whether a session that was lost by its clock has ended in the store as well. */
+/** How often to check whether a session that missed its local deadline has also ended in etcd. */
 const pollMs = 500;
 
 /**
- * A key of the session as it was when the session ended in the store: the final truth about every request of it.
+ * Reads a key of the session as it was just before the session ended in etcd. This gives the final outcome of
+ * the session's requests.
  *
- * All keys of a lease go in one revision, D, and every request compares the session's own key: nothing of the session is
- * applied from D on, and D - 1 shows what was. A session lost by its clock alone is waited for: its lease is revoked once
- * it would have run out, or runs out.
+ * All keys of a lease are deleted in one revision, D, and every request compares the session key. No request
+ * of the session is applied from D on, so D - 1 shows everything that was applied. If the session only missed
+ * its local deadline, this function waits until the lease expires or is revoked, which happens once it would
+ * have expired.
  *
- * D is found by reading, in as many steps as the number of revisions to search has digits in base two: a watch from the
- * past makes the server walk them all, and some servers lose a deletion (etcd before 3.4.36).
+ * D is found by binary search over revisions. A watch from an old revision would make the server scan all of
+ * them, and etcd before 3.4.36 can drop the delete event.
  *
- * @throws CompactedError if D - 1 is no longer there; ClosedError; the signal's reason
+ * @throws CompactedError if D - 1 has been compacted; ClosedError; the signal's reason
  */
 export async function readAsItEnded(
   session: Session,
@@ -35,7 +37,7 @@ export async function readAsItEnded(
   return kvs[0];
 }
 
-/** @returns a revision at which the session's key was deleted already */
+/** Polls until the session key is deleted, and returns a revision at which the key does not exist. */
 async function untilGone(session: Session, signal: AbortSignal): Promise<bigint> {
   for (;;) {
     const { header, kvs } = await read(session, session.key, 0n, signal);
@@ -49,7 +51,7 @@ async function wasThere(session: Session, revision: bigint, signal: AbortSignal)
     const { kvs } = await read(session, session.key, revision, signal);
     return kvs.length > 0;
   } catch (error) {
-    // Perhaps not; but then what is looked for cannot be read, which the last step finds.
+    // Assume that it existed. If it did not, D - 1 is compacted too, and the final read reports that.
     if (isConclaveError(error, 'COMPACTED')) return true;
     throw error;
   }

@@ -1,10 +1,13 @@
 import { isConclaveError } from '../base/errors.js';
 
 /**
- * Tells whether a transaction whose answer was lost has been done, although others may have overwritten what it wrote: it also
- * puts a receipt, under the session's lease, which nobody else touches. After a lost answer the fence (see `Epoch`) kills every
- * copy that has not arrived, and the receipt tells whether one has. A copy that comes before the fence, after somebody has undone
- * what the first one did, finds the receipt changed and does nothing.
+ * Records whether a transaction was applied, even if its response was lost and other clients have overwritten
+ * its writes.
+ *
+ * The transaction also writes a receipt: a key on the session's lease that no other client modifies. After a
+ * lost response, the fence (see `Epoch`) blocks every duplicate request that has not arrived yet, and the
+ * receipt shows whether one was applied. A duplicate that arrives before the fence finds the receipt changed
+ * and does nothing, even if another client has undone the first request.
  */
 export class Receipts {
   readonly #prefix: string;
@@ -12,12 +15,15 @@ export class Receipts {
   #slots = 0;
   #operations = 0;
 
-  /** @param keyPrefix where the receipts of the session stand */
+  /** @param keyPrefix the key prefix of the session's receipts */
   constructor(keyPrefix: string) {
     this.#prefix = keyPrefix;
   }
 
-  /** A slot is used again once its last operation is settled: there are as many keys as operations at a time. */
+  /**
+   * Runs an operation with a receipt. A slot is reused once the outcome of its operation is known, so the
+   * number of keys equals the peak number of concurrent operations.
+   */
   async with<R extends Settled>(use: (receipt: Receipt) => Promise<R>): Promise<R> {
     const slot = this.#idle.pop() ?? { key: `${this.#prefix}${++this.#slots}`, modRevision: 0n };
     try {
@@ -25,7 +31,8 @@ export class Receipts {
       this.#idle.push(result.isDone ? { ...slot, modRevision: result.revision } : slot);
       return result;
     } catch (error) {
-      // A copy of an unsettled one may still come, and would overwrite the receipt of the slot's next user.
+      // If the outcome is unknown, a duplicate request may still arrive and would overwrite the next receipt
+      // in this slot.
       if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) this.#idle.push(slot);
       throw error;
     }
@@ -34,7 +41,7 @@ export class Receipts {
 
 interface Slot {
   readonly key: string;
-  /** Of the key, as long as nothing has been done since; 0n before the first. */
+  /** The mod revision of the key before this operation, or 0n if the slot has not been written yet. */
   readonly modRevision: bigint;
 }
 
@@ -44,6 +51,6 @@ interface Settled {
 }
 
 export interface Receipt extends Slot {
-  /** Never used again in this session. */
+  /** A value that is unique within the session. */
   readonly value: string;
 }

@@ -2,25 +2,29 @@ import { toText } from '../base/bytes.js';
 import { isoTime, isTime, maxTimerMs } from '../base/runtime.js';
 import { describeHolder, type Holder, isHolder } from './holder.js';
 
-/** Who wants a ticket back, or has taken it away, and why. */
+/** Describes who requested the release of a ticket or force-released it, and why. */
 export interface ReleaseMessage {
   readonly by: Holder;
   readonly reason: string;
-  /** Counted from `at`. */
+  /** The requested deadline, in milliseconds after `at`. */
   readonly deadlineMs?: number;
-  /** By the sender's wall clock, milliseconds since 1970. */
+  /** When the message was sent, as Unix time in milliseconds on the sender's wall clock. */
   readonly at: number;
 }
 
 /**
- * Why `hold.releaseRequested` has aborted: somebody asks for what is held. Whether to give it back, and when, is for the
- * holder to say; nothing happens if it does not. The library never throws it.
+ * The abort reason of `hold.releaseRequested`: another client has asked the holder to release. The holder
+ * decides whether and when to release, and nothing happens if it ignores the request. The library never
+ * throws this error.
  */
 export class ReleaseRequest extends Error {
   override readonly name = 'ReleaseRequest';
   readonly by: Holder;
   readonly reason: string;
-  /** How soon it is wanted, milliseconds from the request; undefined if that was not said. */
+  /**
+   * How soon the requester wants the release, in milliseconds after the request, or undefined if not
+   * specified.
+   */
   readonly deadlineMs: number | undefined;
 
   /** @internal */
@@ -33,7 +37,10 @@ export class ReleaseRequest extends Error {
   }
 }
 
-/** Why a hold was lost, or a place in line: somebody has taken the ticket away by force. Found as `cause`. */
+/**
+ * The `cause` of the error when a hold or a position in a wait queue is lost because another client
+ * force-released the ticket.
+ */
 export class ForcedRelease extends Error {
   override readonly name = 'ForcedRelease';
   readonly by: Holder;
@@ -47,14 +54,16 @@ export class ForcedRelease extends Error {
   }
 }
 
-/** Programs of different versions talk to each other during a rolling deploy as long as this number is the same. */
+/**
+ * The message format version. Library versions with the same number interoperate during a rolling deployment.
+ */
 const version = 1;
 
 export function encodeMessage({ by, reason, deadlineMs, at }: ReleaseMessage): string {
   return JSON.stringify({ v: version, by, reason, deadlineMs, at });
 }
 
-/** undefined for anything that is none, or that makes no sense. */
+/** Parses a release message. Returns undefined if the bytes are not a valid message. */
 export function readMessage(bytes: Uint8Array): ReleaseMessage | undefined {
   try {
     const message: unknown = JSON.parse(toText(bytes));

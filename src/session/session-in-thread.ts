@@ -4,7 +4,9 @@ import type { KeyValue } from '../store/model/results.js';
 import type { MonitoredKey } from './session-monitor.js';
 import type { FromThread, SessionCommand, StandingKey } from './thread-protocol.js';
 
-/** A renewal by the thread. The main thread may hear of it minutes after its answer. */
+/**
+ * A renewal made by the keep-alive thread. The main thread may process it minutes after the response arrived.
+ */
 export interface ThreadRenewal {
   readonly renewal: Renewal;
   readonly answeredAt: number;
@@ -12,23 +14,26 @@ export interface ThreadRenewal {
 }
 
 export interface SessionToKeep extends StandingKey {
-  /** As last renewed; read anew for each thread. */
+  /** The lease as of its latest renewal. It is read again whenever a thread starts. */
   readonly lease: GrantedLease;
   readonly onRenewed: (renewal: ThreadRenewal) => void;
-  /** What somebody has put below the session's key. */
+  /** Called for a message that another client wrote under the session key. */
   readonly onMessage: (kv: KeyValue) => void;
   readonly onGone: () => void;
-  /** The thread has waited for a heartbeat in vain, and renews no more. */
+  /** Called when the thread has timed out waiting for a heartbeat and has stopped renewing. */
   readonly onStalled: () => void;
 }
 
-/** One session's share of the keep-alive thread, as the main thread sees it. */
+/** The main thread's handle to one session in the keep-alive thread. */
 export class SessionInThread {
   readonly #highWater: HighWater;
   readonly #generation: number;
   readonly #session: SessionToKeep;
   readonly #send: (command: SessionCommand) => void;
-  /** Not by their names, which come back: late news of one ticket would hit the next. */
+  /**
+   * Keys are identified by unique ids because ticket names are reused: a late event could otherwise affect a
+   * newer ticket.
+   */
   readonly #ids = new Map<MonitoredKey, number>();
   #lastId = 0;
 
@@ -39,7 +44,7 @@ export class SessionInThread {
     this.#send = send;
   }
 
-  /** Tells all there is to keep to a thread that knows nothing of it. */
+  /** Registers the session and its monitored keys with a thread that does not know them yet. */
   introduce(): void {
     const { key, createRevision, lease } = this.#session;
     this.#send({ kind: 'keep', key, createRevision, ttlMs: lease.ttlMs, sentAt: lease.sentAt });
@@ -62,13 +67,13 @@ export class SessionInThread {
     this.#send({ kind: 'renew' });
   }
 
-  /** Nothing is heard after this. Idempotent. */
+  /** Stops renewing in the thread. No events are delivered afterward. Idempotent. */
   stop(): void {
     this.#send({ kind: 'stop' });
   }
 
   hear(news: FromThread): void {
-    // A term of the store before would make all answers of this one look out of date.
+    // A Raft term from the replaced cluster would make every response from the new cluster look stale.
     if (this.#highWater.generation !== this.#generation) return this.#session.onGone();
     this.#highWater.learns({ revision: 0n, raftTerm: news.raftTerm });
     switch (news.kind) {

@@ -9,49 +9,56 @@ import type { Store } from '../store/store.js';
 import type { Watch } from '../store/watch/watch.js';
 import type { SessionMessages } from './ticket-messages.js';
 
-/** Something that ends with its session and that the store may remove by itself: a hold on a ticket. */
+/**
+ * Something that ends with its session and whose key can also be deleted externally, such as a hold on a
+ * ticket.
+ */
 export interface Dependent {
   readonly key: string;
   readonly createRevision: bigint;
-  /** Asks it to end; resolves (never rejects) once its key has been given back. */
+  /** Asks the dependent to stop. Resolves once its key has been released, and never rejects. */
   stop(reason: Error): Promise<void>;
-  /** The session is over. Called synchronously. */
+  /** Called synchronously when the session is lost. */
   sessionLost(error: SessionLostError): void;
-  /** The key was found missing. */
+  /** Called when the key is found to be missing. */
   keyGone(): void;
   readonly note: Note | undefined;
 }
 
-/** As much of a dependent as it takes to watch over its key. */
+/** The part of a dependent that is needed to monitor its key. */
 export type MonitoredKey = Pick<Dependent, 'key' | 'createRevision' | 'keyGone' | 'note'>;
 
-/** What is to be written on a key when a slow look comes by, for people who look at it. Nothing depends on it. */
+/** Information for operators that the periodic resync writes to a key. Correctness does not depend on it. */
 export interface Note {
   readonly isDue: boolean;
-  /** @returns what does nothing once the key has changed; undefined if the note is there */
+  /**
+   * @returns a transaction that writes the note unless the key has changed, or undefined if the key already
+   *   has the note
+   */
   writeOn(kv: KeyValue): TxnOp | undefined;
 }
 
-/** How often to look, at the most. */
+/** The minimum interval between periodic resyncs. */
 const minIntervalMs = 10_000;
 const keysPerLook = 100;
 
 export interface SessionMonitorOptions {
   readonly key: string;
   readonly createRevision: bigint;
-  /** How often to look although no event came; at least every 10 s is not useful. */
+  /** The interval between periodic resyncs. Values below 10 s are raised to 10 s. */
   readonly intervalMs: number;
   readonly dependents: LinkedList<MonitoredKey>;
-  /** Is told what others say about the session's tickets. */
+  /** Receives the messages that other clients send about the session's tickets. */
   readonly messages: Pick<SessionMessages, 'receive'>;
-  /** The session key is gone. */
+  /** Called when the session key has been deleted. */
   readonly onGone: () => void;
 }
 
 /**
- * Watches over a session's keys in the store: its own by a watch, since keep-alive may hide a revoke (etcd before 3.4.38),
- * and all of them by a slow look, since events may be lost (3.4.23 around compactions). What others say to the session
- * stands below its key, and is found in both ways.
+ * Monitors the keys of a session. It watches the session key, because keep-alive responses can hide a
+ * revocation (etcd before 3.4.38). It also re-reads all keys periodically, because watch events can be lost
+ * (etcd 3.4.23, around compactions). Messages from other clients are stored under the session key, and both
+ * mechanisms detect them.
  */
 export class SessionMonitor {
   readonly #store: Store;
@@ -65,7 +72,7 @@ export class SessionMonitor {
     this.#store = store;
     this.#runtime = runtime;
     this.#options = options;
-    // From the revision after its creation: no gap in which a deletion could go unseen.
+    // Start right after the key was created, so that no deletion can be missed.
     this.#watchFrom(options.createRevision + 1n);
     this.#lookLater();
   }
@@ -77,9 +84,10 @@ export class SessionMonitor {
   }
 
   /**
-   * One read-only transaction per hundred keys: is everything still there? Reports what is not. Never rejects.
+   * Checks that all keys still exist and reports the missing ones, using one read-only transaction per 100
+   * keys. Never rejects.
    *
-   * @returns the revision of the answer; undefined if there was none to rely on
+   * @returns the revision of the response, or undefined if there was no usable response
    */
   async look(): Promise<bigint | undefined> {
     const dependents = this.#options.dependents.links();
@@ -107,13 +115,13 @@ export class SessionMonitor {
       return undefined;
     }
     for (const message of messages?.kvs ?? []) this.hear(message);
-    const notes = new Map<string, TxnOp>(); // several holds may stand on one ticket
+    const notes = new Map<string, TxnOp>(); // several holds may share one ticket
     dependents.forEach(({ value: dependent, isIn }, i) => {
       if (isIn && kvs[i]?.createRevision !== dependent.createRevision) dependent.keyGone();
       const note = isIn && kvs[i] && due[i]?.writeOn(kvs[i]);
       if (note) notes.set(dependent.key, note);
     });
-    // Once: the next look sees whether it was done.
+    // No retry is needed: the next resync checks whether the notes were written.
     if (notes.size > 0) void this.#store.txn({ then: [...notes.values()] }).catch(() => {});
     return revision;
   }
@@ -142,7 +150,7 @@ export class SessionMonitor {
           if (events.some((event) => this.#isEnd(event))) this.#options.onGone();
           else for (const { type, kv } of events) if (type === 'put') this.hear(kv);
         },
-        // Rejects if the store is closed meanwhile: then nothing is left to watch.
+        // Rejects if the store is closed concurrently, in which case there is nothing left to watch.
         ended: (error) => void this.#watchEnded(error).catch(() => {}),
       },
     );
@@ -152,14 +160,14 @@ export class SessionMonitor {
     return type === 'delete' && toText(kv.key) === this.#options.key;
   }
 
-  /** Takes note of a key below that of the session. Idempotent. */
+  /** Handles a key found under the session key. Idempotent. */
   hear(kv: KeyValue): void {
     const { messages, dependents } = this.#options;
     const message = messageIn(this.#options.key, toText(kv.key));
     if (!message) return;
     messages.receive(message.kind, message.ticket, kv);
     if (message.kind === 'ask') return;
-    // Put by the very transaction that has removed it. Its name is not used again.
+    // The transaction that wrote this message also deleted the ticket, and the ticket's name is not reused.
     dependents.forEach((dependent) => {
       if (ticketNameIn(dependent.key) === message.ticket) dependent.keyGone();
     });
@@ -171,11 +179,11 @@ export class SessionMonitor {
 
   async #watchEnded(error: ConclaveError): Promise<void> {
     if (!this.#isWatching() || error instanceof ClosedError) return;
-    // Anything else is a permission that was withdrawn, or a login that was refused. The deadline and the slow look still
-    // protect; the first look that is answered again opens the watch, too.
+    // Apart from compaction, the cause is a revoked permission or a rejected login. The deadline and the
+    // periodic resync still protect the session, and the next successful resync reopens the watch.
     this.#watch = undefined;
     if (!(error instanceof CompactedError)) return;
-    // What happened in between is found by looking; then the watch goes on from there.
+    // Re-read the keys to cover the compacted revisions, then resume the watch from there.
     const revision = (await this.look()) ?? error.compactRevision;
     if (this.#isWatching()) this.#watchFrom(revision + 1n);
   }

@@ -18,7 +18,10 @@ import { SessionMessages } from './ticket-messages.js';
 import { TicketNames } from './ticket-names.js';
 import { Receipts } from './receipts.js';
 
-/** Past its deadline by this much and no timer has fired: the process did not run. */
+/**
+ * If the deadline is detected more than this late, its timer did not fire on time and the process counts as
+ * stalled.
+ */
 const stallMs = 250;
 
 const whyLost: Readonly<Record<SessionLostReason, string>> = {
@@ -36,11 +39,16 @@ interface SessionParts {
 }
 
 /**
- * A lease, kept alive, and the proof of it: everything this process owns in the store hangs on one.
+ * A lease that is kept alive, together with its session key. Every key that this process owns in etcd is
+ * attached to a session.
  *
- * valid -> suspect (the wall clock ran ahead: the machine may have slept; no grants until a renewal sent after that is
- * answered) -> valid or lost. Lost is final, and is signalled before the store can give anything of it away, unless the
- * store removes the lease early by its own fault: against that only a fence in the data path helps.
+ * A session is valid, suspect or lost. It becomes suspect when the wall clock jumps ahead, because the
+ * machine may have been suspended. A suspect session grants no holds until a renewal sent after the jump
+ * succeeds, and then it is valid again.
+ *
+ * Loss is final, and is signaled before etcd can pass any of the session's holds to another client. The
+ * exception is an etcd fault that removes the lease early; only fencing at the protected resource guards
+ * against that.
  */
 export class Session {
   readonly leaseId: bigint;
@@ -51,7 +59,7 @@ export class Session {
   readonly messages: SessionMessages = new SessionMessages();
   readonly names: TicketNames;
   readonly store: Store;
-  /** Aborts with `SessionLostError` when the session is over. */
+  /** Aborts with `SessionLostError` when the session is lost or closed. */
   readonly signal: AbortSignal;
 
   readonly #runtime: Runtime;
@@ -67,16 +75,19 @@ export class Session {
   #deadlineTimer: Timer | undefined;
   #renewalWaiters: (() => void)[] = [];
   #askedForRenewal = false;
-  /** Since when it is known that there is a new leader, who has not renewed the lease yet: the one before may have done so without effect. */
+  /**
+   * When a new Raft leader was detected, until that leader renews the lease. Renewals by the previous leader
+   * may have had no effect.
+   */
   #doubtedAt: number | undefined;
-  /** Why the lease is not renewed, if the store has said so. */
+  /** The error with which etcd rejects renewals, if any. */
   #refusal: Error | undefined;
 
   /**
-   * Grants the lease and puts the session's key: two round trips.
+   * Grants the lease and creates the session key, in two round trips.
    *
-   * @param closed aborts when nothing is to be done any more
-   * @throws UnavailableError if the store does not answer in time; nothing is left behind for longer than one TTL
+   * @param closed aborts when the client is closed, which cancels any remaining cleanup
+   * @throws UnavailableError if etcd does not respond in time; anything left behind expires within one TTL
    */
   static async open(store: Store, options: SessionOptions, closed: AbortSignal): Promise<Session> {
     const { lease, kv } = await openLease(store, options);
@@ -142,20 +153,26 @@ export class Session {
     return this.#deadline.ttlMs;
   }
 
-  /** How long a request that belongs to this session may stay unanswered before its fate counts as open: longer while etcd is slow. */
+  /**
+   * How long a request of this session waits for a response before its outcome counts as unknown. Increases
+   * while etcd is slow.
+   */
   get requestTimeoutMs(): number {
     return Math.max(500, Math.min(5_000, this.#deadline.ttlMs / 3), this.store.writePatienceMs);
   }
 
-  /** Milliseconds until the session counts as lost if no renewal is answered; 0 once it is. */
+  /**
+   * Milliseconds until the session is considered lost unless a renewal succeeds, or 0 if it is already lost.
+   */
   get remainingMs(): number {
     this.options.thread?.catchUp();
     return this.signal.aborted ? 0 : Math.max(0, this.#deadline.at - this.#runtime.now());
   }
 
   /**
-   * Whether what the session owns can be trusted right now. Looks at the clock: if the deadline has passed, the session
-   * is lost and every signal has aborted before this returns, whatever answers lie unread in a socket.
+   * Returns whether the session's holds can be trusted right now. It checks the clock synchronously. If the
+   * deadline has passed, the session is lost and all signals abort before this returns, even if a renewal
+   * response is waiting unread in a socket.
    */
   isValid(): boolean {
     if (!this.isAlive()) return false;
@@ -168,24 +185,29 @@ export class Session {
     return false;
   }
 
-  /** Not lost; perhaps suspect. Looks at the clock as `isValid` does. */
+  /** Returns whether the session is not lost; it may still be suspect. Checks the clock like `isValid`. */
   isAlive(): boolean {
     this.options.thread?.catchUp();
     if (this.signal.aborted) return false;
     const lateMs = this.#runtime.now() - this.#deadline.at;
-    // The lease may stand in a restored store as well, with tickets that were given back; but all that is known of them are revisions.
+    // A restored cluster may still have the lease, along with tickets that were released since the snapshot.
+    // Tickets are identified only by revisions, which a restore invalidates.
     if (this.store.generation !== this.#generation) this.#lose('revoked');
     else if (lateMs < 0) return true;
     else this.#lose(lateMs > stallMs ? 'stalled' : 'expired');
     return false;
   }
 
-  /** @throws SessionLostError */
+  /** @throws SessionLostError if the session is lost */
   assertAlive(): void {
     if (!this.isAlive()) throw this.signal.reason;
   }
 
-  /** At once in the usual case. @throws SessionLostError, or the signal's reason */
+  /**
+   * Waits until the session is valid, which is usually immediately.
+   *
+   * @throws SessionLostError, or the signal's reason
+   */
   async untilValid(signal: Signal): Promise<void> {
     while (!this.isValid()) {
       this.assertAlive();
@@ -193,15 +215,16 @@ export class Session {
     }
   }
 
-  /** Asks the store whether the session is still there, and draws the consequences. Never rejects. */
+  /** Checks with etcd that the session still exists, and marks it as lost if not. Never rejects. */
   async confirm(): Promise<void> {
     await this.#monitor.look();
   }
 
   /**
-   * The caller ends its `messages` once no ticket of this name stands any more.
+   * Allocates a ticket name and starts collecting messages for it. The caller must call `messages.end` once
+   * no ticket with this name exists.
    *
-   * @param title for messages: what it will be a ticket of
+   * @param title the resource that the ticket is for, used in error messages
    * @param line see `TicketNames.next`
    */
   nextTicketName(title: string, line?: string): string {
@@ -210,7 +233,10 @@ export class Session {
     return name;
   }
 
-  /** Loss will be told to `dependent`, and its key is looked after, until `forget`. */
+  /**
+   * Registers a dependent. Until `forget` is called, its key is monitored and it is notified if the session
+   * is lost.
+   */
   remember(dependent: Dependent): Link<Dependent> {
     this.#inThread?.remember(dependent);
     return this.#dependents.add(dependent);
@@ -221,28 +247,32 @@ export class Session {
     this.#dependents.remove(dependent);
   }
 
-  /** Work that goes on in the background and that `close` waits for. It must not reject. */
+  /** Tracks background work that `close` waits for. The promise must not reject. */
   runInBackground(work: Promise<void>): void {
     this.#backgroundWork.add(work);
     void work.finally(() => this.#backgroundWork.delete(work));
   }
 
-  /** Resolves when no work goes on in the background any more. What ends may have begun the next. */
+  /** Resolves when all background work has finished, including work that was started in the meantime. */
   async untilBackgroundWorkEnds(): Promise<void> {
     while (this.#backgroundWork.size > 0) await Promise.all(this.#backgroundWork);
   }
 
-  /** The session key is known to be gone: nothing of this session can be applied any more. */
+  /**
+   * Marks the session as lost because its key is known to be deleted. None of its requests can be applied
+   * anymore.
+   */
   gone(): void {
     this.#lose('revoked');
   }
 
   /**
-   * Ends the session in order: asks what depends on it to stop, waits until each has given back its key (by delete) and
-   * until background work is done, then revokes the lease, which kills every request of it still on its way.
+   * Closes the session gracefully. Asks all dependents to stop, and waits until they have deleted their keys
+   * and background work has finished. Then revokes the lease, which invalidates any request of the session
+   * that is still in flight.
    *
-   * What has not stopped after `drainTimeoutMs` keeps its key: the lease is then not revoked, only no longer renewed.
-   * Never rejects; if the store is away, the lease runs out by itself.
+   * A dependent that has not stopped after `drainTimeoutMs` keeps its key. In that case, renewals stop but
+   * the lease is not revoked. Never rejects; if etcd is unavailable, the lease expires after its TTL.
    */
   async close(reason: Error, drainTimeoutMs: number): Promise<void> {
     if (!this.isAlive()) return;
@@ -253,7 +283,8 @@ export class Session {
     });
     const drained = Promise.all(stopping).then(() => this.untilBackgroundWorkEnds());
     await settledWithin(this.#runtime, drained, drainTimeoutMs);
-    // Not `#dependents`: a session lost meanwhile has forgotten them, but callbacks that still run need its margin.
+    // Do not check `#dependents`: losing the session clears that list, but callbacks that are still running
+    // need the margin.
     if (running.size > 0) {
       this.#abandon();
     } else {
@@ -279,22 +310,25 @@ export class Session {
 
   #renewed(renewal: Renewal): void {
     const answeredIn = this.#raftTerm;
-    // Too late is too late, even if the answer says otherwise: somebody may have been told already.
+    // A response that arrives after the deadline cannot revive the session, because the loss may already have
+    // been reported.
     if (!this.isAlive()) return;
-    // By that look the thread may have told of a later term.
+    // `isAlive` dispatches events from the keep-alive thread, which may have reported a later Raft term.
     if (answeredIn === this.#raftTerm) this.#trust(renewal);
   }
 
-  /** Judged as it would have been when it was answered. */
+  /** Evaluates a renewal from the keep-alive thread as of the time when its response arrived. */
   #renewedByThread({ renewal, answeredAt, raftTerm }: ThreadRenewal): void {
     if (answeredAt >= this.#deadline.at) return;
     if (raftTerm === this.#raftTerm) this.#trust(renewal);
-    // From before the news of the new leader: it has carried the session so far, and leaves it in doubt.
+    // The response arrived before the new leader was detected. It extends the deadline, but the session stays
+    // suspect.
     else if (answeredAt < (this.#doubtedAt ?? -Infinity)) this.#deadline.renewed(renewal);
   }
 
   #trust(renewal: Renewal): void {
-    // Overtaken by one of the other thread: the deadline rests on that, and this one cannot vouch for it.
+    // The deadline is based on a newer renewal from the other thread, and this older renewal cannot confirm
+    // it.
     if (renewal.sentAt < this.#deadline.sentAt) return;
     this.#deadline.renewed(renewal);
     this.#doubtedAt = undefined;
@@ -339,19 +373,22 @@ export class Session {
   }
 
   /**
-   * Lost by the clock alone: the lease is removed once it would have run out anyway, so that nobody waits for one that a
-   * leader change has prolonged. Not sooner: what ran under the session needs the margin to stop.
+   * Revokes the lease of a session that missed its local deadline, so that waiters are not delayed if a
+   * leader change extended the lease. Waits until the lease would have expired anyway, because code running
+   * under the session needs the margin to stop.
    */
   #revokeLater(): void {
     const delayMs = this.#deadline.at + this.#deadline.marginMs - this.#runtime.now();
     const pause = { background: true, signal: this.#closed };
     sleep(this.#runtime, Math.max(0, delayMs), pause).then(
       () => this.#revoke(),
-      () => {}, // closed meanwhile: it runs out by itself
+      () => {}, // the client was closed; the lease expires on its own
     );
   }
 
-  /** Tries for as long as a request may take: without an answer the lease runs out by itself. */
+  /**
+   * Revokes the lease, retrying for up to one request timeout. If that fails, the lease expires on its own.
+   */
   async #revoke(): Promise<void> {
     const until = this.#runtime.now() + this.requestTimeoutMs;
     const attempt = (): Promise<unknown> =>

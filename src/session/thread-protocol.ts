@@ -2,7 +2,10 @@ import type { Mark } from '../store/request/high-water.js';
 import type { Renewal } from '../store/lease/keep-alive.js';
 import type { KeyValue } from '../store/model/results.js';
 
-/** What the main thread knows of the store. It comes with every command, so that the other thread never knows less. */
+/**
+ * The main thread's view of the cluster. It is sent with every command, so that the keep-alive thread is
+ * never behind.
+ */
 export interface Knowledge {
   readonly generation: number;
   readonly mark: Mark;
@@ -22,9 +25,9 @@ export type SessionCommand =
 
 export type Command =
   | (SessionCommand & { readonly leaseId: bigint })
-  /** The event loop of the main thread has turned. */
+  /** Signals that the main thread's event loop is running. */
   | { readonly kind: 'heartbeat' }
-  /** Only the knowledge is new. */
+  /** Only updates the view of the cluster. */
   | { readonly kind: 'learn' };
 
 export type ToThread = Command & { readonly knowledge: Knowledge };
@@ -35,32 +38,37 @@ export type News =
   | { readonly kind: 'key-gone'; readonly id: number }
   | { readonly kind: 'new-term' | 'gone' | 'stalled' };
 
-/** `raftTerm` is the highest that the thread had seen by then: of a renewal, the one in which it was answered. */
+/**
+ * An event from the keep-alive thread. `raftTerm` is the highest term that the thread had seen; for a
+ * renewal, it is the term of the response.
+ */
 export type FromThread = News & { readonly leaseId: bigint; readonly raftTerm: bigint };
 
-/** A running thread, real or simulated. Messages keep their order, and both sides read the same clocks. */
+/**
+ * A running thread, real or simulated. Messages are delivered in order, and both sides use the same clocks.
+ */
 export interface Thread {
-  /** Arrives also if the event loop of the caller never turns again. */
+  /** Sends a message. It is delivered even if the caller's event loop stays blocked. */
   send(message: ToThread): void;
-  /** Takes the next message that the listener has not had, without a turn of the event loop. */
+  /** Synchronously dequeues the next message that has not been passed to the listener. */
   receive(): FromThread | undefined;
-  /** The listener is not told of this end. */
+  /** Terminates the thread without notifying the listener. */
   terminate(): Promise<void>;
 }
 
 export interface ThreadListener {
   message(message: FromThread): void;
-  /** It has died, or could not start. */
+  /** Called when the thread has died or failed to start. */
   ended(error: unknown): void;
 }
 
-/** What a thread is started with. */
+/** The settings that a keep-alive thread starts with. */
 export interface KeeperSettings {
-  /** It gives up all sessions when no heartbeat has come for so long. */
+  /** The thread stops renewing all sessions if it receives no heartbeat for this long. */
   readonly patienceMs: number;
   readonly timeoutMs: number;
   readonly watchHeartbeatMs: number;
 }
 
-/** The listener is not called before this returns. */
+/** Starts a keep-alive thread. Never calls the listener synchronously. */
 export type StartThread = (settings: KeeperSettings, listener: ThreadListener) => Thread;

@@ -5,30 +5,35 @@ import { whenAborted } from '../base/when-aborted.js';
 import type { KeyValue } from '../store/model/results.js';
 import { ForcedRelease, type ReleaseMessage, readMessage, ReleaseRequest } from './release-message.js';
 
-/** What others have told a session about one of its tickets. */
+/** The messages that other clients have sent to a session about one of its tickets. */
 export class TicketMessages {
   readonly #title: string;
   readonly #asked = new Cancellation();
-  /** Set once it is known that somebody has taken it away. */
+  /** Set once the ticket is known to have been force-released. */
   forced: ForcedRelease | undefined;
-  /** Told at which revision the ticket was taken away. For who waits with it. */
+  /**
+   * Called with the revision at which the ticket was force-released. Set by the waiter that owns the ticket.
+   */
   onForced: ((revision: bigint) => void) | undefined;
-  /** The ticket's create revision; undefined until it is known. */
+  /** The create revision of the ticket, or undefined until it is known. */
   #since: bigint | undefined;
-  /** Come before that was known. */
+  /** Messages received before the create revision was known. */
   #early: Message[] | undefined;
 
-  /** @param title for messages: what it is a ticket of */
+  /** @param title the resource that the ticket is for, used in error messages */
   constructor(title: string) {
     this.#title = title;
   }
 
-  /** Aborts with a `ReleaseRequest` when somebody asks for the ticket. */
+  /** Aborts with a `ReleaseRequest` when another client requests the release of the ticket. */
   get releaseRequested(): AbortSignal {
     return this.#asked.signal;
   }
 
-  /** The ticket stands since this revision: what was said before was said about another one of the same name. */
+  /**
+   * Sets the create revision of the ticket. Older messages refer to an earlier ticket with the same name and
+   * are ignored.
+   */
   standsSince(createRevision: bigint): void {
     this.#since = createRevision;
     for (const message of this.#early ?? []) this.receive(message);
@@ -44,12 +49,12 @@ export class TicketMessages {
     }
   }
 
-  /** This ticket was exchanged for `next`: a request to release that one counts for this one, too. */
+  /** Forwards release requests from `next`, the ticket that replaced this one. */
   follow(next: TicketMessages): void {
     whenAborted(next.#asked, () => this.#asked.abort(next.#asked.reason));
   }
 
-  /** Why a ticket that was waited with is gone. */
+  /** Returns the error that explains why a waiter's ticket is gone. */
   whyGone(key: string): ConflictError {
     const { forced } = this;
     if (!forced) return new ConflictError(`ticket ${key} was removed from the line by somebody else`);
@@ -62,27 +67,37 @@ export class TicketMessages {
   }
 }
 
-/** What stands in the store about a ticket. */
+/** A message about a ticket, as stored in etcd. */
 export interface Message {
   readonly kind: MessageKind;
   readonly content: ReleaseMessage;
-  /** At which it was put. */
+  /** The revision at which the message was written. */
   readonly revision: bigint;
 }
 
 /**
- * The news of all tickets of a session, from before each is put until it has been given up: what is said about one while
- * the answer to its take is still on its way is not missed by the hold that comes of it.
+ * Collects the messages for all tickets of a session. Collection starts before a ticket is created and ends
+ * when it is released, so a hold does not miss a message that arrives before the response to the ticket's
+ * creation.
  */
 export class SessionMessages {
   readonly #tickets = new Map<string, TicketMessages>();
 
-  /** @param ticket its name @param title for messages: what it is a ticket of */
+  /**
+   * Starts collecting messages for a ticket.
+   *
+   * @param ticket the name of the ticket
+   * @param title the resource that the ticket is for, used in error messages
+   */
   begin(ticket: string, title: string): void {
     this.#tickets.set(ticket, new TicketMessages(title));
   }
 
-  /** That it is over: nothing can be said about it any more that anybody should hear. @param key one of its keys, or its name */
+  /**
+   * Stops collecting messages for a ticket.
+   *
+   * @param key one of the ticket's keys, or its name
+   */
   end(key: string): void {
     this.#tickets.delete(ticketNameIn(key));
   }
@@ -92,7 +107,7 @@ export class SessionMessages {
     return this.#tickets.get(ticketNameIn(key)) ?? new TicketMessages('what this was a ticket of');
   }
 
-  /** Takes note of a message as it stands in the store; that it is removed later means nothing. Idempotent. */
+  /** Records a message read from etcd. Deleting its key later has no effect. Idempotent. */
   receive(kind: MessageKind, ticket: string, { value, modRevision }: KeyValue): void {
     const content = readMessage(value);
     if (content) this.#tickets.get(ticket)?.receive({ kind, content, revision: modRevision });

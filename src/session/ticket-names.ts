@@ -1,17 +1,23 @@
 import { ticketName } from '../base/keys.js';
 
-/** How many lines keep names to be used again: those of the lines not used for longest are given up. */
+/**
+ * The maximum number of wait queues for which reusable names are kept. The least recently used are evicted.
+ */
 const maxLines = 10_000;
 
 /**
- * The names of a session's tickets.
+ * Allocates the names of a session's tickets.
  *
- * etcd walks each name that stood below a prefix since the last compaction, though only once, however often it was used. So
- * names come back: what a line costs depends on how many sessions use it, and not on how often.
+ * A range read makes etcd scan every distinct key that has existed under the prefix since the last
+ * compaction, no matter how often each key was written. Names are therefore reused, so that the cost of
+ * reading a wait queue depends on the number of sessions that use it, not on the number of acquisitions.
  */
 export class TicketNames {
   readonly #leaseId: bigint;
-  /** By line, since a message about a ticket names the ticket alone: a name of one line is never used in another. */
+  /**
+   * The reusable names of each wait queue. A name never moves to another wait queue, because messages
+   * identify a ticket by name only.
+   */
   readonly #free = new Map<string, string[]>();
   #counter = 0;
 
@@ -19,13 +25,20 @@ export class TicketNames {
     this.#leaseId = leaseId;
   }
 
-  /** @param line the name may be one that has come back to it @default it is used this once */
+  /**
+   * Returns a ticket name.
+   *
+   * @param line the wait queue whose released names may be reused. @default a name that is used only once
+   */
   next(line?: string): string {
     const free = line === undefined ? undefined : this.#free.get(line);
     return free?.pop() ?? ticketName(this.#leaseId, ++this.#counter);
   }
 
-  /** To be called when the ticket is gone, and no request of this session that names it can be on its way any more. */
+  /**
+   * Makes a name reusable. Call it only when the ticket is deleted and no request of this session that refers
+   * to it can be in flight.
+   */
   giveBack(line: string, name: string): void {
     const free = this.#free.get(line) ?? [];
     free.push(name);
