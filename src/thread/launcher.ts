@@ -8,17 +8,26 @@ import type { FromWorker, Secrets, WorkerData } from './worker-data.js';
 
 const secretNames = ['password', 'tls'] as const;
 
-/** Passed in, not imported: this module is loaded with `import()`, which can load a second copy of whatever it imports. */
+/**
+ * Dependencies that are injected instead of imported, because this module is loaded with `import()`, which
+ * can load a second copy of its imports.
+ */
 interface Library {
   readonly report: typeof report;
   readonly clockOriginMs: typeof clockOriginMs;
 }
 
-/** Starts the keep-alive threads of one connection, one at a time, and supplies them with its password and certificates. */
+/**
+ * Starts the keep-alive threads of one connection, one at a time, and supplies them with the password and
+ * certificates.
+ */
 export class Launcher {
-  /** For the transport of the main thread: what their functions return is passed on to the thread. */
+  /**
+   * The options for the main thread's transport. Their functions are wrapped to share each result with the
+   * keep-alive thread.
+   */
   readonly options: EtcdTransportOptions;
-  /** Resolves when the first thread runs, or with why it does not. */
+  /** Resolves when the first thread is running, or with the error that prevented it from starting. */
   readonly started: Promise<Error | undefined>;
   readonly #library: Library;
   readonly #secrets: Partial<Secrets> = {};
@@ -83,7 +92,8 @@ export class Launcher {
       secrets: this.#secrets,
     };
     try {
-      // Not as a file: a worker inherits the flags of Node, and under `--input-type` no file may be its entry.
+      // Use `eval` instead of a file: a worker inherits Node's flags, and `--input-type` forbids a file as
+      // the entry point.
       const program = `import(${JSON.stringify(programUrl())})`;
       return new Worker(program, {
         eval: true,
@@ -114,7 +124,7 @@ export class Launcher {
     try {
       if (typeof read === 'function') await read();
     } catch {
-      this.#share(name, this.#secrets[name]); // it may still be good
+      this.#share(name, this.#secrets[name]); // the previous value may still be valid
     }
   }
 
@@ -125,7 +135,7 @@ export class Launcher {
   }
 }
 
-/** Without whatever else the object has, which perhaps cannot be copied to a thread. */
+/** Copies only the known TLS fields, because other properties may not be cloneable to a thread. */
 function plainTls({ ca, cert, key, serverName }: TlsOptions): TlsOptions {
   return {
     ...(ca !== undefined && { ca }),
@@ -135,7 +145,10 @@ function plainTls({ ca, cert, key, serverName }: TlsOptions): TlsOptions {
   };
 }
 
-/** Not `new URL('./main.js', ...)`: beside a bundle that may be the user's own program, and bundlers would copy ours without its imports. */
+/**
+ * Returns the URL of the thread's entry point. Avoids `new URL('./main.js', ...)`: next to a bundle, that
+ * file may be the user's own program, and bundlers would copy our file without its imports.
+ */
 function programUrl(): string {
   const url: unknown = import.meta.url;
   const thisFile = /\/thread\/launcher\.js(\?.*)?$/;

@@ -1,4 +1,4 @@
-/** The program of the keep-alive thread. */
+/** The entry point of the keep-alive thread. */
 import { subscribe } from 'node:diagnostics_channel';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { DiagnosticEvents } from '../base/diagnostics.js';
@@ -9,12 +9,15 @@ import { Keeper } from '../session/keeper.js';
 import type { ToThread } from '../session/thread-protocol.js';
 import type { FromWorker, Secrets, WorkerData } from './worker-data.js';
 
-/** Certificates and a password together must leave a new stream the time to answer before it counts as silent. */
+/**
+ * How long to wait for the main thread to read a secret. After waiting for both the certificates and the
+ * password, a new stream must still have time to respond before it times out.
+ */
 const secretPatienceMs = 50;
 
 const { port, settings, clockOriginMs, options, functions, secrets } = workerData as WorkerData;
 const runtime = runtimeFrom(clockOriginMs);
-/** What the main thread has been asked for, and has not answered. */
+/** Requests to the main thread that have no response yet. */
 const questions = new Map<keyof Secrets, { answered: Promise<void>; answer: () => void }>();
 
 function tell(message: FromWorker): void {
@@ -29,7 +32,7 @@ function ask(name: keyof Secrets): Promise<void> {
   return answered;
 }
 
-/** Anew if the main thread is free, otherwise as it has read it last. */
+/** Returns a fresh value if the main thread responds in time, and otherwise the last value that it read. */
 async function read<Name extends keyof Secrets>(name: Name): Promise<Secrets[Name]> {
   await settledWithin(runtime, questions.get(name)?.answered ?? ask(name), secretPatienceMs);
   const secret = secrets[name];
@@ -50,7 +53,7 @@ const keeper = new Keeper({
     }),
 });
 
-process.removeAllListeners('warning'); // the main thread has warned of the same options
+process.removeAllListeners('warning'); // the main thread has already warned about the same options
 subscribe('conclave:retry', (event) => {
   const { what, attempt, error } = event as DiagnosticEvents['conclave:retry'];
   tell({ kind: 'retry', what, attempt, error: String(error) });

@@ -10,11 +10,14 @@ export interface Secrets {
 }
 
 export interface WorkerData {
-  /** For the messages of sessions. All others go through the worker's own port: to the worker, the latest `Secrets`. */
+  /**
+   * The port for session messages. Everything else uses the worker's own port, including updates of the
+   * `Secrets`.
+   */
   readonly port: MessagePort;
   readonly settings: KeeperSettings;
   readonly clockOriginMs: number;
-  /** Without those that are functions. */
+  /** The transport options, except for those that are functions. */
   readonly options: Omit<EtcdTransportOptions, 'runtime'>;
   readonly functions: readonly (keyof Secrets)[];
   readonly secrets: Partial<Secrets>;
@@ -23,5 +26,5 @@ export interface WorkerData {
 export type FromWorker =
   | { readonly kind: 'ready' }
   | { readonly kind: 'read'; readonly name: keyof Secrets }
-  /** Diagnostics channels do not reach across threads. */
+  /** Forwards a retry event, because diagnostics channels do not cross threads. */
   | { readonly kind: 'retry'; readonly what: string; readonly attempt: number; readonly error: string };
