@@ -48,9 +48,9 @@ const statusByCode: StatusByCode = {
 
 /** Advice for errors whose messages do not include any. */
 const adviceByCode: Readonly<Partial<Record<ErrorCode, string>>> = {
-  BROKEN_BARRIER: 'Run it again',
-  SESSION_LOST: 'Run it again',
-  AUTH: 'Check --username and the password, --ca, --cert and --key, and --namespace',
+  BROKEN_BARRIER: 'Run the command again',
+  SESSION_LOST: 'Run the command again',
+  AUTH: 'Check --username, the password, --ca, --cert, --key and --namespace',
 };
 
 /** An error that makes the CLI print its message to stderr and exit with `status`. */
@@ -83,7 +83,7 @@ export function failureOf(error: unknown, statuses: StatusByCode = {}): Failure 
   const isExpired = error instanceof SessionLostError && error.reason === 'expired';
   const usual = isExpired ? exitStatus.unavailable : statusByCode[error.code];
   const advice = text.endsWith('Is etcd running there?')
-    ? 'Name its address with --endpoints or CONCLAVE_ENDPOINTS, or start one for development: conclave dev'
+    ? 'Set the address with --endpoints or CONCLAVE_ENDPOINTS, or start a development server with conclave dev'
     : adviceByCode[error.code];
   return new Failure(statuses[error.code] ?? usual ?? exitStatus.internal, withAdvice(text, advice), cause);
 }

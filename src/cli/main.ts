@@ -13,20 +13,20 @@ async function main(args: readonly string[]): Promise<number> {
   if (first === '--help' || first === '-h') return print(overviewOf(commands));
   if (['--version', '-v', '-V', 'version'].includes(first)) return print(`${version()}\n`);
   if (first === 'help') return main([...args.slice(1), '--help']);
-  if (first.startsWith('-')) throw usageError('options stand after the command. See conclave --help');
+  if (first.startsWith('-')) throw usageError('options must come after the command. See conclave --help');
   const { command, args: own, group, second } = findCommand(args);
   if (command) return asksForHelp(own) ? print(helpOf(command)) : command.run(own);
   const names = commands.map(({ name }) => name);
   if (group.length === 0) {
     const firstWords = [...new Set(names.map((name) => name.split(' ', 1)[0] ?? ''))];
     const advice = `See conclave --help${didYouMean(first, firstWords)}`;
-    throw usageError(`there is no command ${JSON.stringify(first)}. ${advice}`);
+    throw usageError(`unknown command ${JSON.stringify(first)}. ${advice}`);
   }
   if (asksForHelp(own)) return print(overviewOf(group, first));
   if (second === undefined) return refuse(overviewOf(group, first));
   const both = `${first} ${second}`;
   const advice = `See conclave ${first} --help${didYouMean(both, names)}`;
-  throw usageError(`there is no command ${JSON.stringify(both)}. ${advice}`);
+  throw usageError(`unknown command ${JSON.stringify(both)}. ${advice}`);
 }
 
 /** Prints the list of commands to stderr and returns the usage error status. */

@@ -44,5 +44,5 @@ function checkDetails(request: Extract<ViewRequest, { thing: Thing }>): void {
 }
 
 function checkText(value: unknown, what: string): void {
-  if (value !== undefined && typeof value !== 'string') throw new TypeError(`${what} must be a text`);
+  if (value !== undefined && typeof value !== 'string') throw new TypeError(`${what} must be a string`);
 }

@@ -65,10 +65,10 @@ async function ask(store: Store, address: string): Promise<Answer | undefined> {
       isLeader: header.memberId === leader,
       version,
       databaseBytes: Number(dbSizeBytes),
-      ...(leader === 0n && { error: 'it knows no leader' }),
+      ...(leader === 0n && { error: 'no leader' }),
     };
   } catch (error) {
     if (!isConclaveError(error, 'UNAVAILABLE')) return undefined;
-    return { address, isLeader: false, error: 'it does not answer' };
+    return { address, isLeader: false, error: 'unreachable' };
   }
 }

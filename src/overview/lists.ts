@@ -167,5 +167,5 @@ function thingIn(after: string): Thing {
   } catch {
     // The same as any other text.
   }
-  throw new RangeError('after must be the `next` of a page');
+  throw new RangeError('after must be the `next` value of a previous page');
 }

@@ -56,7 +56,7 @@ export class Namespaces {
   get unread(): readonly Unread[] {
     const unread = [...this.#followed].flatMap(([name, { copy, queues }]) => {
       const [error = queues.failure] = copy.failures.values();
-      return error !== undefined || copy.isLate ? [{ what: `the namespace ${name}`, error }] : [];
+      return error !== undefined || copy.isLate ? [{ what: `namespace ${name}`, error }] : [];
     });
     return this.#hasSearched ? unread : [{ what: 'the list of namespaces', error: undefined }, ...unread];
   }

@@ -146,7 +146,7 @@ class StoreOverview implements Overview {
 
 function checkNamespaces(names: readonly string[]): readonly string[] {
   if (!Array.isArray(names) || names.length === 0)
-    throw new TypeError('namespaces must be a list of one or more names; leave it out to see all');
+    throw new TypeError('namespaces must be a non-empty array of names. Omit it to show all namespaces');
   return [...new Set(names.map(checkNamespace))];
 }
 

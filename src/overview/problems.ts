@@ -39,32 +39,32 @@ export function problemOfLine(line: Standing, now: number): Judged | undefined {
   const ageMs = first ? now - (sinceOf(first) ?? now) : 0;
   if (!first || ageMs < patienceMs) return undefined;
   const about: Thing = { namespace, kind, name };
-  const behind = waiters.length > 1 ? `, with ${(waiters.length - 1).toLocaleString('en')} more behind` : '';
-  const wait = `${nameOf(first)} has waited ${ageText(ageMs)} for ${name}${behind}`;
+  const behind = waiters.length > 1 ? ` (${count(waiters.length - 1, 'more waiter')})` : '';
+  const wait = `${nameOf(first)} has been waiting ${ageText(ageMs)} for ${name}${behind}`;
   const [holder] = holders;
   if (!holder)
     return warning(
       ageMs,
       about,
-      `${wait}, and nobody holds it`,
-      'See what the first one waits for: it may want more permits than there are.',
+      `${wait}, which has no holder`,
+      'Check the first waiter. It may be requesting more permits than the limit.',
     );
   const others = holders.length > 1 ? ` and ${holders.length - 1} more` : '';
   const heldSince = contentOf(holder)?.heldSince;
   const by = `held by ${nameOf(holder)}${others}`;
-  const held = heldSince === undefined ? `is ${by}` : `has been ${by} for ${ageText(now - heldSince)}`;
+  const held = heldSince === undefined ? by : `${by} for ${ageText(now - heldSince)}`;
   if (holder.lease === 0n)
     return critical(
       ageMs,
       about,
-      `${wait}; it ${held}, by a key without a lease: it never ends by itself`,
-      'If nobody works under it, take it away.',
+      `${wait}, ${held}. The holder's key has no lease and will never expire`,
+      'If no process is using the lock, force-release it.',
     );
   return warning(
     ageMs,
     about,
-    `${wait}; it ${held}`,
-    `See what ${nameOf(holder)} is doing. If it can stop, ask for the lock; if it hangs, end it or take the lock away.`,
+    `${wait}, ${held}`,
+    `Check what ${nameOf(holder)} is doing. If it can stop, request a release. If it hangs, terminate it or force-release the lock.`,
   );
 }
 
@@ -77,8 +77,8 @@ export function problemOfCircle({ links, ageMs }: StandingCircle): Judged {
   return (ageMs < patienceMs ? warning : critical)(
     ageMs,
     links[0]?.thing,
-    `${links.length} processes have waited for each other for ${ageText(ageMs)}: ${steps.join('; ')}`,
-    'If none goes on, end one or take its lock away. To prevent it, take locks in one order, or all at once.',
+    `possible deadlock: ${links.length} processes have been waiting for each other for ${ageText(ageMs)} (${steps.join('; ')})`,
+    'If none makes progress, terminate one or force-release its lock. To prevent this, acquire locks in a fixed order or use multiLock().',
   );
 }
 
@@ -87,29 +87,29 @@ export function problemOfQueue(queue: QueueCounts, now: number): Judged | undefi
   const { claims, oldestEnqueuedAt = now } = queue;
   const about: Thing = { namespace, kind: 'queue', name };
   const waiting = jobs.ready + jobs.grouped;
-  const waits = `${count(waiting, 'job')} ${waiting === 1 ? 'waits' : 'wait'}`;
+  const waits = count(waiting, 'waiting job');
   const oldestMs = oldestSince === undefined ? 0 : now - oldestSince;
   if (paused && waiting > 0) {
     const since = sinceOf(paused);
-    const text = `${name} was paused by ${nameOf(paused)}${agoText(since, now)}; ${waits}`;
+    const text = `queue ${name} was paused by ${nameOf(paused)}${agoText(since, now)} and has ${waits}`;
     return critical(
       since === undefined ? 0 : now - since,
       about,
       text,
-      'Resume the queue when what it was paused for is done.',
+      'Resume the queue once the pause is no longer needed.',
     );
   }
   const isDeserted = claims === 0 && workers === 0 && !paused && (keepers === 0 || idleMs >= changeMs);
-  const startWorkers = 'Start the workers of this queue, or see why they have ended.';
+  const startWorkers = 'Start workers for this queue, or find out why they stopped.';
   if (isDeserted && jobs.ready > 0 && now - oldestEnqueuedAt >= changeMs) {
-    const first = oldestMs < changeMs ? '' : `, the first for ${ageText(oldestMs)}`;
-    return critical(oldestMs, about, `${waits} in ${name}${first}, and no worker is there`, startWorkers);
+    const first = oldestMs < changeMs ? '' : ` (oldest: ${ageText(oldestMs)})`;
+    return critical(oldestMs, about, `queue ${name} has ${waits}${first} and no workers`, startWorkers);
   }
   if (isDeserted && jobs.running > 0)
     return critical(
       0,
       about,
-      `${name} has lost its workers in the middle of ${count(jobs.running, 'job')}`,
+      `queue ${name} lost its workers with ${count(jobs.running, 'job')} in progress`,
       startWorkers,
     );
   const lateMs = due === undefined ? 0 : now - due;
@@ -117,29 +117,29 @@ export function problemOfQueue(queue: QueueCounts, now: number): Judged | undefi
     return critical(
       lateMs,
       about,
-      `a job of ${name} was due ${ageText(lateMs)} ago, and no process looks after the queue`,
-      'Start its workers: one of them sees to jobs whose time has come.',
+      `queue ${name} has a delayed job that is ${ageText(lateMs)} overdue, and no process is running its maintenance`,
+      'Start a worker. Workers promote delayed jobs when they are due.',
     );
   if (!paused && jobs.ready > 0 && oldestMs >= longWaitMs)
     return warning(
       oldestMs,
       about,
-      `${waits} in ${name}, the first for ${ageText(oldestMs)}, with ${count(jobs.running, 'job')} running`,
-      'Start more workers, or see what the running jobs wait for.',
+      `queue ${name} has ${waits} (oldest: ${ageText(oldestMs)}) and ${count(jobs.running, 'running job')}`,
+      'Start more workers, or check whether the running jobs are blocked.',
     );
   if (jobs.dead > 0)
     return warning(
       0,
       about,
-      `${count(jobs.dead, 'job')} of ${name} failed for good`,
-      'See with what errors, mend the cause, then retry or drop them.',
+      `${count(jobs.dead, 'dead-letter job')} in queue ${name}`,
+      'Check the errors and fix the cause, then retry or drop the jobs.',
     );
   if (schedules > 0 && keepers === 0)
     return warning(
       0,
       about,
-      `${count(schedules, 'schedule')} of ${name} ${schedules === 1 ? 'does' : 'do'} not fire: no process looks after the queue`,
-      'Start its workers, or the program that has put the schedules.',
+      `${count(schedules, 'schedule')} of queue ${name} ${schedules === 1 ? 'is' : 'are'} not firing, because no process is running queue maintenance`,
+      'Start a worker, or the application that created the schedules.',
     );
   return undefined;
 }
@@ -152,23 +152,23 @@ export function problemOfGroup(group: GroupView, { forMs, wasFoundSo }: Orphaned
     return critical(
       forMs,
       about,
-      `nobody is in the group ${name}: its ${count(shardCount, 'shard')} ${shardCount === 1 ? 'is' : 'are'} not worked on`,
-      'Start its processes. If the group was given up, delete its plan: see "shards" in the reference of keys.',
+      `group ${name} has no members, so its ${count(shardCount, 'shard')} ${shardCount === 1 ? 'is' : 'are'} not being processed`,
+      'Start the members. If the group is no longer used, delete its shard plan (see "shards" in docs/reference/keys.md).',
     );
   const some = orphanShards.slice(0, 5).join(', ') + (orphanShards.length > 5 ? ' and more' : '');
-  const shards = `${count(orphanShards.length, 'shard')} of ${name} (${some}) ${orphanShards.length === 1 ? 'has' : 'have'}`;
+  const shards = `${count(orphanShards.length, 'shard')} of group ${name} (${some}) ${orphanShards.length === 1 ? 'has' : 'have'}`;
   if (forMs < changeMs)
     return warning(
       forMs,
       about,
       `${shards} no owner`,
-      'Look again in some seconds: the members may be handing over.',
+      'Check again in a few seconds. The members may be rebalancing.',
     );
   return critical(
     forMs,
     about,
-    `${shards} had no owner for ${ageText(forMs)}${wasFoundSo ? ' or more' : ''}`,
-    'See the errors of its members: work on a shard that throws is begun again only after a pause.',
+    `${shards} had no owner for ${wasFoundSo ? 'at least ' : ''}${ageText(forMs)}`,
+    'Check the members for errors. A shard handler that throws is restarted only after a backoff.',
   );
 }
 
@@ -177,21 +177,21 @@ export function problemOfGate(gate: GateView, now: number): Judged | undefined {
   const ageMs = since === undefined ? Infinity : now - fromIsoTime(since);
   if (ageMs < patienceMs) return undefined;
   const who = closedBy ? ` by ${closedBy.name}` : '';
-  const text = `the gate ${name} was closed${who}${since === undefined ? '' : ` ${ageText(ageMs)} ago`}`;
+  const text = `gate ${name} was closed${who}${since === undefined ? '' : ` ${ageText(ageMs)} ago`}`;
   return warning(
     since === undefined ? 0 : ageMs,
     { namespace, kind: 'gate', name },
     text,
-    'Open it when what it was closed for is done: all who come to it wait.',
+    'Open the gate when it is safe to do so. Until then, every process that reaches it waits.',
   );
 }
 
 export function problemOfUnread({ what, error }: Unread): Judged {
-  const why = error instanceof Error ? error.message : 'it is still being read';
+  const why = error instanceof Error ? error.message : 'still loading';
   const advice = isConclaveError(error, 'AUTH')
-    ? 'Let this user read all of it: see "roles" in the reference of security.'
-    : 'It is tried again. If this stays, see whether etcd is overloaded: conclave doctor.';
-  return warning(Infinity, undefined, `${what} is not shown in full: ${why}`, advice);
+    ? 'Grant this user read access to the whole namespace (see docs/operations/security.md).'
+    : 'Conclave keeps retrying. If this persists, run conclave doctor to check whether etcd is overloaded.';
+  return warning(Infinity, undefined, `${what} is only partially shown: ${why}`, advice);
 }
 
 export function problemsOfStore(
@@ -205,8 +205,8 @@ export function problemsOfStore(
       critical(
         Infinity,
         undefined,
-        `etcd does not answer at ${endpoints.join(', ')}${awayMs < changeMs ? '' : `, and has not for ${ageText(awayMs)}`}`,
-        'See whether a majority of its members runs, and the network between. What is shown is as it was before.',
+        `etcd at ${endpoints.join(', ')} ${awayMs < changeMs ? 'is unreachable' : `has been unreachable for ${ageText(awayMs)}`}`,
+        'Check the network, and that a majority of the members is running. The data shown is the last known state.',
       ),
     );
   }
@@ -216,14 +216,14 @@ export function problemsOfStore(
         ? critical(
             Infinity,
             undefined,
-            'etcd has no space left: nobody gets a lock, and no job is taken or put',
-            'Compact, defragment each member, then disarm the alarm: see "space" in the reference of operations.',
+            'etcd is over quota (NOSPACE): locks cannot be acquired, and jobs cannot be enqueued or claimed',
+            'Compact, defragment each member, then disarm the alarm (see "etcd is over quota" in docs/operations/runbooks.md).',
           )
         : critical(
             Infinity,
             undefined,
-            `etcd has raised the alarm ${alarm}`,
-            'See its log, and restore the member that is damaged.',
+            `etcd has an active alarm: ${alarm}`,
+            'Check the etcd logs and restore the corrupted member.',
           ),
     );
   for (const { name, error } of members)
@@ -232,8 +232,8 @@ export function problemsOfStore(
         warning(
           Infinity,
           undefined,
-          `the member ${name} of etcd is unwell: ${error}`,
-          'Bring it back: with one more down, everything may stand still.',
+          `etcd member ${name} is unhealthy: ${error}`,
+          'Restore this member. If another one fails, the cluster may lose quorum.',
         ),
       );
   const largest = Math.max(0, ...members.map(({ databaseBytes = 0 }) => databaseBytes));
@@ -242,8 +242,8 @@ export function problemsOfStore(
       warning(
         0,
         undefined,
-        `the database of etcd takes ${(largest / 2 ** 30).toFixed(1)} GiB; its limit is 2 GiB if nobody has set it`,
-        'Compact and defragment, or see that --quota-backend-bytes is far larger.',
+        `the etcd database size is ${(largest / 2 ** 30).toFixed(1)} GiB, and the default quota is 2 GiB`,
+        'Compact and defragment, or make sure that --quota-backend-bytes is much larger.',
       ),
     );
   return problems;
@@ -266,7 +266,7 @@ function warning(ageMs: number, about: Thing | undefined, text: string, advice: 
 }
 
 function nameOf(ticket: KeyValue): string {
-  return holderOf(ticket)?.name ?? (contentOf(ticket) ? 'somebody' : 'another program');
+  return holderOf(ticket)?.name ?? (contentOf(ticket) ? 'an unnamed process' : 'another program');
 }
 
 function count(number: number, noun: string): string {
@@ -284,7 +284,7 @@ function ageText(ms: number): string {
     ['h', 3_600_000],
     ['m', minuteMs],
   ] as const;
-  if (ms < 10_000) return 'a moment';
+  if (ms < 10_000) return 'a few seconds';
   const unit = units.find(([, size]) => ms >= size);
   return unit ? `${Math.floor(ms / unit[1])} ${unit[0]}` : `${Math.floor(ms / 10_000) * 10} s`;
 }

@@ -41,8 +41,11 @@ export async function readQueuePage(
   ]);
   const page = { schedules: schedules?.map(scheduleView) ?? [], jobs: jobs ?? { rows: [] } };
   if (schedules && jobs) return page;
-  const text = `${jobs ? 'schedules' : 'jobs'} of ${name} are not shown: a newer version of Conclave has put them`;
-  return { ...page, problem: { severity: 'warning', text, advice: 'Look with that version.' } };
+  const text = `cannot show the ${jobs ? 'schedules' : 'jobs'} of queue ${name}, because a newer version of Conclave wrote them`;
+  return {
+    ...page,
+    problem: { severity: 'warning', text, advice: 'Upgrade the dashboard to that version.' },
+  };
 }
 
 function nothingOfNewerVersions(error: unknown): undefined {
@@ -57,7 +60,7 @@ async function deadLetters(
 ): Promise<QueuePage['jobs']> {
   const { dead } = new QueueLayout(namespace, name);
   if (after !== undefined && !after.startsWith(dead))
-    throw new RangeError('after must be the `next` of a page');
+    throw new RangeError('after must be the `next` value of a previous page');
   const from = after === undefined ? dead : `${after}\0`;
   const { kvs, more } = await store.get(range(from, prefixEnd(toBytes(dead))), { limit: jobsPerPage });
   const last = kvs.at(-1);
@@ -93,7 +96,7 @@ function deadView({ id, value, reason, error, errors, attempts, enqueuedAt, died
 function errorView({
   attempt,
   failedAt,
-  error = 'no reason was given',
+  error = 'no reason given',
 }: FailedAttempt): JobView['errors'][number] {
   return { attempt, ...timeOf('at', failedAt), error };
 }

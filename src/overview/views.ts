@@ -1,14 +1,14 @@
 import type { LineKind } from '../line/line-kinds.js';
 import type { Holder } from '../session/holder.js';
 
-/**
- * What `conclave ui` shows and `conclave status` prints: plain data, as JSON keeps it. Times are ISO 8601, by the clock of whoever has written
- * them; revisions and fencing tokens are decimal digits.
- */
+// What `conclave ui` shows and `conclave status` prints: plain JSON data. Times are ISO 8601, by the clock of
+// the process that wrote them. Revisions and fencing tokens are strings of decimal digits.
+
+/** The kind of resource that a row, a problem or an action refers to. */
 
 export type ThingKind = LineKind | 'queue' | 'group' | 'gate';
 
-/** What a row, a problem or an action is about. */
+/** Identifies the resource that a row, a problem or an action refers to. */
 export interface Thing {
   readonly namespace: string;
   readonly kind: ThingKind;
@@ -20,7 +20,10 @@ export interface Problem {
   /** `critical`: work stands still. `warning`: it may, before long. */
   readonly severity: 'critical' | 'warning';
   readonly about?: Thing;
-  /** What is the matter, in one sentence, with names and ages: "mails was paused by ops 3 m ago; 1,204 jobs wait". */
+  /**
+   * What is the matter, in one sentence, with names and ages: "queue mails was paused by ops 3 m ago and has
+   * 1,204 waiting jobs".
+   */
   readonly text: string;
   /** What to do about it. */
   readonly advice: string;
@@ -270,11 +273,11 @@ export interface FirstOfAll {
   readonly gates: Page<GateView>;
 }
 
-/** What may be asked for where changes are allowed. */
+/** A change that a user requests from the dashboard. Actions are accepted only if `allowChanges` is set. */
 export type Action =
-  /** Asks all holders to give it back. */
+  /** Sends a release request to all holders. */
   | { readonly do: 'ask'; readonly thing: Thing; readonly reason: string }
-  /** Takes away this very ticket. */
+  /** Force-releases the ticket with exactly this key and fencing token. */
   | {
       readonly do: 'force';
       readonly thing: Thing;
@@ -283,7 +286,10 @@ export type Action =
       readonly fencingToken: string;
     }
   | { readonly do: 'pause' | 'resume'; readonly thing: Thing }
-  /** Of jobs: `retry` and `drop` a dead letter, `run` a delayed one at once, `cancel` one that has not ended. */
+  /**
+   * Acts on one job: `retry` or `drop` a dead-letter job, `run` a delayed job immediately, or `cancel` an
+   * unfinished job.
+   */
   | { readonly do: 'retry' | 'drop' | 'run' | 'cancel'; readonly thing: Thing; readonly id: string }
   /** Opens a gate. */
   | { readonly do: 'open'; readonly thing: Thing };

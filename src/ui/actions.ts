@@ -39,9 +39,9 @@ export function checkAction(sent: object): Action {
   if (!kinds.includes(action.thing.kind)) throw new RangeError(`thing.kind must be ${kinds.join(' or ')}`);
   for (const name of texts)
     if (typeof action[name] !== 'string' || action[name] === '')
-      throw new TypeError(`${name} must be a text that is not empty`);
+      throw new TypeError(`${name} must be a non-empty string`);
   if (action.do === 'force' && !/^\d{1,19}$/.test(action.fencingToken))
-    throw new RangeError('fencingToken must be decimal digits');
+    throw new RangeError('fencingToken must be a string of decimal digits');
   return action;
 }
 
@@ -55,7 +55,7 @@ export async function perform(conclave: Conclave, action: Action): Promise<strin
   switch (action.do) {
     case 'ask': {
       const asked = await conclave.requestRelease(kind as LineKind, name, { reason: action.reason });
-      if (asked.length === 0) throw overtaken(`Nobody holds ${name}`);
+      if (asked.length === 0) throw overtaken(`${name} is not held`);
       return `Asked ${asked.map(({ holder }) => holder?.name ?? 'its holder').join(', ')} to release ${name}.`;
     }
     case 'force': {
@@ -65,8 +65,8 @@ export async function perform(conclave: Conclave, action: Action): Promise<strin
         fencingToken: BigInt(action.fencingToken),
       };
       const hit = await conclave.forceRelease(kind as LineKind, name, options);
-      if (!hit) throw overtaken(`That process has left ${name} meanwhile`);
-      return `Took ${name} away from ${hit.holder?.name ?? 'another program'}.`;
+      if (!hit) throw overtaken(`That process no longer holds or waits for ${name}`);
+      return `Force-released ${name} from ${hit.holder?.name ?? 'another program'}.`;
     }
     case 'pause':
       await conclave.queue(name).pause();
@@ -76,19 +76,19 @@ export async function perform(conclave: Conclave, action: Action): Promise<strin
       return `Resumed ${name}.`;
     case 'retry':
       if (await conclave.queue(name).deadLetters.retry(action.id))
-        return `Put job ${action.id} back into ${name}.`;
-      throw overtaken(`${name} has no dead letter ${action.id}`);
+        return `Moved job ${action.id} back to queue ${name}.`;
+      throw overtaken(`Queue ${name} has no dead-letter job ${action.id}`);
     case 'drop':
       if (await conclave.queue(name).deadLetters.drop(action.id))
-        return `Dropped job ${action.id} of ${name}.`;
-      throw overtaken(`${name} has no dead letter ${action.id}`);
+        return `Dropped job ${action.id} from queue ${name}.`;
+      throw overtaken(`Queue ${name} has no dead-letter job ${action.id}`);
     case 'run':
       if (await conclave.queue(name).change(action.id, { delayMs: 0 }))
-        return `Ended the delay of job ${action.id} of ${name}.`;
-      throw overtaken(`No job ${action.id} waits in ${name}`);
+        return `Removed the delay of job ${action.id} in queue ${name}.`;
+      throw overtaken(`Queue ${name} has no waiting job ${action.id}`);
     case 'cancel':
-      if (await conclave.queue(name).cancel(action.id)) return `Cancelled job ${action.id} of ${name}.`;
-      throw overtaken(`No job ${action.id} waits or runs in ${name}`);
+      if (await conclave.queue(name).cancel(action.id)) return `Canceled job ${action.id} in queue ${name}.`;
+      throw overtaken(`Queue ${name} has no waiting or running job ${action.id}`);
     case 'open':
       await conclave.gate(name).open();
       return `Opened ${name}.`;

@@ -1,5 +1,5 @@
 /**
- * The page of `conclave ui`, to mount in a service of your own, behind its login.
+ * The dashboard of `conclave ui` as an HTTP handler, to mount in your own service behind its authentication.
  *
  * @module conclave/ui
  */

@@ -49,7 +49,7 @@ export class Metrics {
       ...ofStore(summary.store),
       {
         name: 'conclave_omitted',
-        help: 'Queues and namespaces without series here, because there are too many.',
+        help: 'Number of queues and namespaces omitted from these metrics because there are too many.',
         samples: [
           [{ what: 'queues' }, count - queues.length],
           [{ what: 'namespaces' }, summary.namespaces.length - namespaces.length],
@@ -73,13 +73,13 @@ export class Metrics {
 }
 
 function wrongView(asked: View['view'], { view }: View): TypeError {
-  return new TypeError(`the overview was asked for ${asked}, and gave ${view}`);
+  return new TypeError(`expected the ${asked} view, got ${view}`);
 }
 
 function up(isAnswering: boolean): Gauge {
   return {
     name: 'conclave_up',
-    help: 'Whether etcd answers. While it does not, there are no other metrics.',
+    help: 'Whether etcd is reachable (1) or not (0). No other metrics are reported while it is unreachable.',
     samples: [[{}, Number(isAnswering)]],
   };
 }
@@ -90,29 +90,29 @@ function ofQueues(queues: readonly QueueView[], { at }: Summary): readonly Gauge
   return [
     {
       name: 'conclave_jobs',
-      help: 'Jobs by state: ready, delayed, grouped (others of their group run), held (others have to end first), running, dead (dead letters).',
+      help: 'Number of jobs by state: ready, delayed, grouped (waiting for their group), held (waiting for other jobs), running or dead (dead-letter jobs).',
       samples: queues.flatMap(({ namespace, name, jobs }) =>
         Object.entries(jobs).map(([state, count]): Sample => [{ namespace, queue: name, state }, count]),
       ),
     },
     {
       name: 'conclave_queue_oldest_job_age_seconds',
-      help: 'How long the oldest job has waited of those that a worker could take; 0 if there is none.',
+      help: 'Time that the oldest ready job has been waiting, or 0 if no job is ready.',
       samples: each(({ oldestSince }) => (oldestSince === undefined ? 0 : secondsBetween(oldestSince, at))),
     },
     {
       name: 'conclave_queue_waiting_workers',
-      help: 'Processes that wait for a job.',
+      help: 'Number of idle worker processes waiting for a job.',
       samples: each(({ workers }) => workers),
     },
     {
       name: 'conclave_queue_claimed_jobs',
-      help: 'Running jobs whose worker is still there.',
+      help: 'Number of running jobs whose worker is still alive.',
       samples: each(({ claims }) => claims),
     },
     {
       name: 'conclave_queue_paused',
-      help: 'Whether somebody has paused the queue.',
+      help: 'Whether the queue is paused (1) or not (0).',
       samples: each(({ isPaused }) => Number(isPaused)),
     },
   ];
@@ -133,47 +133,47 @@ function ofNamespaces(namespaces: readonly NamespaceView[], { at }: Summary): re
   return [
     {
       name: 'conclave_lock_holders',
-      help: 'Who holds a lock: a semaphore and the readers of a read/write lock have several.',
+      help: 'Number of lock holders. A semaphore or a read lock can have several holders.',
       samples: ofLocks(({ holders }) => holders),
     },
     {
       name: 'conclave_lock_waiters',
-      help: 'Who waits for a lock.',
+      help: 'Number of waiters for locks.',
       samples: ofLocks(({ waiters }) => waiters),
     },
     {
       name: 'conclave_lock_longest_wait_seconds',
-      help: 'How long somebody has waited for a lock; 0 if nobody waits, NaN if it is not known.',
+      help: 'Longest current wait for a lock; 0 if there are no waiters, NaN if unknown.',
       samples: ofLocks(({ waiters, oldestSince }) => (waiters === 0 ? 0 : secondsBetween(oldestSince, at))),
     },
     {
       name: 'conclave_election_leaders',
-      help: 'Elections that have a leader.',
+      help: 'Number of elections that have a leader.',
       samples: each((namespace) => countsOf(namespace, 'election').holders),
     },
     {
       name: 'conclave_election_candidates',
-      help: 'Who would lead if the leader went.',
+      help: 'Number of standby candidates in elections, excluding leaders.',
       samples: each((namespace) => countsOf(namespace, 'election').waiters),
     },
     {
       name: 'conclave_group_members',
-      help: 'Members of groups.',
+      help: 'Number of group members.',
       samples: each(({ members }) => members),
     },
     {
       name: 'conclave_group_orphan_shards',
-      help: 'Shards that no member of their group owns.',
+      help: 'Number of shards without an owner.',
       samples: each(({ orphanShards = 0 }) => orphanShards),
     },
     {
       name: 'conclave_closed_gates',
-      help: 'Gates that are closed.',
+      help: 'Number of closed gates.',
       samples: each(({ closedGates = 0 }) => closedGates),
     },
     {
       name: 'conclave_sessions',
-      help: 'Connected processes that hold, wait or work.',
+      help: 'Number of active sessions (processes that hold, wait or work).',
       samples: each(({ sessions }) => sessions),
     },
   ];
@@ -188,7 +188,7 @@ function ofProblems({ problemCount, criticalCount }: Summary, circles: number): 
   return [
     {
       name: 'conclave_problems',
-      help: 'What somebody should look at: the page of this server says what it is.',
+      help: 'Number of detected problems by severity. See the dashboard for details.',
       samples: [
         [{ severity: 'critical' }, criticalCount],
         [{ severity: 'warning' }, problemCount - criticalCount],
@@ -196,7 +196,7 @@ function ofProblems({ problemCount, criticalCount }: Summary, circles: number): 
     },
     {
       name: 'conclave_wait_circles',
-      help: 'Circles of processes that wait for locks of each other.',
+      help: 'Number of wait cycles between processes (possible deadlocks).',
       samples: [[{}, circles]],
     },
   ];
@@ -206,19 +206,19 @@ function ofStore({ members, alarms }: StoreView): readonly Gauge[] {
   return [
     {
       name: 'conclave_etcd_member_up',
-      help: 'Whether a member of etcd answers.',
+      help: 'Whether the etcd member is reachable and has a leader (1) or not (0).',
       samples: members.map(({ name, error }) => [{ member: name }, Number(error === undefined)]),
     },
     {
       name: 'conclave_etcd_database_size_bytes',
-      help: 'What the database of a member takes on its disk. Its quota is etcd_server_quota_backend_bytes, of etcd itself.',
+      help: 'Size of the database of the etcd member on disk. etcd exports its quota as etcd_server_quota_backend_bytes.',
       samples: members.flatMap(({ name, databaseBytes }): readonly Sample[] =>
         databaseBytes === undefined ? [] : [[{ member: name }, databaseBytes]],
       ),
     },
     {
       name: 'conclave_etcd_alarms',
-      help: 'Alarms of etcd. At NOSPACE it takes no more writes.',
+      help: 'Number of active etcd alarms. During a NOSPACE alarm, etcd rejects writes.',
       samples: [[{}, alarms.length]],
     },
   ];

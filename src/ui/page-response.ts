@@ -12,7 +12,7 @@ export function pageResponse(name: string): Response {
   if (name === 'app.js') return textResponse(pageFiles[name], 'text/javascript; charset=utf-8');
   if (name === 'style.css') return textResponse(pageFiles[name], 'text/css; charset=utf-8');
   if (name === 'index.html') return pageResponse('');
-  if (name.includes('.')) throw new HttpError(404, 'There is no such file.');
+  if (name.includes('.')) throw new HttpError(404, 'File not found.');
   // The path at which it is mounted: the page's addresses are relative, and need the slash.
   return new Response(null, { status: 307, headers: { ...commonHeaders, location: `./${name}/` } });
 }

@@ -6,7 +6,7 @@ const maxBodyBytes = 65_536;
 /** @throws HttpError */
 export function checkMethod({ method }: Request, ...allowed: readonly string[]): void {
   if (allowed.includes(method)) return;
-  throw new HttpError(405, `This takes ${allowed.join(' or ')}, not ${method}.`, {
+  throw new HttpError(405, `Method ${method} is not allowed. Use ${allowed.join(' or ')}.`, {
     allow: allowed.join(', '),
   });
 }
@@ -25,7 +25,7 @@ export function checkSameOrigin({ headers, url }: Request): void {
   if (site === null && (origin === null || origin.replace(/^https?:\/\//, '') === host)) return;
   throw new HttpError(
     403,
-    'Requests of other sites are refused. If this is none, have your proxy pass on the Host header.',
+    'Cross-site requests are not allowed. If this is a same-origin request, configure your proxy to forward the Host header.',
   );
 }
 
@@ -35,7 +35,8 @@ export async function readBody({ body }: Request): Promise<string> {
   let bytes = 0;
   for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
     bytes += chunk.length;
-    if (bytes > maxBodyBytes) throw new HttpError(413, `A request has at most ${maxBodyBytes} bytes.`);
+    if (bytes > maxBodyBytes)
+      throw new HttpError(413, `The request body exceeds the limit of ${maxBodyBytes} bytes.`);
     chunks.push(chunk);
   }
   return Buffer.concat(chunks).toString();

@@ -53,7 +53,7 @@ function checkHost({ headers }: Request): void {
   if (isLoopback(headers.get('host')?.replace(/:\d+$/, '') ?? '')) return;
   throw new HttpError(
     403,
-    'Open this as localhost or 127.0.0.1. For any other name start conclave ui with --token-file.',
+    'Open the dashboard at localhost or 127.0.0.1. To use another host name, start conclave ui with --token-file.',
   );
 }
 
@@ -61,8 +61,8 @@ function checkToken({ headers }: Request, token: string): void {
   const [, sent = ''] = /^Bearer +(.+)$/i.exec(headers.get('authorization') ?? '') ?? [];
   // How long it takes to compare hashes tells nothing of the token.
   if (sha256(sent) === sha256(token)) return;
-  const what = sent === '' ? 'This needs a token' : 'The token is wrong';
-  const advice = 'open the address with #token=TOKEN at its end, or send "Authorization: Bearer TOKEN"';
+  const what = sent === '' ? 'A token is required' : 'The token is invalid';
+  const advice = 'append #token=TOKEN to the URL, or send "Authorization: Bearer TOKEN"';
   throw new HttpError(401, `${what}: ${advice}.`, { 'www-authenticate': 'Bearer' });
 }
 

@@ -13,35 +13,61 @@ import { pageResponse } from './page-response.js';
 import { checkMethod, checkSameOrigin, parseObject, readBody } from './requests.js';
 import { commonHeaders, errorResponse, HttpError, textResponse } from './responses.js';
 
+/** Options for {@link createUi}. */
 export interface UiOptions {
-  /** Whoever sees the page may ask for locks and take them away, pause queues, retry and drop jobs. @default false */
+  /**
+   * Lets anyone who can open the dashboard make changes, such as requesting or forcing a release, pausing a
+   * queue, and retrying or dropping a job.
+   *
+   * @default false
+   */
   readonly allowChanges?: boolean;
-  /** No others are shown or changed. @default all that the user of etcd may read */
+  /**
+   * Restricts the dashboard to these namespaces, for both viewing and changes.
+   *
+   * @default all namespaces that the etcd user can read
+   */
   readonly namespaces?: readonly string[];
-  /** For an audit log: called before each change. If it throws or rejects, nothing is changed, and the page shows the message. */
+  /**
+   * Called before each change, for example to write an audit log. If it throws or rejects, the change is not
+   * made and the dashboard shows the error message.
+   */
   readonly beforeChange?: (action: Action, request: Request) => void | Promise<void>;
 }
 
 /**
- * The page, its data, and `metrics` for Prometheus, below whichever path it is mounted at.
+ * An HTTP handler that serves the dashboard, its data and a Prometheus `metrics` endpoint under any mount
+ * path.
  *
- * *Guarantees:* requests that another site makes in a user's browser are refused. One copy of the store serves all browsers.
+ * *Guarantees:* cross-site requests from a user's browser are rejected. All browsers share one cached copy of
+ * the etcd data.
  *
- * *Not guaranteed:* it has no login, and shows the values of jobs. Mount it behind yours.
+ * *Not guaranteed:* access control. The dashboard has no authentication and shows job values, so mount it
+ * behind your own authentication.
  */
 export interface Ui extends AsyncDisposable {
-  /** For frameworks on the Fetch API. Never rejects. */
+  /** Handles a request in a framework based on the Fetch API. Never rejects. */
   readonly fetch: (request: Request) => Promise<Response>;
-  /** The same for `node:http` and Express. */
+  /** Handles a request in `node:http` or Express. */
   readonly listener: (request: IncomingMessage, response: ServerResponse) => void;
-  /** Ends the streams to browsers, for which an HTTP server would wait when it closes. Leaves the Conclave open. Idempotent. */
+  /**
+   * Closes the event streams to browsers, which would otherwise keep the HTTP server from closing. Does not
+   * close the Conclave client. Idempotent.
+   */
   close(): Promise<void>;
 }
 
-/** No I/O: nothing is read or watched while nobody looks. @throws TypeError for bad options */
+/**
+ * Creates the HTTP handler for the dashboard. Makes no network call: etcd is read and watched only while the
+ * dashboard is in use.
+ *
+ * @throws TypeError if an option is invalid
+ */
 export function createUi(conclave: Conclave, options: UiOptions = {}): Ui {
   if (typeof (conclave as Partial<Conclave> | undefined)?.inNamespace !== 'function')
-    throw new TypeError('createUi needs a Conclave: what `await connect(...)` gives');
+    throw new TypeError(
+      'createUi: the first argument must be a Conclave client, as returned by `await connect(...)`',
+    );
   checkOptions(options, ['allowChanges', 'namespaces', 'beforeChange'], 'createUi');
   const { allowChanges = false, namespaces = [], beforeChange = () => {} } = options;
   if (typeof allowChanges !== 'boolean') throw new TypeError('allowChanges must be true or false');
@@ -141,10 +167,11 @@ class Routes implements Ui {
     if (!this.#options.allowChanges)
       throw new HttpError(
         403,
-        'This page only shows. For changes start it with --allow-changes, or allowChanges.',
+        'This dashboard is read-only. To enable changes, use --allow-changes or the allowChanges option.',
       );
     // No form can send a header: this holds also for a browser that tells nothing of the site.
-    if (!request.headers.has('x-conclave')) throw new HttpError(403, 'A change needs the header X-Conclave.');
+    if (!request.headers.has('x-conclave'))
+      throw new HttpError(403, 'Changes require the X-Conclave header.');
     const action = checkAction(parseObject(await readBody(request), 'an action'));
     this.#checkShown(action.thing.namespace);
     await this.#options.beforeChange?.(action, request);
@@ -153,7 +180,7 @@ class Routes implements Ui {
 
   #checkShown(namespace: string): void {
     if (this.#options.namespaces?.includes(namespace) === false)
-      throw new HttpError(403, `The namespace ${namespace} is not among those of this page.`);
+      throw new HttpError(403, `Namespace ${namespace} is not enabled for this dashboard.`);
   }
 
   #writerIn(namespace: string): Conclave {

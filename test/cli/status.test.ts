@@ -22,13 +22,13 @@ it('says first what is unusual, then who holds what for how long', async () => {
   await scene.world.advance(192_000);
 
   expect((await report(terminal)).join('\n')).toMatchInlineSnapshot(`
-    "etcd at member-1 answers; namespace conclave
+    "etcd at member-1 is reachable; namespace conclave
 
-    CRITICAL  mails was paused by api 3 m ago; 1 job waits
-              Resume the queue when what it was paused for is done.
-    warning   worker has waited 3 m for orders/42; it has been held by api for 3 m
-              See what api is doing. If it can stop, ask for the lock; if it hangs,
-              end it or take the lock away.
+    CRITICAL  queue mails was paused by api 3 m ago and has 1 waiting job
+              Resume the queue once the pause is no longer needed.
+    warning   worker has been waiting 3 m for orders/42, held by api for 3 m
+              Check what api is doing. If it can stop, request a release. If it
+              hangs, terminate it or force-release the lock.
 
     LOCK       HOLDER  HELD FOR  WAITERS
     orders/42  api     3 m 12 s  1, for 3 m 12 s

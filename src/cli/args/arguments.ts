@@ -69,7 +69,7 @@ export function parseArguments<const Operands extends readonly string[], const O
   }
   const isEmpty = command.length === 0 || command[0] === '';
   if (isEmpty && (end >= 0 || child === 'required'))
-    throw usageError(`the command to run is missing. ${usageOf(syntax)}`);
+    throw usageError(`missing the command to run. ${usageOf(syntax)}`);
   return {
     common: readOptions(syntax, commonOptions, values),
     own: {
@@ -87,7 +87,7 @@ function scan(
 ): { readonly values: Given; readonly positionals: readonly string[] } {
   if (args.some((arg) => /^--password(=|$)/.test(arg))) {
     throw usageError(
-      'everybody on this machine can read a password on the command line: use CONCLAVE_PASSWORD or --password-file',
+      '--password is not supported, because other users of this machine can read command lines. Use CONCLAVE_PASSWORD or --password-file',
     );
   }
   try {
@@ -120,7 +120,7 @@ function readOptions<Own extends Options>(syntax: Syntax, options: Own, given: G
     const text = given[name] ?? option.default;
     if (option.value === undefined) return [name, text === true];
     if (text === undefined && option.isRequired)
-      throw usageError(`--${name} is missing: ${option.description}. ${usageOf(syntax)}`);
+      throw usageError(`missing required option --${name} (${option.description}). ${usageOf(syntax)}`);
     return [name, typeof text === 'string' && option.parse ? option.parse(text.trim(), `--${name}`) : text];
   });
   return Object.fromEntries(values) as OptionValues<Own>;
@@ -135,10 +135,10 @@ function readOperands(
   const expected = path === undefined ? operands : operands.slice(1);
   const isRepeated = operands.at(-1)?.endsWith('...') ?? false;
   const missing = expected.find((label, i) => given[i] === undefined && !label.startsWith('['));
-  if (missing !== undefined) throw usageError(`${missing.replace('...', '')} is missing. ${usageOf(syntax)}`);
+  if (missing !== undefined) throw usageError(`missing ${missing.replace('...', '')}. ${usageOf(syntax)}`);
   const isTooMany = given.length > expected.length;
   if (isTooMany && path !== undefined)
-    throw usageError(`--path stands in the place of NAME: leave out ${JSON.stringify(given[0])}`);
+    throw usageError(`--path and NAME cannot be used together. Remove ${JSON.stringify(given[0])}`);
   if (isTooMany && !isRepeated) {
     const what = expected.length === 1 ? `one ${expected[0]}` : expected.join(' ') || 'no arguments';
     const got = given.map((each) => JSON.stringify(each)).join(', ');

@@ -8,19 +8,22 @@ import { readText } from '../io/text-reader.js';
 
 /** The global options, which every command accepts. */
 export const commonOptions = {
-  endpoints: { value: 'URL,...', description: 'addresses of etcd (default http://127.0.0.1:2379)' },
-  namespace: { value: 'NAME', description: 'first part of every key (default conclave)' },
+  endpoints: { value: 'URL,...', description: 'etcd endpoints (default http://127.0.0.1:2379)' },
+  namespace: { value: 'NAME', description: 'prefix of all keys (default conclave)' },
   username: {
     value: 'NAME',
-    description: 'user of etcd; the password is in CONCLAVE_PASSWORD or --password-file, or is asked for',
+    description: 'etcd user; prompts for the password unless CONCLAVE_PASSWORD or --password-file is set',
   },
-  'password-file': { value: 'FILE', description: 'its first line is the password' },
-  ca: { value: 'FILE', description: "certificate, PEM, of the authority that signed the servers' ones" },
-  cert: { value: 'FILE', description: 'certificate, PEM, of this client' },
-  key: { value: 'FILE', description: 'key, PEM, of that certificate' },
-  holder: { value: 'NAME', description: 'what others see of you where you hold or wait (default HOST:PID)' },
-  json: { description: 'print JSON, an object per line; large numbers are strings' },
-  help: { description: 'print this' },
+  'password-file': { value: 'FILE', description: 'read the password from the first line of FILE' },
+  ca: { value: 'FILE', description: 'CA certificate for verifying the servers, in PEM format' },
+  cert: { value: 'FILE', description: 'client certificate, in PEM format' },
+  key: { value: 'FILE', description: 'client private key, in PEM format' },
+  holder: {
+    value: 'NAME',
+    description: 'name shown for this process as a holder or waiter (default HOST:PID)',
+  },
+  json: { description: 'print one JSON object per line, with 64-bit integers as strings' },
+  help: { description: 'show this help' },
 } as const;
 
 export type CommonValues = OptionValues<typeof commonOptions>;
@@ -92,7 +95,7 @@ async function open(given: CommonValues, options: ConnectOptions): Promise<Concl
     const read = settings.filter((name) => given[name] === undefined && values[name] !== undefined);
     const unnamed = read.map((name) => variables[name]).filter((variable) => !message.includes(variable));
     if (unnamed.length === 0) throw error;
-    const advice = `Read from the environment: ${unnamed.join(', ')}`;
+    const advice = `Settings read from the environment: ${unnamed.join(', ')}`;
     throw new Failure(status, withAdvice(message, advice), { cause: error });
   }
 }
@@ -104,7 +107,7 @@ async function loginOf(
 ): Promise<Pick<ConnectOptions, 'username' | 'password' | 'tls'>> {
   const { username, 'password-file': passwordFile } = values;
   if (passwordFile !== undefined && username === undefined)
-    throw usageError(`${sourceOf('password-file')} needs --username`);
+    throw usageError(`${sourceOf('password-file')} requires --username`);
   const contentOf = (name: 'ca' | 'cert' | 'key' | 'password-file'): string | undefined => {
     const file = values[name];
     return file === undefined ? undefined : readOptionFile(file, sourceOf(name));
@@ -118,14 +121,16 @@ async function loginOf(
 /** Returns the endpoints in the format that `connect` accepts. */
 export function endpointsOf({ endpoints = '' }: CommonValues): string {
   if (/^[\s"']*memory:/i.test(endpoints))
-    throw usageError('memory: lives within one process: a command needs an etcd to meet others');
+    throw usageError(
+      'memory: endpoints exist only inside one process. Use an etcd endpoint, or start one with conclave dev',
+    );
   return endpoints === '' ? '127.0.0.1:2379' : endpoints;
 }
 
 /** @param file the contents of the password file, whose first line is the password */
 async function passwordOf(username: string, file: string | undefined): Promise<string> {
   if (file !== undefined) return file.split(/\r?\n/, 1)[0] ?? '';
-  return process.env['CONCLAVE_PASSWORD'] ?? (await askPassword(`Password of etcd user ${username}: `));
+  return process.env['CONCLAVE_PASSWORD'] ?? (await askPassword(`Password for etcd user ${username}: `));
 }
 
 /**

@@ -17,11 +17,11 @@ export interface Description extends Syntax {
 const lineWidth = 80;
 
 const commonStatuses = {
-  0: 'done',
-  64: 'the command line cannot be understood',
-  69: 'etcd cannot be reached, or has run out of space',
-  70: 'an unexpected error',
-  77: 'the user name, the password or a permission is wrong',
+  0: 'success',
+  64: 'invalid command line',
+  69: 'etcd is unreachable or over quota',
+  70: 'unexpected error',
+  77: 'authentication failed or permission denied',
 };
 
 export function helpOf(command: Description): string {
@@ -33,7 +33,7 @@ export function helpOf(command: Description): string {
     ...paragraphs.map((each) => (each.startsWith(' ') ? each : wrap(each))),
     `Examples:\n${examples.map((each) => `  ${each}`).join('\n')}`,
     ...(Object.keys(options).length > 0 ? [`Options:\n${table(describe(options))}`] : []),
-    `Options of every command:\n${table(describe(withVariables(commonOptions)))}`,
+    `Global options:\n${table(describe(withVariables(commonOptions)))}`,
     `Exit status:\n${table(Object.entries({ ...commonStatuses, ...statuses }))}\n`,
   ].join('\n\n');
 }
@@ -45,11 +45,11 @@ export function overviewOf(commands: readonly Description[], group?: string): st
     return [[name, ...operands].join(' '), summary] as const;
   });
   const prefix = group === undefined ? '' : `${group} `;
-  return `${group === undefined ? 'Coordination on etcd from the command line.\n\n' : ''}Usage: conclave ${prefix}COMMAND [OPTIONS]
+  return `${group === undefined ? 'Distributed locks, leader election, barriers and job queues on etcd.\n\n' : ''}Usage: conclave ${prefix}COMMAND [OPTIONS]
 
 ${table(rows)}
 
-conclave ${prefix}COMMAND --help explains a command and its options.
+Run "conclave ${prefix}COMMAND --help" for more information about a command.
 `;
 }
 

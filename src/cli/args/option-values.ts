@@ -17,7 +17,7 @@ const longestMs = 2 ** 31 - 1;
 export function parseDuration(text: string, option: string): number {
   if (text === '0') return 0;
   if (/^\d+(\.\d+)?$/.test(text))
-    throw usageError(`${option}: ${text} has no unit: write ${text}s or ${text}ms`);
+    throw usageError(`${option}: ${text} has no unit. Use ${text}s or ${text}ms`);
   if (!duration.test(text)) throw unexpected(option, 'a duration such as 500ms, 15s or 1m30s', text);
   const sum = [...text.matchAll(part)].reduce((ms, [, digits, name = '']) => {
     const unitName = name.toLowerCase() === 'ms' ? 'ms' : name.charAt(0).toLowerCase();
@@ -25,28 +25,28 @@ export function parseDuration(text: string, option: string): number {
   }, 0);
   const ms = Number(sum.toFixed(3)); // 0.07 * 1000 is slightly more than 70
   if (Number.isSafeInteger(ms)) return ms;
-  throw unexpected(option, 'whole milliseconds', text);
+  throw unexpected(option, 'a whole number of milliseconds', text);
 }
 
 /** Parses a duration that must fit in a Node timer. */
 export function parseTimeout(text: string, option: string): number {
   const ms = parseDuration(text, option);
   if (ms <= longestMs) return ms;
-  throw unexpected(option, '24 days at most', text);
+  throw unexpected(option, 'at most 24 days', text);
 }
 
 /** Parses a duration as whole seconds, the unit of a lease TTL. */
 export function parseSeconds(text: string, option: string): number {
   const seconds = parseDuration(text, option) / 1_000;
   if (Number.isInteger(seconds) && seconds > 0) return seconds;
-  throw unexpected(option, 'whole seconds, 1s or more', text);
+  throw unexpected(option, 'a whole number of seconds, at least 1s', text);
 }
 
 /** Parses a positive integer. */
 export function parseCount(text: string, option: string): number {
   const count = /^\d+$/.test(text) ? Number(text) : NaN;
   if (Number.isSafeInteger(count) && count > 0) return count;
-  throw unexpected(option, 'a whole number, 1 or more', text);
+  throw unexpected(option, 'a positive integer', text);
 }
 
 /**
@@ -55,7 +55,7 @@ export function parseCount(text: string, option: string): number {
  */
 export function parseInt64(text: string, option: string): bigint {
   if (/^(\d+|0x[0-9a-f]+)$/i.test(text)) return BigInt(text);
-  throw unexpected(option, 'a whole number, 0 or more', text);
+  throw unexpected(option, 'a non-negative integer', text);
 }
 
 const choice = new Intl.ListFormat('en', { type: 'disjunction' });
@@ -76,5 +76,5 @@ export function unexpected(option: string, expected: string, text: string): Fail
 export function parsePort(text: string, option: string): number {
   const port = /^\d{1,5}$/.test(text) ? Number(text) : NaN;
   if (port <= 65_535) return port;
-  throw unexpected(option, 'a port, 0 to 65535', text);
+  throw unexpected(option, 'a port from 0 to 65535', text);
 }

@@ -49,12 +49,12 @@ export function defined<T extends object>(
 /** The `--path` option of commands whose NAME is a lock or another resource with a wait queue. */
 export const pathOfLine = {
   value: 'PREFIX',
-  description: 'instead of NAME: a raw etcd prefix, such as programs in Go use',
+  description: 'use a raw etcd key prefix instead of NAME, for example to share it with Go clients',
 } as const;
 
 /** The `--only` option of commands that read all namespaces. */
 export const onlyNamespaces: ValueOption<readonly string[]> = {
   value: 'NAME,...',
-  description: 'show these namespaces, and read no others',
+  description: 'read and show only these namespaces',
   parse: (text) => text.split(',').map((name) => name.trim()),
 };

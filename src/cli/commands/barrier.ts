@@ -7,18 +7,18 @@ import { progressBar, StatusLine } from '../io/status-line.js';
 
 const timeout: ValueOption<number> = {
   value: 'DURATION',
-  description: 'how long to wait; by default as long as it takes',
+  description: 'maximum time to wait (default: no limit)',
   parse: parseTimeout,
 };
 const count = {
   value: 'N',
-  description: 'how many have to arrive; the same in every program',
+  description: 'number of arrivals that open the latch; must be the same in every client',
   parse: parseCount,
   isRequired: true,
 } as const;
 const pathOfGate = {
   value: 'KEY',
-  description: 'instead of NAME: a raw etcd key, as for recipes.Barrier in Go',
+  description: 'use a raw etcd key instead of NAME, as recipes.Barrier does in Go',
 } as const;
 
 /** A conflict means that other clients specified a different count. */
@@ -26,16 +26,17 @@ const failures = { CONFLICT: exitStatus.usage };
 
 const meet = command({
   name: 'barrier meet',
-  description: `Wait until N programs have come.
+  description: `Wait until N processes reach a barrier.
 
-All of them go on then, and the next N can meet. On a terminal, a bar shows how many have come.`,
+All N processes then continue, and the barrier resets for the next round. On a terminal, a progress bar shows how many
+have arrived.`,
   examples: ['conclave barrier meet build --parties 3 --timeout 10m'],
   operands: ['NAME'],
   options: {
-    parties: { ...count, description: 'how many have to come; the same in every program' },
+    parties: { ...count, description: 'number of processes to wait for; must be the same in every client' },
     timeout,
   },
-  statuses: { 75: 'not all came in time, or one of them died while it waited' },
+  statuses: { 75: 'timed out, or another process died while waiting' },
   failures,
   async run(conclave, { operands: [name], options }, { print, signals }) {
     const { parties, timeout: timeoutMs = Infinity } = options;
@@ -50,12 +51,15 @@ All of them go on then, and the next N can meet. On a terminal, a bar shows how 
 
 const arrive = command({
   name: 'barrier arrive',
-  description: 'Arrive at a latch, without waiting.',
+  description: 'Record an arrival at a latch without waiting.',
   examples: ['conclave barrier arrive migrated --count 3 --id "$(hostname)"'],
   operands: ['NAME'],
   options: {
     count,
-    id: { value: 'ID', description: 'counts once, however often it arrives; without it each arrival counts' },
+    id: {
+      value: 'ID',
+      description: 'count repeated arrivals with this ID only once (default: count every arrival)',
+    },
   },
   failures,
   async run(conclave, { operands: [name], options }, { print }) {
@@ -71,13 +75,13 @@ const arrive = command({
 
 const awaitLatch = command({
   name: 'barrier await',
-  description: `Wait until N programs have arrived at a latch.
+  description: `Wait until a latch has N arrivals.
 
-On a terminal, a bar shows how many have. The latch stays open until somebody resets it.`,
+On a terminal, a progress bar shows the number of arrivals. The latch stays open until it is reset.`,
   examples: ['conclave barrier await migrated --count 3 && ./deploy.sh'],
   operands: ['NAME'],
   options: { count, timeout },
-  statuses: { 75: 'not all arrived in time' },
+  statuses: { 75: 'timed out before the latch opened' },
   failures,
   async run(conclave, { operands: [name], options }, { signals }) {
     const latch = conclave.latch(name, { count: options.count });
@@ -88,7 +92,7 @@ On a terminal, a bar shows how many have. The latch stays open until somebody re
 
 const reset = command({
   name: 'barrier reset',
-  description: 'Begin a latch anew, as if nobody had arrived.',
+  description: 'Reset a latch to zero arrivals.',
   examples: ['conclave barrier reset migrated --count 3'],
   operands: ['NAME'],
   options: { count },
@@ -100,11 +104,11 @@ const close = command({
   name: 'barrier close',
   description: `Close a gate.
 
-Those who call conclave barrier wait then wait until it is open.`,
+While the gate is closed, "conclave barrier wait" blocks.`,
   examples: ['conclave barrier close maintenance'],
   operands: ['NAME'],
   options: { path: pathOfGate },
-  statuses: { 75: 'it is closed already' },
+  statuses: { 75: 'the gate is already closed' },
   failures: { ALREADY_EXISTS: exitStatus.notAcquired },
   run: (conclave, { operands: [place] }) => conclave.gate(place).close(),
 });
@@ -120,11 +124,11 @@ const open = command({
 
 const wait = command({
   name: 'barrier wait',
-  description: 'Wait while a gate is closed.',
+  description: 'Wait until a gate is open.',
   examples: ['conclave barrier wait maintenance --timeout 1h && ./deploy.sh'],
   operands: ['NAME'],
   options: { timeout, path: pathOfGate },
-  statuses: { 75: 'still closed when the time had passed' },
+  statuses: { 75: 'timed out before the gate opened' },
   run: (conclave, { operands: [place], options: { timeout: timeoutMs = Infinity } }, { signals }) =>
     conclave.gate(place).wait({ signal: signals.interruption(), timeoutMs }),
 });
@@ -147,7 +151,7 @@ async function withProgress<T>(
   const over = new AbortController();
   const showing = (async () => {
     for await (const { arrived } of barrier.observe({ signal: over.signal }))
-      status.show(`${escapeControls(name)} ${progressBar(arrived, total, 'have come')}`);
+      status.show(`${escapeControls(name)} ${progressBar(arrived, total, 'arrived')}`);
   })().catch(() => {}); // the progress bar is only cosmetic
   try {
     return await work();

@@ -10,32 +10,32 @@ import { whereabouts } from '../hints/other-namespaces.js';
 
 const path = {
   value: 'KEY',
-  description: 'instead of NAME: a raw etcd key; that of a setting is NAMESPACE/config/NAME/SETTING',
+  description: 'use a raw etcd key instead of NAME; the key of a setting is NAMESPACE/config/NAME/SETTING',
 } as const;
 const ifRevision: ValueOption<bigint> = {
   value: 'N',
   description:
-    'only if what is stored has this revision, or with 0 if nothing is stored; by default in any case',
+    'write only if the stored value has this revision; 0 means only if no value exists (default: always write)',
   parse: parseInt64,
 };
 const writing = {
-  statuses: { 75: 'something else is stored than --if-revision says' },
+  statuses: { 75: 'the stored revision does not match --if-revision' },
   failures: { CONFLICT: exitStatus.notAcquired },
 };
 
 const get = command({
   name: 'config get',
-  description: 'Print a value of configuration.',
+  description: 'Print a configuration value.',
   examples: ['conclave config get limits'],
   operands: ['NAME'],
   options: { path },
-  statuses: { 65: 'what is stored is not JSON', 66: 'nothing is stored' },
+  statuses: { 65: 'the stored value is not valid JSON', 66: 'value not found' },
   async run(conclave, { operands: [place] }, { isJson, signals }) {
     const value = conclave.config(place);
     await value.ready({ signal: signals.interruption() }).catch(async (error: unknown) => {
       if (!isConclaveError(error, 'NOT_FOUND')) throw error;
       const where = typeof place === 'string' ? ` ${await whereabouts(conclave)}` : '';
-      const text = `nothing is stored as ${JSON.stringify(nameOf(place))}${where}`;
+      const text = `configuration value ${JSON.stringify(nameOf(place))} not found${where}`;
       throw new Failure(exitStatus.missing, text, { cause: error });
     });
     const json = await jsonOf(conclave, value, value.current);
@@ -45,13 +45,13 @@ const get = command({
 
 const set = command({
   name: 'config set',
-  description: `Store a value, which running programs follow.
+  description: `Set a configuration value.
 
-VALUE is JSON. If it is -, it is read from stdin.`,
+Running applications that watch the value receive the update. VALUE must be JSON. Use - to read it from stdin.`,
   examples: [`conclave config set limits '{"perSecond":5}'`, 'conclave config set limits - < limits.json'],
   operands: ['NAME', 'VALUE'],
   options: { 'if-revision': ifRevision, path },
-  statuses: { 65: 'VALUE is not JSON', ...writing.statuses },
+  statuses: { 65: 'VALUE is not valid JSON', ...writing.statuses },
   failures: writing.failures,
   async prepare({ operands: [place, text], options }) {
     const [json, source] = text === '-' ? [await readStdinText(), 'stdin'] : [text, 'VALUE'];
@@ -64,7 +64,7 @@ VALUE is JSON. If it is -, it is read from stdin.`,
 
 const remove = command({
   name: 'config delete',
-  description: 'Remove a value.',
+  description: 'Delete a configuration value.',
   examples: ['conclave config delete limits'],
   operands: ['NAME'],
   options: { 'if-revision': ifRevision, path },
@@ -76,9 +76,9 @@ const remove = command({
 
 const watch = command({
   name: 'config watch',
-  description: `Print a value, and every later one.
+  description: `Print a configuration value and every update.
 
-It goes on until SIGINT or SIGTERM. If something is stored that is not JSON, stderr says so.`,
+Runs until SIGINT or SIGTERM. Stored values that are not valid JSON are reported on stderr.`,
   examples: ['conclave config watch limits'],
   operands: ['NAME'],
   options: { path },

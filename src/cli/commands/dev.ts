@@ -10,20 +10,29 @@ import { Signals } from '../signals.js';
 
 const description = {
   name: 'dev',
-  description: `Be an etcd for development and tests.
+  description: `Run a local etcd-compatible development server.
 
-Nothing has to be installed. All programs on this machine can meet there, in every language: it speaks the protocol of etcd. It is one process
-without a replica, reached from this machine alone. What is stored is gone when it ends, unless --data names a file.
+The server is meant for development and tests, and requires no etcd installation. It implements the etcd protocol, so
+clients in any language can use it. It runs as a single process without replication, and accepts only connections from
+this machine. Data is lost on exit unless you pass --data.
 
-Programs that look for an etcd at http://127.0.0.1:2379, as conclave does, find it there.
-If it has another port, name its address to conclave in CONCLAVE_ENDPOINTS.`,
+The default address is http://127.0.0.1:2379, which is also the default endpoint of conclave. If you use another port,
+set CONCLAVE_ENDPOINTS for the other conclave commands.`,
   examples: ['conclave dev', 'conclave dev --data dev.etcd', 'conclave dev --port 0 --json'],
   operands: [],
   options: {
-    port: { value: 'PORT', description: '0 for any that is free', parse: parsePort, default: '2379' },
-    data: { value: 'FILE', description: 'keeps what is stored, also if the process is killed' },
+    port: {
+      value: 'PORT',
+      description: 'port to listen on; 0 selects a free port',
+      parse: parsePort,
+      default: '2379',
+    },
+    data: { value: 'FILE', description: 'persist data in FILE; it survives even if the process is killed' },
   },
-  statuses: { 65: 'the data file holds something else', 69: 'the port or the data file is in use' },
+  statuses: {
+    65: 'the --data file is not a valid data file',
+    69: 'the port or the data file is already in use',
+  },
 } as const satisfies Description & Syntax;
 
 /** The `dev` command. Unlike the other commands, it does not connect to etcd. */
@@ -37,7 +46,8 @@ export const dev: Command = {
       throw refusal(error, options.port);
     });
     const { address } = server;
-    const kept = options.data === undefined ? 'nothing is kept' : `kept in ${options.data}`;
+    const kept =
+      options.data === undefined ? 'data is not persisted' : `data is persisted in ${options.data}`;
     const signals = new Signals();
     // Print only after the handlers are installed, because a process that reads the address may send a
     // signal.
@@ -45,7 +55,7 @@ export const dev: Command = {
       if (isJson) printJson({ address });
       else
         printLine(
-          `etcd for development and tests at ${address}: one process, no replication, ${kept}. Ctrl-C ends it`,
+          `etcd for development and tests at ${address}: one process, no replication, ${kept}. Press Ctrl-C to stop`,
         );
       return whenAborted(signal);
     });
@@ -64,7 +74,10 @@ interface Request {
 function read(args: readonly string[]): Request {
   const { common, own } = parseArguments(description, args);
   const [useless] = Object.entries(common).find(([, value]) => typeof value === 'string') ?? [];
-  if (useless !== undefined) throw usageError(`--${useless}: conclave dev connects to nothing. Leave it out`);
+  if (useless !== undefined)
+    throw usageError(
+      `--${useless} does not apply to conclave dev, which does not connect to etcd. Remove the option`,
+    );
   return { ...defined(own.options), port: own.options.port, isJson: common.json };
 }
 
@@ -73,7 +86,7 @@ function refusal(error: unknown, port: number): Failure {
   const { code } = error as NodeJS.ErrnoException;
   const why =
     code === 'EADDRINUSE'
-      ? `port ${port} is taken, perhaps by an etcd or another conclave dev. Use that one, or choose a port with --port`
+      ? `port ${port} is already in use, possibly by etcd or another conclave dev. Use that server, or choose another port with --port`
       : `cannot listen on port ${port}: ${oneLine(error)}`;
   return new Failure(exitStatus.unavailable, why, { cause: error });
 }

@@ -9,10 +9,10 @@ import { nameOf } from '../io/printing.js';
 
 export const elect: Command = command({
   name: 'elect',
-  description: `Run a command as the leader, or watch who leads.
+  description: `Run a command as leader, or observe an election.
 
-CMD begins as soon as this program leads, and the program resigns when CMD has ended. VALUE is what observers see; by
-default it is the host name and the process id.
+Starts CMD when this process becomes the leader, and resigns when CMD exits. VALUE is published to observers, and
+defaults to the host name and process ID.
 
 ${childHelp}
 
@@ -26,21 +26,24 @@ ${tokenHelp}`,
   options: {
     priority: {
       value: 'N',
-      description: 'waiting candidates of lower priority give way; a leader does not. By default 0',
+      description:
+        'go ahead of waiting candidates with a lower priority; never preempts the leader (default 0)',
       parse: parsePriority,
       excludes: ['path'], // other programs would not give way
     },
     observe: {
       description:
-        'print the leader, and every later one, until SIGINT or SIGTERM; with --json { leader, revision }, where leader is null while there is none',
+        'print the leader and every change until SIGINT or SIGTERM; --json prints { leader, revision }, where leader is null if there is none',
       excludes: ['priority', 'ttl', 'timeout', 'try'],
     },
     ...holdOptions,
     path: pathOfLine,
   },
   prepare(args) {
-    if (args.options.observe && args.child.length > 0) throw usageError('--observe runs no command');
-    if (args.options.observe && args.operands[1] !== undefined) throw usageError('--observe takes no VALUE');
+    if (args.options.observe && args.child.length > 0)
+      throw usageError('--observe cannot be used with a command');
+    if (args.options.observe && args.operands[1] !== undefined)
+      throw usageError('--observe cannot be used with VALUE');
     return args;
   },
   async run(conclave, args, context) {

@@ -17,13 +17,13 @@ import {
 
 export const inspect: Command = command({
   name: 'inspect',
-  description: `Show who holds NAME, and who waits for it.
+  description: `Show the holders and waiters of NAME.
 
-Those who wait are listed in the order in which they will get it. SINCE says when somebody has joined the line: who holds may
-have waited first. On a terminal HELD FOR says how long it is held.`,
+Waiters are listed in the order in which they will acquire NAME. SINCE is the time at which a process joined the wait
+queue, so for a holder it can be earlier than the acquisition. On a terminal, HELD FOR shows how long NAME has been held.`,
   examples: ['conclave inspect orders/42', 'conclave inspect downloads --kind semaphore'],
   operands: ['NAME'],
-  options: { kind: kindOption('every kind that is in use, with --path a mutex'), path: pathOfLine },
+  options: { kind: kindOption('all kinds in use, or mutex with --path'), path: pathOfLine },
   async run(conclave, { operands: [place], options: { kind } }, { isJson, tellWhere }) {
     // A path does not reveal the kind of resource, because most kinds store their tickets at the same keys
     // under it.
@@ -39,7 +39,7 @@ have waited first. On a terminal HELD FOR says how long it is held.`,
     }
     if (typeof place !== 'string') return;
     (await lookAlikesOf(conclave, place)).forEach(warn);
-    if (!shown.some(isInUse)) await tellWhere(`nobody holds ${JSON.stringify(place)}, or waits for it,`);
+    if (!shown.some(isInUse)) await tellWhere(`no holders or waiters for ${JSON.stringify(place)}`);
   },
 });
 

@@ -45,7 +45,7 @@ export function wordFor(kind: LineKind): string {
 export function kindOption(omitted: string): ValueOption<LineKind> {
   return {
     value: 'KIND',
-    description: `${allKinds.map(wordFor).join(', ')}; by default ${omitted}`,
+    description: `one of ${allKinds.map(wordFor).join(', ')} (default: ${omitted})`,
     parse: oneOf(allKinds),
   };
 }

@@ -8,10 +8,10 @@ export const lock: Command = command({
   name: 'lock',
   description: `Run a command while holding a lock.
 
-The lock is free again as soon as CMD has ended.
+The lock is released as soon as CMD exits.
 
-Several names are several locks, of which it holds all or none. Programs may name them in any order: they never block
-each other for ever. CONCLAVE_KEY is then the key of one of them.
+With several names, conclave holds either all of the locks or none. Processes can list the names in any order without
+deadlocking. CONCLAVE_KEY is then the key of one of the locks.
 
 ${childHelp}
 
@@ -28,7 +28,7 @@ ${tokenHelp}`,
     // Without the "--", `conclave lock a make` would hold two locks and never run make.
     if (places.length > 1 && args.child.length === 0) {
       const [name, ...command] = places.map(nameOf);
-      throw usageError(`"--" is missing before the command: conclave lock ${name} -- ${command.join(' ')}`);
+      throw usageError(`missing "--" before the command. Use: conclave lock ${name} -- ${command.join(' ')}`);
     }
     return args;
   },

@@ -73,7 +73,7 @@ export async function watch(
     let isAway = false;
     for await (const look of looks(conclave, options, signal)) {
       if (look instanceof Error) {
-        if (!isAway) warn(`${oneLine(look)}. The list goes on when etcd answers`);
+        if (!isAway) warn(`${oneLine(look)}. Updates will resume when etcd is reachable`);
         isAway = true;
         continue;
       }
@@ -83,7 +83,7 @@ export async function watch(
       else
         for (const entry of changes(last ?? [], look))
           print({ ...entry, kind: wordFor(entry.kind) }, lineOf(entry));
-      if (!last && look.length === 0) await context.tellWhere('nobody holds anything, or waits for it,');
+      if (!last && look.length === 0) await context.tellWhere('no holders or waiters');
       last = look;
     }
   });

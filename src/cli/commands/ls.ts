@@ -8,17 +8,18 @@ import { ageCells, ageColumns, optionalColumns, printJson, tableOf, ticketCells 
 
 export const ls: Command = command({
   name: 'ls',
-  description: `List who holds what.
+  description: `List locks, semaphores and elections in use.
 
-A line has the kind, the name, the holder, since when it stands in line, its fencing token, and how many wait; on a
-terminal also for how long it is held. Who has just got it is not known to hold yet: then that says for how long it stands in line.`,
+Each row shows the kind, the name, the holder, the time at which it joined the wait queue, its fencing token and the
+number of waiters. On a terminal, HELD FOR shows how long the resource has been held. Holders record that time only after
+a few seconds; until then, QUEUED FOR shows the time since they joined the wait queue.`,
   examples: ['conclave ls', 'conclave ls --kind election --json', 'conclave ls --watch'],
   operands: [],
   options: {
-    kind: kindOption('every kind'),
+    kind: kindOption('all kinds'),
     watch: {
       description:
-        'until SIGINT or SIGTERM, show the list as it is, on a terminal; elsewhere print a line for each lock that has changed. It looks once a second',
+        'poll once per second until SIGINT or SIGTERM; redraws the list on a terminal, and otherwise prints a line for each lock that changed',
     },
   },
   async run(conclave, { options }, context) {
@@ -34,9 +35,7 @@ terminal also for how long it is held. Who has just got it is not known to hold 
     if (!context.isJson) for (const line of table(entries)) process.stdout.write(`${line}\n`);
     tellLookAlikes(names);
     if (names.length > 0) return;
-    await context.tellWhere(
-      `nobody holds ${options.kind ? `a ${wordFor(options.kind)}` : 'anything'}, or waits for it,`,
-    );
+    await context.tellWhere(`no ${options.kind ? `${wordFor(options.kind)} ` : ''}holders or waiters`);
   },
 });
 

@@ -5,21 +5,21 @@ import { describeHolder, printTable } from '../io/printing.js';
 
 export const members: Command = command({
   name: 'members',
-  description: `Show who belongs to a group.
+  description: `List the members of a group.
 
-A line has the id of a member, its value, who it is, since when it belongs to the group, and its fencing token.`,
+Each row shows the member's ID, value, process, join time and fencing token.`,
   examples: ['conclave members web --watch', 'conclave members web --shards 64'],
   operands: ['NAME'],
   options: {
     watch: {
       description:
-        'until SIGINT or SIGTERM, print a line for each who joins (+), changes its value (~) or leaves (-)',
+        'print a line whenever a member joins (+), changes its value (~) or leaves (-), until SIGINT or SIGTERM',
       excludes: ['shards'],
     },
     shards: {
       value: 'COUNT',
       description:
-        'show instead which member is to have each shard, and which one has it; COUNT is that of the programs',
+        'list shards instead, each with its assigned member and current owner; COUNT must match the shard count of the application',
       parse: parseCount,
     },
   },
@@ -39,7 +39,7 @@ async function printMembers(
   const list = await group.members();
   const unreadable = list.unreadable.map(({ error, ...member }) => ({ ...member, error: error.message }));
   if (list.members.length + unreadable.length === 0)
-    await tellWhere(`nobody belongs to the group ${JSON.stringify(name)}`);
+    await tellWhere(`group ${JSON.stringify(name)} has no members`);
   if (isJson) {
     print({ ...list, unreadable });
     return;

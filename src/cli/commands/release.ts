@@ -8,45 +8,49 @@ import { describeHolder, printLine } from '../io/printing.js';
 
 export const release: Command = command({
   name: 'release',
-  description: `Ask for what others hold, or take it away.
+  description: `Ask holders to release NAME, or force-release it.
 
-The holders of NAME are asked to release it, and conclave waits until they have. A command under conclave lock,
-rwlock, semaphore or elect gets SIGTERM, and may take its time.
+Sends a release request to the holders of NAME and waits until they release it. A command running under conclave lock,
+rwlock, semaphore or elect receives SIGTERM and has no deadline to exit.
 
-With --force the next in line has it at once. The former holder is told, but may write until it has heard: what it
-writes to should check the fencing token.`,
+With --force, the next waiter acquires NAME immediately. The previous holder is notified, but can keep writing until
+the notification arrives, so the system that it writes to should check the fencing token.`,
   examples: [
     'conclave release backup --reason "maintenance at 10" --deadline 1m',
     'conclave release backup --force',
   ],
   operands: ['NAME'],
   options: {
-    kind: kindOption('the one that is in use'),
-    reason: { value: 'TEXT', description: 'why; the holder is told', default: 'asked for by hand' },
+    kind: kindOption('the kind in use'),
+    reason: { value: 'TEXT', description: 'reason to report to the holder', default: 'manual request' },
     deadline: {
       value: 'DURATION',
-      description: 'how long to wait for them. They are told, but keep it if they are late',
+      description:
+        'time to wait for the release; holders see this deadline, but keep their hold if they miss it',
       parse: parseTimeout,
       default: '10s',
     },
-    force: { description: 'take it away without asking', excludes: ['deadline'] },
+    force: { description: 'force-release without waiting for the holder', excludes: ['deadline'] },
     ticket: {
       value: 'KEY',
       description:
-        'with --force: take it from this holder, or remove this one from the line; inspect shows the keys. By default the oldest',
+        'with --force, the key of the holder or waiter to remove, as shown by inspect (default: the oldest)',
     },
     token: {
       value: 'NUMBER',
-      description: 'with --force: only if that one has this token still; inspect shows it',
+      description:
+        'with --force, release only if the ticket still has this fencing token, as shown by inspect',
       parse: parseInt64,
     },
     path: pathOfLine,
   },
-  statuses: { 75: 'still held after the deadline, or held by another program, which cannot be asked' },
+  statuses: {
+    75: 'still held after the deadline, or the holder is not a Conclave client and cannot receive release requests',
+  },
   prepare(args) {
     for (const option of ['ticket', 'token'] as const)
       if (args.options[option] !== undefined && !args.options.force)
-        throw usageError(`--${option} needs --force`);
+        throw usageError(`--${option} requires --force`);
     return args;
   },
   async run(conclave, { operands: [place], options }, { isJson, print, signals, tellWhere }) {
@@ -57,7 +61,7 @@ writes to should check the fencing token.`,
     if (force) {
       const hit = await conclave.forceRelease(kind, place, defined({ reason, ticket, fencingToken }));
       print({ ...named, hit: hit ?? null }, hit ? `released by force: ${describe(hit)}` : 'free');
-      if (!hit && typeof place === 'string') await tellWhere(`nobody holds ${JSON.stringify(place)}`);
+      if (!hit && typeof place === 'string') await tellWhere(`${JSON.stringify(place)} is not held`);
       return;
     }
     const asked = await conclave.requestRelease(kind, place, { reason, deadlineMs }).catch(cannotBeAsked);
@@ -69,10 +73,10 @@ writes to should check the fencing token.`,
     const outcome = asked.length > 0 ? 'released' : 'free';
     print({ ...named, asked, held }, ...(held.length === 0 ? [outcome] : []));
     if (asked.length === 0 && typeof place === 'string')
-      await tellWhere(`nobody holds ${JSON.stringify(place)}`);
+      await tellWhere(`${JSON.stringify(place)} is not held`);
     if (held.length === 0) return;
     const who = held.map(({ holder }) => describeHolder(holder)).join(', ');
-    throw new Failure(exitStatus.notAcquired, `still held by ${who}. --force takes it away`);
+    throw new Failure(exitStatus.notAcquired, `still held by ${who}. Use --force to force-release it`);
   },
 });
 
@@ -87,7 +91,7 @@ async function onlyKindInUse(conclave: Conclave, place: Place): Promise<LineKind
   if (!first) return 'mutex';
   if (others.length === 0) return first.kind;
   const words = [first, ...others].map(({ kind }) => wordFor(kind)).join(', ');
-  throw usageError(`${JSON.stringify(place)} is in use as ${words}: say which with --kind`);
+  throw usageError(`${JSON.stringify(place)} is in use as several kinds (${words}). Select one with --kind`);
 }
 
 /** Resolves to false when the ticket is deleted, or to true if the signal aborts first. */
@@ -126,7 +130,8 @@ async function hasDelete(changes: ReturnType<Conclave['store']['watch']>): Promi
 
 function cannotBeAsked(error: unknown): never {
   if (!isConclaveError(error, 'UNSUPPORTED')) throw error;
-  const text = 'still held by another program, which cannot be asked. --force takes it away';
+  const text =
+    'still held by another program, which cannot receive release requests. Use --force to force-release it';
   throw new Failure(exitStatus.notAcquired, text, { cause: error });
 }
 

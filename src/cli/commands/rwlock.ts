@@ -6,13 +6,13 @@ import { nameOf } from '../io/printing.js';
 
 export const rwlock: Command = command({
   name: 'rwlock',
-  description: `Run a command as a reader, or as the only writer.
+  description: `Run a command while holding a read or write lock.
 
-Readers hold the lock together; a writer holds it alone. First come, first served.
+Readers share the lock, and a writer holds it exclusively. Requests are granted in arrival order.
 
 ${childHelp}
 
-${sharedTokenHelp} The token of a writer is larger than that of every holder before it.`,
+${sharedTokenHelp} A writer's token is higher than the token of every earlier holder.`,
   examples: [
     'conclave rwlock catalog --read -- ./search.sh',
     'conclave rwlock catalog --write --timeout 1m -- ./import.sh',
@@ -20,14 +20,14 @@ ${sharedTokenHelp} The token of a writer is larger than that of every holder bef
   operands: ['NAME'],
   ...holding,
   options: {
-    read: { description: 'hold it together with other readers', excludes: ['write'] },
-    write: { description: 'hold it alone' },
+    read: { description: 'acquire a shared read lock', excludes: ['write'] },
+    write: { description: 'acquire the exclusive write lock' },
     ...holdOptions,
     path: pathOfLine,
   },
   prepare(args) {
     const { read, write } = args.options;
-    if (!read && !write) throw usageError('say whether to read or to write: --read or --write');
+    if (!read && !write) throw usageError('either --read or --write is required');
     return args;
   },
   run(conclave, args, context) {

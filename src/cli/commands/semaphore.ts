@@ -8,10 +8,10 @@ import { nameOf } from '../io/printing.js';
 
 export const semaphore: Command = command({
   name: 'semaphore',
-  description: `Run a command while holding permits.
+  description: `Run a command while holding semaphore permits.
 
-There is a limited number of permits. The first program that names a --limit stores it. Later ones name the same or
-none, and are refused with 64 if they name another. First come, first served.
+A semaphore has a limited number of permits. The first client that passes --limit stores the limit. Later clients must
+pass the same limit or omit it; a different limit fails with status 64. Requests are granted in arrival order.
 
 ${childHelp}
 
@@ -23,12 +23,12 @@ ${sharedTokenHelp}`,
   operands: ['NAME'],
   ...holding,
   options: {
-    permits: { value: 'N', description: 'how many to take', parse: parseCount, default: '1' },
-    limit: { value: 'N', description: 'how many there are', parse: parseCount },
+    permits: { value: 'N', description: 'number of permits to acquire', parse: parseCount, default: '1' },
+    limit: { value: 'N', description: 'total number of permits', parse: parseCount },
     resize: {
       value: 'N',
       description:
-        'run nothing, but change how many there are. Takes no permit back: if more are taken, others wait until enough are free',
+        'change the limit instead of running a command; holders keep their permits, and waiters wait until enough are free',
       parse: parseCount,
       excludes: ['permits', 'limit', 'ttl', 'timeout', 'try'],
     },
@@ -37,8 +37,10 @@ ${sharedTokenHelp}`,
   },
   prepare(args) {
     const { permits, limit = Infinity, resize } = args.options;
-    if (permits > limit) throw usageError(`--permits ${permits} of --limit ${limit} would never be free`);
-    if (resize !== undefined && args.child.length > 0) throw usageError('--resize runs no command');
+    if (permits > limit)
+      throw usageError(`--permits ${permits} exceeds --limit ${limit} and could never be acquired`);
+    if (resize !== undefined && args.child.length > 0)
+      throw usageError('--resize cannot be used with a command');
     return args;
   },
   async run(conclave, args, context) {

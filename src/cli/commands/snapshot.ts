@@ -6,16 +6,18 @@ import { progressBar, StatusLine } from '../io/status-line.js';
 
 export const snapshotSave: Command = command({
   name: 'snapshot save',
-  description: `Save the database of etcd to a file.
+  description: `Save a snapshot of the etcd database to a file.
 
-The first of the --endpoints that answers is asked. FILE appears when it is complete and its checksum is right; until
-then there is FILE, a number and .part. It holds all data and the hashes of passwords, so only its owner may read it.
+Downloads the snapshot from the first reachable endpoint into a temporary .part file next to FILE. FILE appears only
+after the download is complete and its checksum is verified. The snapshot contains all data, including password hashes,
+so only its owner can read it.
 
-"etcdutl snapshot restore FILE" makes a new cluster of it; before etcd 3.5 that is "etcdctl snapshot restore FILE".`,
+To create a new cluster from the snapshot, run "etcdutl snapshot restore FILE" (before etcd 3.5, "etcdctl snapshot
+restore FILE").`,
   examples: ['conclave snapshot save backup.db'],
   operands: ['FILE'],
-  options: { force: { description: 'replace a file of that name, once the new one is complete' } },
-  statuses: { 73: 'FILE exists already (see --force), or cannot be written' },
+  options: { force: { description: 'overwrite an existing FILE once the new snapshot is complete' } },
+  statuses: { 73: 'FILE already exists (see --force) or cannot be written' },
   async run({ store }, { operands: [path], options: { force: overwrite } }, { print, signals }) {
     using line = new StatusLine();
     const saving = store.maintenance.snapshot(path, {
@@ -28,7 +30,7 @@ then there is FILE, a number and .part. It holds all data and the hashes of pass
     });
     const { endpoint, sizeBytes } = await saving.catch(explain);
     line.clear();
-    print({ path, endpoint, sizeBytes }, `${path}: ${sizeBytes} bytes from ${endpoint}, checksum right`);
+    print({ path, endpoint, sizeBytes }, `${path}: ${sizeBytes} bytes from ${endpoint}, checksum verified`);
   },
 });
 
@@ -36,7 +38,7 @@ then there is FILE, a number and .part. It holds all data and the hashes of pass
 function explain(error: unknown): never {
   const isThere = isConclaveError(error, 'ALREADY_EXISTS');
   if (!isThere && !(error instanceof Error && 'syscall' in error)) throw error;
-  const text = isThere ? `${oneLine(error)}: --force replaces it` : oneLine(error);
+  const text = isThere ? `${oneLine(error)}. Use --force to overwrite it` : oneLine(error);
   throw new Failure(exitStatus.cannotCreate, text, { cause: error });
 }
 

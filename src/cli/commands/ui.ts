@@ -11,27 +11,38 @@ import { jsonOf } from '../io/printing.js';
 
 export const ui: Command = command({
   name: 'ui',
-  description: `Show in a browser who holds, who waits, and why.
+  description: `Start the web dashboard.
 
-The page has locks, elections, queues with their jobs, groups, gates and etcd itself, in all namespaces, as they change.
-Prometheus finds its metrics at /metrics.
+The dashboard shows live locks, elections, queues and their jobs, groups, gates and etcd health, across all namespaces.
+Prometheus metrics are served at /metrics.
 
-On any address but loopback it needs a token. If none is given, one is made and printed.`,
+A token is required on any address other than loopback. If you do not provide one, conclave generates a token and prints
+it.`,
   examples: ['conclave ui', 'conclave ui --allow-changes', 'conclave ui --listen 0.0.0.0 --only shop'],
   operands: [],
   options: {
     listen: {
       value: 'HOST',
-      description: '0.0.0.0 for all addresses',
+      description: 'address to listen on; 0.0.0.0 for all interfaces',
       parse: parseHost,
       default: '127.0.0.1',
     },
-    port: { value: 'PORT', description: '0 for any that is free', parse: parsePort, default: '8379' },
-    'token-file': { value: 'FILE', description: 'holds the token (or CONCLAVE_UI_TOKEN_FILE)' },
+    port: {
+      value: 'PORT',
+      description: 'port to listen on; 0 selects a free port',
+      parse: parsePort,
+      default: '8379',
+    },
+    'token-file': {
+      value: 'FILE',
+      description: 'read the access token from FILE [env: CONCLAVE_UI_TOKEN_FILE]',
+    },
     only: onlyNamespaces,
-    'allow-changes': { description: 'offer to release, pause, retry and drop; each change is printed' },
+    'allow-changes': {
+      description: 'enable actions such as release, pause, retry and drop; each change is printed to stdout',
+    },
   },
-  statuses: { 69: 'etcd does not answer, or the port is taken' },
+  statuses: { 69: 'etcd is unreachable, or the port is already in use' },
   prepare: ({ options }) => ({ ...options, token: readToken(options['token-file']) }),
   async run(
     conclave,
@@ -58,7 +69,7 @@ On any address but loopback it needs a token. If none is given, one is made and 
     await signals.untilStopped(async (signal) => {
       print(
         { url },
-        `Open ${toOpen} (${allowChanges ? 'changes are allowed' : 'read-only'}). Ctrl-C ends it`,
+        `Open ${toOpen} (${allowChanges ? 'changes are allowed' : 'read-only'}). Press Ctrl-C to stop`,
       );
       await once(signal, 'abort');
     });
@@ -81,14 +92,14 @@ function readToken(option: string | undefined): string | undefined {
   const token = readOptionFile(path, source).trim();
   if (/^[\w.~+/=-]{16,}$/.test(token)) return token;
   throw usageError(
-    `${source}: a token has at least 16 letters, digits or _.~+/=-. Make one: openssl rand -hex 24`,
+    `${source}: the token must be at least 16 characters long and contain only letters, digits and _.~+/=-. Generate one with: openssl rand -hex 24`,
   );
 }
 
 function cannotListen(error: unknown, host: string, port: number): Failure {
   const why =
     (error as NodeJS.ErrnoException).code === 'EADDRINUSE'
-      ? `port ${port} is taken, perhaps by another conclave ui. Choose one with --port`
+      ? `port ${port} is already in use, possibly by another conclave ui. Choose another port with --port`
       : `cannot listen on ${host}, port ${port}: ${oneLine(error)}`;
   return new Failure(exitStatus.unavailable, why, { cause: error });
 }

@@ -65,8 +65,8 @@ export async function runChild(
     // For a job, a release request also aborts `signal`. That case is not a loss.
     if (hold.releaseRequested.aborted && hold.signal.reason === hold.releaseRequested.reason) return;
     const patienceMs = isKnownGone(hold.signal.reason) ? 0 : Math.max(ttlMs / 5, 500);
-    const how = patienceMs > 0 ? `SIGTERM, and SIGKILL in ${patienceMs} ms` : 'SIGKILL';
-    warn(`the ${noun} is lost: ${how} to ${program}`);
+    const how = patienceMs > 0 ? `SIGTERM (then SIGKILL in ${patienceMs} ms)` : 'SIGKILL';
+    warn(`lost the ${noun}; sending ${how} to ${program}`);
     if (wasTakenAway(hold.signal.reason)) processes.killAfterTakeover();
     else killer = stop(processes, patienceMs);
   };
@@ -74,7 +74,7 @@ export async function runChild(
   if (wanted?.aborted) onStop();
   wanted?.addEventListener('abort', onStop, { once: true });
   hold.signal.addEventListener('abort', onLost, { once: true });
-  const ignoreRequests = onReleaseRequest(hold, `SIGTERM to ${program}`, () => processes.ask());
+  const ignoreRequests = onReleaseRequest(hold, `sending SIGTERM to ${program}`, () => processes.ask());
   try {
     const status = await ending(child, program);
     await processes.untilAllHaveEnded();

@@ -127,7 +127,7 @@ function send(target: number, name: NodeJS.Signals): void {
     process.kill(target, name);
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException;
-    if (code !== 'ESRCH') warn(`${name} could not be sent to the command: ${code}`);
+    if (code !== 'ESRCH') warn(`failed to send ${name} to the command: ${code}`);
   }
 }
 

@@ -16,33 +16,33 @@ export const holdOptions: {
   ttl: {
     value: 'DURATION',
     description:
-      'after a crash, etcd frees what was held when this time has passed; whole seconds, 2s or more',
+      'session TTL, after which etcd releases the holds of a crashed process; whole seconds, at least 2s',
     parse: parseSessionTtl,
     default: '15s',
   },
   timeout: {
     value: 'DURATION',
-    description: 'how long to wait in line; by default as long as it takes. Connecting may take 5s more',
+    description: 'maximum time to wait, plus up to 5s to connect (default: no limit)',
     parse: parseTimeout,
   },
-  try: { description: 'do not wait: take it if it is free', excludes: ['timeout'] },
+  try: { description: 'fail immediately instead of waiting', excludes: ['timeout'] },
 };
 
 /** Help text for every command that runs a child command under a hold. */
-export const childHelp = `Without CMD, conclave prints the key and the fencing token, and holds on until SIGINT or SIGTERM.
+export const childHelp = `Without CMD, conclave prints the key and the fencing token, and keeps the hold until SIGINT or SIGTERM.
 
-CMD finds the key in CONCLAVE_KEY and the fencing token in CONCLAVE_FENCING_TOKEN. It gets the signals that are sent
-to conclave. When somebody asks for what is held (conclave release), it gets SIGTERM and may take its time. When what
-is held is lost, it gets SIGTERM, and SIGKILL as soon as somebody else may hold it. If it was paused, it may still
-write after that. Without a terminal, what CMD has started is ended together with it.`;
+CMD receives the key in CONCLAVE_KEY and the fencing token in CONCLAVE_FENCING_TOKEN. Signals sent to conclave are
+forwarded to CMD. On a release request ("conclave release"), CMD receives SIGTERM and has no deadline to exit. If the
+hold is lost, CMD receives SIGTERM, then SIGKILL as soon as another process could take over. A paused process may still
+write after that point. Without a terminal, the child processes of CMD are terminated with it.`;
 
 /** Fencing help for resources that have one holder at a time. */
-export const tokenHelp = `Only the place that CMD writes to can refuse late writes: let it keep the highest token it has seen, and refuse
-smaller ones.`;
+export const tokenHelp = `Only the system that CMD writes to can reject stale writes. It should store the highest fencing token it has seen and
+reject lower ones.`;
 
 /** Fencing help for resources that can have several holders. */
-export const sharedTokenHelp = `Several tokens are valid at a time, so they do not tell a late write. In etcd, write under the condition that the
-create revision of CONCLAVE_KEY is CONCLAVE_FENCING_TOKEN.`;
+export const sharedTokenHelp = `Several tokens are valid at the same time, so comparing them does not detect stale writes. To fence a write to etcd,
+require that the create revision of CONCLAVE_KEY equals CONCLAVE_FENCING_TOKEN.`;
 
 /**
  * The resource to acquire. This captures everything that differs between the commands that hold something.
@@ -74,11 +74,11 @@ export const holding: {
 } = {
   child: 'optional',
   statuses: {
-    75: 'not acquired in time',
-    76: 'lost while CMD was running',
+    75: 'timed out before acquiring',
+    76: 'the hold was lost while CMD was running',
     126: 'CMD cannot be executed',
-    127: 'CMD is not found',
-    other: 'that of CMD; 128 + N if signal N has ended it',
+    127: 'CMD not found',
+    other: 'the exit status of CMD, or 128 + N if signal N terminated it',
   },
   sessionTtlMs: ({ options }) => options.ttl,
 };
@@ -87,7 +87,7 @@ export const holding: {
 function parseSessionTtl(text: string, option: string): number {
   const ttlMs = parseDuration(text, option);
   if (ttlMs >= 2_000 && ttlMs % 1_000 === 0) return ttlMs;
-  throw unexpected(option, 'whole seconds, 2s or more', text);
+  throw unexpected(option, 'a whole number of seconds, at least 2s', text);
 }
 
 /**
@@ -108,7 +108,7 @@ export async function runHolding(
     print(hold, `key    ${hold.key}`, `token  ${hold.fencingToken}`);
     await new Promise<void>((resolve, reject) => {
       signals.handTo(() => resolve());
-      onReleaseRequest(hold, 'giving it back', resolve);
+      onReleaseRequest(hold, 'releasing', resolve);
       hold.signal.addEventListener('abort', () => reject(hold.signal.reason), { once: true });
       hold.assertHeld();
     });
@@ -127,7 +127,11 @@ async function acquire(resource: Resource, wait: WaitOptions): Promise<Hold> {
     if (wait.timeoutMs === 0 && isConclaveError(error, 'WAIT_TIMEOUT'))
       throw new Failure(exitStatus.notAcquired, await whyTaken(resource), cause);
     if (isConclaveError(error, 'CONFLICT'))
-      throw new Failure(exitStatus.notAcquired, `not acquired: ${oneLine(error)}. Run it again`, cause);
+      throw new Failure(
+        exitStatus.notAcquired,
+        `not acquired: ${oneLine(error)}. Run the command again`,
+        cause,
+      );
     throw error;
   }
 }
@@ -136,6 +140,6 @@ async function whyTaken({ name, holders }: Resource): Promise<string> {
   const [first, ...others] = await holders();
   // The holder may have released the resource in the meantime.
   const who = first ? ` by ${describeHolder(first.holder)}${first.since ? ` since ${first.since}` : ''}` : '';
-  const more = others.length > 0 ? `, and by ${others.length} more` : '';
-  return `${JSON.stringify(name)} is taken${who}${more}`;
+  const more = others.length > 0 ? ` and ${others.length} more` : '';
+  return `${JSON.stringify(name)} is held${who}${more}`;
 }

@@ -26,14 +26,14 @@ const nouns: Readonly<Record<string, readonly [string, string]>> = {
  * Never rejects. If the user may not read other namespaces, the hint names only the current one.
  */
 export async function whereabouts({ namespace, store }: Conclave): Promise<string> {
-  const here = `in the namespace ${namespace} on ${store.endpoints.join(', ')}`;
+  const here = `in namespace ${namespace} at ${store.endpoints.join(', ')}`;
   const { lookAround } = await import('../../overview/discover.js');
   const around = await lookAround(store, { own: namespace }).catch(() => undefined);
   const others = around?.found;
   if (!others || others.size === 0) return here;
   const named = [...others].slice(0, mostNamed).map(([name, things]) => `${name}${describe(things)}`);
   const more = others.size > mostNamed ? ` and ${others.size - mostNamed} more` : '';
-  return `${here}; there is something in ${named.join(', ')}${more}: choose by --namespace`;
+  return `${here}. Other namespaces with data: ${named.join(', ')}${more}. Select one with --namespace`;
 }
 
 /**

@@ -15,7 +15,7 @@ export function lookAlikes(names: Iterable<string>): readonly string[] {
   }
   return [...sets.values()]
     .filter(({ size }) => size > 1)
-    .map((set) => `${[...set].map(spelled).join(' and ')} look alike, and are different names`);
+    .map((set) => `${[...set].map(spelled).join(' and ')} look identical but are different names`);
 }
 
 /** Prints a warning to stderr for each set of names that look identical. */
@@ -23,7 +23,7 @@ export function tellLookAlikes(names: Iterable<string>): void {
   for (const text of lookAlikes(names)) warn(text);
 }
 
-export const lookAlikesAdvice = 'let all programs call normalize() on names that they read';
+export const lookAlikesAdvice = 'call normalize() on names from external input in every application';
 
 /** Returns warnings if a resource in use has a different name that looks identical to `name`. */
 export async function lookAlikesOf(conclave: Conclave, name: string): Promise<readonly string[]> {

@@ -14,16 +14,16 @@ export function parseJson(text: string, what: string, status: number = exitStatu
   try {
     value = JSON.parse(text.trim()); // also removes a byte order mark
   } catch (error) {
-    throw new Failure(status, `${what} is not JSON: ${whyNot(text, what) ?? oneLine(error)}`, {
+    throw new Failure(status, `${what} is not valid JSON: ${whyNot(text, what) ?? oneLine(error)}`, {
       cause: error,
     });
   }
   const changed = text.match(parts)?.find((part) => /^[-\d]/.test(part) && !isKept(part));
   if (changed === undefined) return value;
-  const advice = 'Put it in double quotes, as a text';
+  const advice = 'Put it in double quotes to pass it as a string';
   throw new Failure(
     status,
-    `${what} has the number ${changed}, which would become ${Number(changed)}. ${advice}`,
+    `${what} contains the number ${changed}, which JavaScript would read as ${Number(changed)}. ${advice}`,
   );
 }
 
@@ -37,18 +37,18 @@ function isKept(number: string): boolean {
 /** Explains common mistakes that Node's error message does not. */
 function whyNot(text: string, what: string): string | undefined {
   if (what.startsWith('line ') && /^[\s[{]+$/.test(text))
-    return "each line is a value of its own. jq -c '.[]' makes lines of an array";
+    return "each line must be a complete JSON value. To split an array into lines, use jq -c '.[]'";
   return what === 'stdin' || what.startsWith('line ') ? undefined : aboutQuotes(text);
 }
 
 /** Explains mistakes caused by a shell removing or preserving quotes. */
 function aboutQuotes(text: string): string | undefined {
   if (/^\s*'/.test(text))
-    return `it begins with a single quote, which this shell has left there. Write "{\\"to\\":\\"ada\\"}"`;
+    return `it starts with a single quote that the shell did not remove. Use this form: "{\\"to\\":\\"ada\\"}"`;
   if (text.trim() === '' || text.includes('"')) return undefined;
   if (/^\s*[{[]/.test(text))
-    return `it has no double quotes. A shell leaves them only within single ones: '{"to":"ada"}'`;
-  return `a text needs double quotes, which a shell leaves only within single ones: '"Hello"'`;
+    return `it has no double quotes. Wrap it in single quotes so that the shell keeps them: '{"to":"ada"}'`;
+  return `a string needs double quotes. Wrap it in single quotes so that the shell keeps them: '"Hello"'`;
 }
 
 /** Compacts JSON to one line, preserving its numbers exactly as written. */

@@ -19,7 +19,7 @@ export async function askPassword(question: string): Promise<string> {
   if (!terminal) {
     throw new Failure(
       exitStatus.usage,
-      'there is no terminal to ask for the password on: set CONCLAVE_PASSWORD or use --password-file',
+      'cannot prompt for the password without a terminal. Set CONCLAVE_PASSWORD or use --password-file',
     );
   }
   return readHidden(terminal, question, (text) => process.stderr.write(text));
@@ -69,5 +69,5 @@ class TypedLine {
 }
 
 function cancelled(): Failure {
-  return new Failure(exitStatus.signalled + 2, 'cancelled');
+  return new Failure(exitStatus.signalled + 2, 'canceled');
 }

@@ -90,7 +90,7 @@ export function ageOf(since: string | undefined, now: number = Date.now()): stri
 }
 
 /** The columns that appear only on a terminal, so that the columns that scripts parse stay the same. */
-export const ageColumns: readonly string[] = ['HELD FOR', 'IN LINE FOR'];
+export const ageColumns: readonly string[] = ['HELD FOR', 'QUEUED FOR'];
 
 /**
  * Returns how long the ticket has been held or, if that is not recorded, how long it has been in the wait

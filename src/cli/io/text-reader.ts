@@ -32,7 +32,7 @@ export class TextReader {
   #start(): TextDecoder {
     const [first, second] = this.#begin;
     if (first === 0 || second === 0)
-      throw refusal(`${this.#source} seems to be UTF-16 without a byte order mark`, 'utf-16le');
+      throw refusal(`${this.#source} appears to be UTF-16 without a byte order mark`, 'utf-16le');
     const isUtf16 = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
     const encoding = isUtf16 ? (first === 0xff ? 'utf-16le' : 'utf-16be') : 'utf-8';
     return (this.#decoder = new TextDecoder(encoding, { fatal: true }));
@@ -47,7 +47,7 @@ export class TextReader {
       const lines = Buffer.from(bytes).toString('latin1').split('\n');
       const wrong = lines.findIndex((line) => !isUtf8(Buffer.from(line, 'latin1')));
       const where = `line ${this.#line + Math.max(0, wrong)} of ${this.#source}`;
-      throw refusal(`${where} is not ${decoder.encoding.toUpperCase()}`, 'windows-1252', cause);
+      throw refusal(`${where} is not valid ${decoder.encoding.toUpperCase()}`, 'windows-1252', cause);
     }
   }
 }

@@ -63,7 +63,7 @@ export function Until({ time }: { readonly time: string }): JSX.Element {
   useEverySecond();
   return (
     <span class="nowrap">
-      {Date.parse(time) > now() ? 'in ' : 'due since '}
+      {Date.parse(time) > now() ? 'in ' : 'overdue by '}
       <Age since={time} />
     </span>
   );

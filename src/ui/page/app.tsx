@@ -63,7 +63,7 @@ function App(): JSX.Element {
 
 function Content({ sight: { shown, refusal } }: { readonly sight: Sight }): JSX.Element | null {
   if (shown === undefined && refusal !== undefined) return null;
-  if (shown === undefined) return <p class="nothing late">Waiting for the server…</p>;
+  if (shown === undefined) return <p class="nothing late">Connecting to the server…</p>;
   const { place, view } = shown;
   if (place.view === 'etcd') return <EtcdPage summary={view.summary} />;
   if (view.view === 'home') return <Home view={view} filter={filterOf(place) ?? {}} />;
@@ -144,13 +144,17 @@ function News({ sight: { shown, lost } }: { readonly sight: Sight }): JSX.Elemen
     const fresh = summary.problems.filter((problem) => !known.current?.has(problemKey(problem)));
     const changes = known.current === undefined ? [] : fresh.map(({ text }) => text);
     if (isThere !== wasThere.current)
-      changes.unshift(isThere ? 'etcd answers again.' : 'No news: etcd or the server is away.');
+      changes.unshift(
+        isThere
+          ? 'etcd is reachable again.'
+          : 'Updates stopped: etcd or the dashboard server is unreachable.',
+      );
     known.current = new Set(summary.problems.map(problemKey));
     wasThere.current = isThere;
     if (changes.length > 0) setNews(changes.join(' '));
   }, [summary, isThere]);
   return (
-    <p class="hidden" role="log" aria-label="What has changed">
+    <p class="hidden" role="log" aria-label="Recent changes">
       {news}
     </p>
   );

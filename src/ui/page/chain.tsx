@@ -37,7 +37,7 @@ export function Chain({ label, links, isClosed = false }: ChainProps): JSX.Eleme
           </li>
         ))}
       </ol>
-      {isClosed && <p class="back">and so back to the first: this may be a deadlock</p>}
+      {isClosed && <p class="back">The last process waits for the first: possible deadlock</p>}
     </div>
   );
 }
@@ -46,11 +46,11 @@ export function Circles({ circles }: { readonly circles: readonly Circle[] }): J
   if (circles.length === 0) return null;
   return (
     <section aria-labelledby="circles">
-      <h2 id="circles">{circles.length === 1 ? 'They wait for each other' : 'These wait for each other'}</h2>
+      <h2 id="circles">{circles.length === 1 ? 'Wait cycle' : 'Wait cycles'}</h2>
       {circles.map(({ links }) => (
         <Chain
           key={links.map(({ lease, thing }) => `${lease} ${thing.name}`).join()}
-          label="A circle of waiting"
+          label="Processes in the wait cycle"
           isClosed
           links={links.map(({ thing, holder, lease }, index) => ({
             holder,

@@ -76,7 +76,7 @@ export function QuestionDialog({ question, onClose }: QuestionDialogProps): JSX.
         <p id="consequence">{question.consequence}</p>
         {needsReason && (
           <label>
-            Reason, which they are told
+            Reason (sent to the holder)
             <input
               value={reason}
               maxLength={200}
@@ -115,5 +115,8 @@ async function change(action: Action): Promise<string> {
 }
 
 function unanswered(cause: unknown): never {
-  throw new Error('No answer came, so the change may have been made. Look before you try again.', { cause });
+  throw new Error(
+    'The server did not respond, so the change may have been made. Check the current state before you retry.',
+    { cause },
+  );
 }

@@ -30,7 +30,7 @@ export function EtcdPage({ summary }: { readonly summary: Summary }): JSX.Elemen
           <dd>{revision}</dd>
         </div>
         <div>
-          <dt>Asked at</dt>
+          <dt>Endpoints</dt>
           <dd>
             <Name>{store.endpoints.join(', ')}</Name>
           </dd>
@@ -46,13 +46,13 @@ export function EtcdPage({ summary }: { readonly summary: Summary }): JSX.Elemen
 
 /** "3 of 3 members answer". */
 export function healthText({ store: { isAnswering, members, memberCount = 0, alarms } }: Summary): string {
-  if (!isAnswering) return 'etcd does not answer';
+  if (!isAnswering) return 'etcd is unreachable';
   const answering = members.filter(({ error }) => error === undefined).length;
-  const alarm = alarms.length > 0 ? ', with an alarm' : '';
-  const unasked = memberCount > members.length ? ` (${memberCount - members.length} more not asked)` : '';
+  const alarm = alarms.length > 0 ? ', alarm active' : '';
+  const unasked = memberCount > members.length ? ` (${memberCount - members.length} more not checked)` : '';
   return members.length === 0
-    ? `The store answers${alarm}`
-    : `${answering} of ${members.length} etcd members answer${unasked}${alarm}`;
+    ? `Connected${alarm}`
+    : `${answering} of ${members.length} etcd members healthy${unasked}${alarm}`;
 }
 
 const memberColumns: readonly Column<EtcdMemberView>[] = [
@@ -66,10 +66,10 @@ const memberColumns: readonly Column<EtcdMemberView>[] = [
     ),
   },
   { title: 'Address', cell: ({ address }) => <Name>{address}</Name> },
-  { title: 'State', cell: ({ error }) => (error === undefined ? 'answers' : <b class="dead">{error}</b>) },
+  { title: 'Status', cell: ({ error }) => (error === undefined ? 'healthy' : <b class="dead">{error}</b>) },
   { title: 'Version', cell: ({ version }) => version },
   {
-    title: 'Database',
+    title: 'Database size',
     isNumber: true,
     cell: ({ databaseBytes }) =>
       databaseBytes !== undefined && `${numberText(Math.round(databaseBytes / 1e5) / 10)} MB`,
@@ -86,11 +86,11 @@ const namespaceColumns: readonly Column<NamespaceView>[] = [
     ),
   },
   number('Locks', ({ locks }) => locks),
-  number('Waiting', ({ waiters }) => waiters),
+  number('Waiters', ({ waiters }) => waiters),
   number('Elections', ({ elections }) => elections),
   number('Queues', ({ queues }) => queues),
   number('Jobs', ({ jobs }) => jobs),
-  number('Dead', ({ dead }) => dead),
+  number('Dead-letter', ({ dead }) => dead),
   number('Members', ({ members }) => members),
   number('Sessions', ({ sessions }) => sessions),
 ];

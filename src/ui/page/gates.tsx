@@ -13,7 +13,7 @@ export function Gates({ gates }: { readonly gates: readonly GateView[] }): JSX.E
 const columns: readonly Column<GateView>[] = [
   { title: 'Gate', cell: (gate) => <ThingLink thing={gate} /> },
   { title: 'Closed by', cell: ({ closedBy }) => closedBy && <HolderName holder={closedBy} /> },
-  { title: 'For', cell: ({ since }) => since && <Age since={since} /> },
+  { title: 'Closed for', cell: ({ since }) => since && <Age since={since} /> },
   { title: '', cell: (gate) => <Open gate={gate} /> },
 ];
 
@@ -27,7 +27,7 @@ function Open({ gate: { namespace, kind, name } }: { readonly gate: GateView }):
             Open <Name>{name}</Name>?
           </>
         ),
-        consequence: 'All who wait before it go on at once.',
+        consequence: 'All processes waiting at this gate will continue immediately.',
         verb: 'Open',
         action: { do: 'open', thing: { namespace, kind, name } },
       }}

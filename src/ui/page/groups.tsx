@@ -41,7 +41,7 @@ export function GroupPage({
       <p class="lead">
         {counted(memberCount, 'member', 'members')}
         {shardCount !== undefined && `, ${counted(shardCount, 'shard', 'shards')}`}.
-        {orphanShards.length > 0 && ` Nobody owns ${rangesText(orphanShards)}.`}
+        {orphanShards.length > 0 && ` Shards without an owner: ${rangesText(orphanShards)}.`}
       </p>
       {members.length > 0 && (
         <Table
@@ -59,7 +59,7 @@ function memberColumns(hasShards: boolean): Column<Member>[] {
   return [
     { title: 'Member', cell: ({ id }) => <Name>{id}</Name> },
     { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
-    { title: 'For', cell: ({ since }) => since && <Age since={since} /> },
+    { title: 'Member for', cell: ({ since }) => since && <Age since={since} /> },
     ...(hasShards ? [{ title: 'Shards', cell: ({ shards }: Member) => rangesText(shards) || 'none' }] : []),
     { title: 'Value', cell: ({ value }) => <Name>{value}</Name> },
   ];

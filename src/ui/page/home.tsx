@@ -32,7 +32,7 @@ export function Home({ view, filter }: HomeProps): JSX.Element {
         </>
       ) : (
         <h1 tabIndex={-1}>
-          {found === 0 ? 'Nothing' : numberText(found)} found for <Name>{filter.search}</Name>
+          {found === 0 ? 'No results' : counted(found, 'result', 'results')} for <Name>{filter.search}</Name>
         </h1>
       )}
       <div class="lists">
@@ -58,16 +58,16 @@ export function Home({ view, filter }: HomeProps): JSX.Element {
 
 function headline({ summary }: HomeProps['view'], found: number): string {
   const { problemCount, criticalCount: standing } = summary;
-  if (problemCount === 0) return found === 0 ? 'Nothing is in use' : 'All goes on';
+  if (problemCount === 0) return found === 0 ? 'No resources in use' : 'No problems found';
   const others = problemCount - standing;
-  if (standing === 0) return `${counted(others, 'thing needs', 'things need')} a look`;
-  return `${counted(standing, 'thing stands', 'things stand')} still${others === 0 ? '' : `, ${numberText(others)} more to look at`}`;
+  if (standing === 0) return counted(others, 'warning', 'warnings');
+  return `${counted(standing, 'critical problem', 'critical problems')}${others === 0 ? '' : `, ${counted(others, 'warning', 'warnings')}`}`;
 }
 
 function Empty(): JSX.Element {
   return (
     <p class="nothing">
-      No lock is held, and there is no queue. As soon as a program takes a lock, it is here. To see one:{' '}
+      There are no locks or queues yet. Locks appear here as soon as they are acquired. To try it, run{' '}
       <code>npx conclave lock orders/42 -- sleep 60</code>
     </p>
   );
@@ -91,7 +91,7 @@ function List({ title, place, page, children }: ListProps): JSX.Element | null {
       {children}
       {page.rows.length < page.count && (
         <p>
-          <a href={address}>All {numberText(page.count)}</a>
+          <a href={address}>View all {numberText(page.count)}</a>
         </p>
       )}
     </section>

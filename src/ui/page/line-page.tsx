@@ -17,7 +17,7 @@ export function LinePage({
   readonly view: LinePageView;
 }): JSX.Element {
   const chain = blockingChain(line, blockedBy);
-  const holds = line.kind === 'election' ? 'Leads' : 'Holds it';
+  const holds = line.kind === 'election' ? 'Leader' : 'Holders';
   return (
     <>
       <Heading kind={kindWords[line.kind]} thing={line}>
@@ -28,8 +28,8 @@ export function LinePage({
       <Circles circles={circles} />
       {circles.length === 0 && chain.length > 1 && (
         <section aria-labelledby="chain">
-          <h2 id="chain">Its holder waits itself</h2>
-          <Chain label="Who waits for whom" links={chain} />
+          <h2 id="chain">The holder is waiting for another lock</h2>
+          <Chain label="Wait chain" links={chain} />
         </section>
       )}
       {line.holderCount > 0 && (
@@ -48,10 +48,10 @@ export function LinePage({
       {line.waiterCount > 0 && (
         <section aria-labelledby="waiters">
           <h2 id="waiters">
-            Waiting, the next first <Shown rows={line.waiters} count={line.waiterCount} />
+            Wait queue <Shown rows={line.waiters} count={line.waiterCount} />
           </h2>
           <Table
-            label="Waiting"
+            label="Waiters"
             columns={waiterColumns(line, blockedBy)}
             rows={line.waiters}
             keyOf={keyOfTicket}
@@ -65,9 +65,7 @@ export function LinePage({
 function Shown({ rows, count }: { readonly rows: readonly unknown[]; readonly count: number }): JSX.Element {
   const isPart = rows.length < count;
   return (
-    <small>
-      {isPart ? `the first ${numberText(rows.length)} of ${numberText(count)}` : numberText(count)}
-    </small>
+    <small>{isPart ? `first ${numberText(rows.length)} of ${numberText(count)}` : numberText(count)}</small>
   );
 }
 
@@ -79,25 +77,24 @@ function keyOfTicket({ key, fencingToken }: TicketView): string {
 function Lead({ line }: { readonly line: LineView }): JSX.Element {
   const { holders, holderCount, waiters, waiterCount, limit, used = holderCount } = line;
   const [first] = holders;
-  const verb = line.kind === 'election' ? 'leads' : 'holds it';
+  const label = line.kind === 'election' ? 'Led by' : 'Held by';
   if (first === undefined)
-    return (
-      <p class="lead">{waiterCount === 0 ? 'Nobody holds it, and nobody waits.' : 'Nobody holds it.'}</p>
-    );
+    return <p class="lead">{waiterCount === 0 ? 'No holders or waiters.' : 'No holders.'}</p>;
   return (
     <p class="lead">
-      <HolderName holder={first.holder} />{' '}
-      {holderCount > 1 ? `and ${counted(holderCount - 1, 'other hold', 'others hold')} it` : verb}
+      {label} <HolderName holder={first.holder} />
+      {holderCount > 1 && ` and ${counted(holderCount - 1, 'other', 'others')}`}
       {limit !== undefined && ` (${permitsText(used, limit)})`}
       {(first.heldSince ?? first.since) !== undefined && (
         <>
-          , for <HeldFor ticket={first} />
+          {' '}
+          for <HeldFor ticket={first} />
         </>
       )}
-      . {waiterCount === 0 ? 'Nobody waits.' : counted(waiterCount, 'waits', 'wait')}
+      . {waiterCount === 0 ? 'No waiters.' : counted(waiterCount, 'waiter', 'waiters')}
       {waiters[0]?.since !== undefined && (
         <>
-          , the first for <Age since={waiters[0].since} />.
+          , longest wait <Age since={waiters[0].since} />.
         </>
       )}
       {waiterCount > 0 && waiters[0]?.since === undefined && '.'}
@@ -120,20 +117,20 @@ function AskToRelease({ line }: { readonly line: LineView }): JSX.Element | null
       question={{
         title: (
           <>
-            Ask for the release of <Name>{line.name}</Name>?
+            Request the release of <Name>{line.name}</Name>?
           </>
         ),
         consequence: (
           <>
-            This asks {whom} to give it back. Programs that listen for that finish what they do first; others
-            take no notice.
+            This sends a release request to {whom}. Applications that handle release requests finish their
+            current work first. Other applications ignore the request.
           </>
         ),
-        verb: 'Ask',
+        verb: 'Request release',
         action: { do: 'ask', thing: thingOf(line), reason: '' },
       }}
     >
-      Ask for release
+      Request release
     </ChangeButton>
   );
 }
@@ -148,26 +145,26 @@ function thingOf({
 
 function holderColumns(line: LineView, others: readonly LineView[]): Column<TicketView>[] {
   return [
-    { title: 'Who', cell: ({ holder }) => <HolderName holder={holder} /> },
-    { title: 'For', cell: (ticket) => <HeldFor ticket={ticket} /> },
+    { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
+    { title: 'Held for', cell: (ticket) => <HeldFor ticket={ticket} /> },
     ...ownColumns(line),
-    { title: 'Elsewhere', cell: (ticket) => elsewhere(ticket, others) },
-    { title: 'Token', isNumber: true, cell: ({ fencingToken }) => fencingToken },
+    { title: 'Other locks', cell: (ticket) => elsewhere(ticket, others) },
+    { title: 'Fencing token', isNumber: true, cell: ({ fencingToken }) => fencingToken },
     { title: '', cell: (ticket) => <Force line={line} ticket={ticket} /> },
   ];
 }
 
 function waiterColumns(line: LineView, others: readonly LineView[]): Column<TicketView>[] {
   return [
-    { title: 'Who', cell: ({ holder }) => <HolderName holder={holder} /> },
-    { title: 'For', cell: ({ since }) => since && <Age since={since} /> },
+    { title: 'Process', cell: ({ holder }) => <HolderName holder={holder} /> },
+    { title: 'Wait time', cell: ({ since }) => since && <Age since={since} /> },
     ...ownColumns(line),
-    { title: 'Elsewhere', cell: (ticket) => elsewhere(ticket, others) },
+    { title: 'Other locks', cell: (ticket) => elsewhere(ticket, others) },
   ];
 }
 
 function ownColumns({ kind }: LineView): Column<TicketView>[] {
-  if (kind === 'rwLock') return [{ title: 'To', cell: ({ mode }) => mode }];
+  if (kind === 'rwLock') return [{ title: 'Mode', cell: ({ mode }) => mode }];
   if (kind === 'semaphore') return [{ title: 'Permits', isNumber: true, cell: ({ permits }) => permits }];
   if (kind === 'election')
     return [{ title: 'Value', cell: ({ value }) => value !== undefined && <Name>{value}</Name> }];
@@ -208,22 +205,27 @@ function Force({ line, ticket }: { readonly line: LineView; readonly ticket: Tic
       question={{
         title: (
           <>
-            Take <Name>{line.name}</Name> away from <HolderName holder={ticket.holder} />?
+            Force-release <Name>{line.name}</Name> from <HolderName holder={ticket.holder} />?
           </>
         ),
         consequence: (
           <>
-            It loses {line.kind === 'election' ? 'the lead' : 'the lock'} at once, whatever it is doing, and{' '}
-            {line.waiterCount > 0 ? <HolderName holder={line.waiters[0]?.holder} /> : 'whoever comes next'}{' '}
-            gets it{line.holderCount > 1 && ' when the other holders leave room'}. What it still writes
-            elsewhere is refused only where fencing tokens are checked.
+            The holder immediately loses {line.kind === 'election' ? 'leadership' : 'the lock'}, whatever it
+            is doing, and{' '}
+            {line.waiterCount > 0 ? (
+              <HolderName holder={line.waiters[0]?.holder} />
+            ) : (
+              'the next process to request it'
+            )}{' '}
+            takes over{line.holderCount > 1 && ' once the remaining holders allow it'}. Later writes by the
+            old holder are rejected only by systems that check fencing tokens.
           </>
         ),
-        verb: 'Take it away',
+        verb: 'Force-release',
         action: { do: 'force', thing: thingOf(line), reason: '', key, fencingToken },
       }}
     >
-      Take away
+      Force-release
     </ChangeButton>
   );
 }

@@ -32,18 +32,21 @@ const name: Column<LineView>['cell'] = (line) => (
     {(line.kind === 'rwLock' || line.kind === 'semaphore') && <small> {kindWords[line.kind]}</small>}
   </>
 );
-const age: Column<LineView> = { title: 'For', cell: ({ holders: [first] }) => <HeldFor ticket={first} /> };
-const waiting: Column<LineView> = { title: 'Waiting', cell: (line) => <WaitingLine line={line} /> };
+const age: Column<LineView> = {
+  title: 'Held for',
+  cell: ({ holders: [first] }) => <HeldFor ticket={first} />,
+};
+const waiting: Column<LineView> = { title: 'Waiters', cell: (line) => <WaitingLine line={line} /> };
 
 const locks: readonly Column<LineView>[] = [
   { title: 'Lock', cell: name },
-  { title: 'Held by', cell: (line) => <HeldBy line={line} /> },
+  { title: 'Holder', cell: (line) => <HeldBy line={line} /> },
   age,
   waiting,
 ];
 const elections: readonly Column<LineView>[] = [
   { title: 'Election', cell: name },
-  { title: 'Led by', cell: (line) => <HeldBy line={line} /> },
+  { title: 'Leader', cell: (line) => <HeldBy line={line} /> },
   age,
   { ...waiting, title: 'Candidates' },
 ];
@@ -54,7 +57,8 @@ export function HeldFor({ ticket }: { readonly ticket: TicketView | undefined })
   if (ticket?.since === undefined) return null;
   return (
     <span class="nowrap">
-      <abbr title="At most: it has stood in line since then">≤</abbr> <Age since={ticket.since} />
+      <abbr title="Upper bound: the time since the holder joined the wait queue">≤</abbr>{' '}
+      <Age since={ticket.since} />
     </span>
   );
 }
@@ -65,7 +69,7 @@ function HeldBy({
   readonly line: LineView;
 }): JSX.Element {
   const [first] = holders;
-  if (first === undefined) return <span class="muted">nobody</span>;
+  if (first === undefined) return <span class="muted">none</span>;
   return (
     <>
       <HolderName holder={first.holder} />
@@ -96,7 +100,7 @@ function WaitingLine({ line: { waiters, waiterCount } }: { readonly line: LineVi
       {first?.since !== undefined && (
         <small class="nowrap">
           {' '}
-          up to <Age since={first.since} />
+          longest <Age since={first.since} />
         </small>
       )}
     </>

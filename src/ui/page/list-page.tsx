@@ -33,11 +33,11 @@ export function ListPage({
         {place.search !== undefined && (
           <small>
             {' '}
-            with <Name>{place.search}</Name>
+            matching <Name>{place.search}</Name>
           </small>
         )}
       </h1>
-      {view.page.rows.length === 0 ? <p class="nothing">There are none.</p> : <Rows view={view} />}
+      {view.page.rows.length === 0 ? <p class="nothing">Nothing to show.</p> : <Rows view={view} />}
       <Pages place={place} page={view.page} />
     </>
   );

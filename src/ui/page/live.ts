@@ -34,7 +34,7 @@ export async function watchView(
       return;
     }
     // A server that is started again, or a proxy that ends old connections, is nothing to speak of.
-    if (!isFirst) listener.onLost(reason instanceof Error ? reason.message : 'The connection has ended.');
+    if (!isFirst) listener.onLost(reason instanceof Error ? reason.message : 'The connection was closed.');
     await sleep(isFirst ? 100 : retryMs, signal);
     isFirst = false;
   }
@@ -52,7 +52,7 @@ async function readStream(
   onView: (view: View) => void,
 ): Promise<void> {
   const silence = new AbortController();
-  const endSilence = (): void => silence.abort(new Error('Nothing has come for 40 s.'));
+  const endSilence = (): void => silence.abort(new Error('No data received for 40 s.'));
   let timer = setTimeout(endSilence, silenceLimitMs);
   try {
     const response = await fetch(`live?request=${encodeURIComponent(JSON.stringify(request))}`, {
@@ -94,7 +94,7 @@ export async function failureOf(response: Response): Promise<Error> {
 
 function errorOf(status: number, content: unknown): Error {
   const { error } = (content ?? {}) as { readonly error?: unknown };
-  const text = typeof error === 'string' ? error : `The server has answered with status ${status}.`;
+  const text = typeof error === 'string' ? error : `The server responded with status ${status}.`;
   return status >= 400 && status < 500 ? new RefusedError(text) : new Error(text);
 }
 

@@ -5,7 +5,7 @@ import { kindWords } from './names.js';
 import { addressOf, placeOf } from './place.js';
 import { useSteadyRows } from './steady-rows.js';
 
-const severityWords = { critical: 'Stands still', warning: 'Look soon' } as const;
+const severityWords = { critical: 'Critical', warning: 'Warning' } as const;
 
 /** The same problem a moment later, when its numbers and ages have changed, has the same key. */
 export function problemKey({ about, text, severity }: Problem): string {

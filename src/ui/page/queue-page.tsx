@@ -22,11 +22,11 @@ interface QueuePageProps {
 /** In the order in which a job goes through them. */
 const states: Readonly<Record<State, string>> = {
   delayed: 'Delayed',
-  held: 'After others',
-  grouped: 'Behind their group',
+  held: 'Awaiting dependencies',
+  grouped: 'Awaiting group',
   ready: 'Ready',
   running: 'Running',
-  dead: 'Dead letters',
+  dead: 'Dead-letter',
 };
 
 /** What is shown where nobody has chosen. */
@@ -49,10 +49,10 @@ export function QueuePage({ view, place }: QueuePageProps): JSX.Element {
         ))}
       </nav>
       {jobs.rows.length === 0 ? (
-        <p class="nothing">{jobs.count === 0 ? 'There is none.' : 'There are no more.'}</p>
+        <p class="nothing">{jobs.count === 0 ? 'No jobs in this state.' : 'No more jobs.'}</p>
       ) : (
         <Table
-          label={`${states[state]} jobs`}
+          label={`Jobs: ${states[state]}`}
           columns={jobColumns(queue, state)}
           rows={jobs.rows}
           keyOf={({ id }) => id}
@@ -75,7 +75,7 @@ export function QueuePage({ view, place }: QueuePageProps): JSX.Element {
 function Lead({ queue }: { readonly queue: QueueView }): JSX.Element {
   const { isPaused, pausedBy, pausedSince, workers, jobs } = queue;
   const waiting = waitingJobs(queue);
-  const jobsWait = waiting === 0 ? 'No job waits' : counted(waiting, 'job waits', 'jobs wait');
+  const jobsWait = waiting === 0 ? 'No jobs waiting' : counted(waiting, 'job waiting', 'jobs waiting');
   if (isPaused)
     return (
       <p class="lead">
@@ -88,7 +88,8 @@ function Lead({ queue }: { readonly queue: QueueView }): JSX.Element {
         )}
         {pausedSince && (
           <>
-            , for <Age since={pausedSince} />
+            {' '}
+            for <Age since={pausedSince} />
           </>
         )}
         . {jobsWait}.
@@ -97,8 +98,8 @@ function Lead({ queue }: { readonly queue: QueueView }): JSX.Element {
   const isIdle = workers + jobs.running === 0;
   return (
     <p class="lead">
-      {jobsWait}, {numberText(jobs.running)} {jobs.running === 1 ? 'runs' : 'run'}
-      {isIdle ? '. No process takes any: there are no workers.' : '.'}
+      {jobsWait}, {numberText(jobs.running)} running
+      {isIdle ? '. This queue has no workers.' : '.'}
     </p>
   );
 }
@@ -107,12 +108,16 @@ function Figures({ queue: { perMinute, oldestSince, workers } }: { readonly queu
   return (
     <dl class="figures">
       <div>
-        <dt>Oldest waits</dt>
+        <dt>Oldest ready job</dt>
         <dd>{oldestSince ? <Age since={oldestSince} /> : '–'}</dd>
       </div>
       <div>
-        <dt>In a minute</dt>
-        <dd>{perMinute ? `${rate(perMinute.enqueued)} in, ${rate(perMinute.ended)} done` : 'counting…'}</dd>
+        <dt>Jobs per minute</dt>
+        <dd>
+          {perMinute
+            ? `${rate(perMinute.enqueued)} enqueued, ${rate(perMinute.ended)} finished`
+            : 'measuring…'}
+        </dd>
       </div>
       <div>
         <dt>Idle workers</dt>
@@ -222,7 +227,7 @@ function Value({ job: { value, errors, progress } }: { readonly job: JobView }):
       )}
       {progress !== undefined && (
         <small>
-          at <Name>{progress}</Name>
+          progress: <Name>{progress}</Name>
         </small>
       )}
     </>
@@ -239,11 +244,12 @@ function indented(json: string): string {
 }
 
 function timeColumn(state: State): Column<JobView> {
-  if (state === 'delayed') return { title: 'Runs', cell: ({ runAt }) => runAt && <Until time={runAt} /> };
-  if (state === 'dead') return { title: 'Dead for', cell: ({ diedAt }) => diedAt && <Age since={diedAt} /> };
+  if (state === 'delayed') return { title: 'Due', cell: ({ runAt }) => runAt && <Until time={runAt} /> };
+  if (state === 'dead')
+    return { title: 'Dead-lettered for', cell: ({ diedAt }) => diedAt && <Age since={diedAt} /> };
   if (state === 'running')
     return {
-      title: 'Runs',
+      title: 'Running',
       cell: ({ worker, runningSince }) => (
         <>
           {runningSince && (
@@ -251,16 +257,16 @@ function timeColumn(state: State): Column<JobView> {
               for <Age since={runningSince} />{' '}
             </>
           )}
-          at <HolderName holder={worker} />
+          on <HolderName holder={worker} />
         </>
       ),
     };
-  return { title: 'Waits', cell: ({ enqueuedAt }) => enqueuedAt && <Age since={enqueuedAt} /> };
+  return { title: 'Age', cell: ({ enqueuedAt }) => enqueuedAt && <Age since={enqueuedAt} /> };
 }
 
 const scheduleColumns: readonly Column<ScheduleView>[] = [
   { title: 'Schedule', cell: ({ name }) => <Name>{name}</Name> },
-  { title: 'When', cell: ({ timing }) => <Name>{timing}</Name> },
+  { title: 'Timing', cell: ({ timing }) => <Name>{timing}</Name> },
   { title: 'Next run', cell: ({ next }) => (next ? <Until time={next} /> : 'none') },
 ];
 
@@ -280,8 +286,8 @@ function PauseOrResume({ queue }: { readonly queue: QueueView }): JSX.Element {
           </>
         ),
         consequence: queue.isPaused
-          ? `Its workers go on with ${counted(waitingJobs(queue), 'job that waits', 'jobs that wait')}.`
-          : `No worker gets a job of it until somebody resumes it. ${counted(queue.jobs.running, 'job that runs is', 'jobs that run are')} finished.`,
+          ? `Workers will start claiming jobs again. The queue has ${counted(waitingJobs(queue), 'waiting job', 'waiting jobs')}.`
+          : `Workers will not claim jobs until the queue is resumed. ${counted(queue.jobs.running, 'running job', 'running jobs')} will continue.`,
         verb,
         action: { do: queue.isPaused ? 'resume' : 'pause', thing: thingOf(queue) },
       }}
@@ -297,17 +303,25 @@ interface Change {
   readonly do: Extract<Action, { readonly id: string }>['do'];
 }
 
-const retry: Change = { do: 'retry', verb: 'Retry', consequence: 'It runs again, with attempts anew.' };
-const drop: Change = { do: 'drop', verb: 'Drop', consequence: 'It is deleted, with its value, for good.' };
+const retry: Change = {
+  do: 'retry',
+  verb: 'Retry',
+  consequence: 'The job will run again, with its attempt count reset.',
+};
+const drop: Change = {
+  do: 'drop',
+  verb: 'Drop',
+  consequence: 'The job and its value will be permanently deleted.',
+};
 const run: Change = {
   do: 'run',
   verb: 'Run now',
-  consequence: 'It runs as soon as a worker is free, not at its time.',
+  consequence: 'The job will skip its delay and run as soon as a worker is free.',
 };
 const cancel: Change = {
   do: 'cancel',
   verb: 'Cancel',
-  consequence: 'It is deleted for good. If a worker has it, that one is told to stop.',
+  consequence: 'The job will be permanently deleted. If it is running, its worker is signaled to stop.',
 };
 const changes: Readonly<Record<State, readonly Change[]>> = {
   dead: [retry, drop],
@@ -328,7 +342,7 @@ function JobChanges({ queue, job }: { readonly queue: QueueView; readonly job: J
           question={{
             title: (
               <>
-                {verb}: job <Name>{job.id}</Name> of <Name>{queue.name}</Name>?
+                {verb}: job <Name>{job.id}</Name> in queue <Name>{queue.name}</Name>?
               </>
             ),
             consequence,

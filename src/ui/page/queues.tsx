@@ -26,11 +26,11 @@ function columns(deepest: number): Column<QueueView>[] {
         </>
       ),
     },
-    { title: 'Jobs waiting', cell: (queue) => <Depth count={waitingJobs(queue)} deepest={deepest} /> },
+    { title: 'Waiting jobs', cell: (queue) => <Depth count={waitingJobs(queue)} deepest={deepest} /> },
     { title: 'Oldest', cell: ({ oldestSince }) => oldestSince && <Age since={oldestSince} /> },
     { title: 'Running', isNumber: true, cell: ({ jobs }) => numberText(jobs.running) },
     {
-      title: 'Dead',
+      title: 'Dead-letter',
       isNumber: true,
       cell: ({ jobs }) => (jobs.dead > 0 ? <b class="dead">{numberText(jobs.dead)}</b> : '0'),
     },

@@ -65,7 +65,7 @@ export function TopBar({ place, filter, summary, go }: TopBarProps): JSX.Element
             {to.view === 'home' && summary && summary.problemCount > 0 && (
               <strong>
                 {numberText(summary.problemCount)}
-                <span class="hidden"> to look at</span>
+                <span class="hidden"> {summary.problemCount === 1 ? 'problem' : 'problems'}</span>
               </strong>
             )}
           </a>
@@ -117,8 +117,8 @@ function Search({ filter, go }: FilterProps): JSX.Element {
       <input
         ref={field}
         type="search"
-        aria-label="Find a lock, a queue, who holds or waits"
-        placeholder="Find a lock, a queue, a holder"
+        aria-label="Search locks, queues, holders and waiters"
+        placeholder="Search locks, queues, holders"
         aria-keyshortcuts="/"
         value={text}
         spellcheck={false}

@@ -14,7 +14,11 @@ export function judgeEndpoints(answers: readonly EndpointAnswer[]): readonly Fin
   const answered = answers.flatMap((each) => ('status' in each ? [each] : []));
   const clusters = new Set(answered.map(({ status }) => status.header.clusterId));
   const unwell = silent.map(({ endpoint, error }) =>
-    problem('endpoints', `${endpoint} does not answer: ${oneLine(error)}`, 'start it, or do not name it'),
+    problem(
+      'endpoints',
+      `${endpoint} is unreachable: ${oneLine(error)}`,
+      'start the member, or remove it from the endpoints',
+    ),
   );
   if (clusters.size > 1) {
     const ids = answered.map(
@@ -24,8 +28,8 @@ export function judgeEndpoints(answers: readonly EndpointAnswer[]): readonly Fin
       ...unwell,
       problem(
         'endpoints',
-        `these are ${clusters.size} clusters: ${ids.join(', ')}; two programs can hold the same lock`,
-        'name the members of one',
+        `the endpoints belong to ${clusters.size} different clusters: ${ids.join(', ')}. Two processes could hold the same lock`,
+        'use the endpoints of a single cluster',
       ),
     ];
   }
@@ -35,7 +39,7 @@ export function judgeEndpoints(answers: readonly EndpointAnswer[]): readonly Fin
       ? [
           note(
             'endpoints',
-            `one address is named: ${only.endpoint}; when that member is down there is no other`,
+            `only one endpoint is configured (${only.endpoint}), so clients cannot fail over if that member goes down`,
           ),
         ]
       : [];
@@ -43,7 +47,9 @@ export function judgeEndpoints(answers: readonly EndpointAnswer[]): readonly Fin
 }
 
 function describe(answered: readonly Answered[]): string {
-  return answered.length === 1 ? 'it answers' : `all ${answered.length} answer, and belong to one cluster`;
+  return answered.length === 1
+    ? 'the endpoint is reachable'
+    : `all ${answered.length} endpoints are reachable and belong to the same cluster`;
 }
 
 /** Checks that the cluster has a leader and can tolerate the loss of a member. */
@@ -57,29 +63,38 @@ export function judgeMembers(
   const tolerated = Math.floor((voters.length - 1) / 2);
   const findings: Finding[] = [];
   if (voters.length < 3) {
-    const text = `${count(voters.length, 'member')} with a vote: when one is down, everything stands still`;
+    const text = `the cluster has ${count(voters.length, 'voting member')} and becomes unavailable if one fails`;
     findings.push(warning('members', text, 'use 3 or 5 members in production'));
   } else if (voters.length % 2 === 0) {
-    const text = `${voters.length} members with a vote: they survive the loss of ${tolerated}, as ${voters.length - 1} would`;
-    findings.push(warning('members', text, 'use an odd number'));
+    const text = `${voters.length} voting members tolerate ${count(tolerated, 'failure')}, no more than ${voters.length - 1} members would`;
+    findings.push(warning('members', text, 'use an odd number of members'));
   }
   if (unstarted.length > 0) {
-    const text = `${count(unstarted.length, 'member')} added but never started, which counts as down`;
-    findings.push(problem('members', text, 'start it, or remove it'));
+    const text = `${count(unstarted.length, 'member')} added but never started; unstarted members count as failed`;
+    findings.push(problem('members', text, 'start or remove each unstarted member'));
   }
   const leaderless = answered.filter(({ status }) => status.leader === 0n);
   for (const { endpoint } of leaderless)
     findings.push(
-      problem('members', `${endpoint} knows no leader`, 'see whether a majority of the members runs'),
+      problem('members', `${endpoint} has no leader`, 'check that a majority of the members is running'),
     );
   for (const { endpoint, status } of answered)
     if (status.isLearner)
       findings.push(
-        problem('members', `${endpoint} is a learner, which serves nearly nothing`, 'do not name it'),
+        problem(
+          'members',
+          `${endpoint} is a learner and rejects most requests`,
+          'remove it from the endpoints',
+        ),
       );
   const also = learners > 0 ? `, ${count(learners, 'learner')}` : '';
   if (findings.length > 0) return findings;
-  return [ok('members', `${voters.length} with a vote${also}: they survive the loss of ${tolerated}`)];
+  return [
+    ok(
+      'members',
+      `${voters.length} voting members${also}; the cluster tolerates ${count(tolerated, 'failure')}`,
+    ),
+  ];
 }
 
 /** Checks for active alarms and for a database that is close to the quota. */
@@ -88,26 +103,26 @@ export function judgeSpace(answered: readonly Answered[]): readonly Finding[] {
   const raised = errors.map((error) =>
     problem(
       'space',
-      `etcd complains: ${error}`,
+      `etcd reports an error: ${error}`,
       error.includes('NOSPACE')
-        ? 'compact, defragment, then disarm the alarm: until then there are no new locks, sessions or jobs'
-        : 'see its log',
+        ? 'compact, defragment, then disarm the alarm. Until then, no locks, sessions or jobs can be created'
+        : 'check the etcd logs',
     ),
   );
   const sizes = answered.map(({ status }) => Number(status.dbSizeBytes));
   const largest = Math.max(0, ...sizes);
   const inUse = Math.max(0, ...answered.map(({ status }) => Number(status.dbSizeInUseBytes)));
-  const text = `the database takes ${mebibytes(largest)}, of which ${mebibytes(inUse)} are in use`;
+  const text = `the database size is ${mebibytes(largest)}, with ${mebibytes(inUse)} in use`;
   if (largest > defaultQuotaBytes * 0.8) {
-    const advice = `compact and defragment, or see that --quota-backend-bytes is far larger`;
+    const advice = `compact and defragment, or make sure that --quota-backend-bytes is much larger`;
     return [
       ...raised,
-      warning('space', `${text}; the limit cannot be read, and is 2 GiB if nobody has set it`, advice),
+      warning('space', `${text}; the quota cannot be queried (the default is 2 GiB)`, advice),
     ];
   }
   if (largest > 100 * 2 ** 20 && inUse < largest / 2)
-    return [...raised, warning('space', text, 'defragment, one member after the other')];
-  return [...raised, ok('space', `${text}; the limit cannot be read, and is 2 GiB if nobody has set it`)];
+    return [...raised, warning('space', text, 'defragment the members one at a time')];
+  return [...raised, ok('space', `${text}; the quota cannot be queried (the default is 2 GiB)`)];
 }
 
 export async function checkMembers({ conclave, answered }: CheckContext): Promise<readonly Finding[]> {

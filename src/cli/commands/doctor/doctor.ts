@@ -33,22 +33,24 @@ const checksOfEtcd: readonly string[] = ['versions', 'members', 'space', 'histor
 
 export const doctor: Command = command({
   name: 'doctor',
-  description: `Check whether an etcd is fit for this library.
+  description: `Check that an etcd cluster is ready for Conclave.
 
-Prints a line for each check: ok, note, warning or problem, what it means, and what to do. It looks at the versions,
-the members, the space, the permissions of this user, the delays from here, the TTL, the history and the names of
-locks. For that it writes a key NAMESPACE/doctor/probe-PID, and removes it.`,
+Checks versions, members, database size, the user's permissions, latency from this machine, the session TTL, history
+compaction and lock names. Prints one line per finding, with its severity (ok, note, warning or problem), an
+explanation and a recommended action.
+
+The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it.`,
   examples: ['conclave doctor --ttl 10s'],
   operands: [],
   options: {
     ttl: {
       value: 'DURATION',
-      description: 'TTL of the sessions of your programs, sessionTtlMs',
+      description: 'session TTL that your applications use (sessionTtlMs)',
       parse: parseDuration,
       default: '15s',
     },
   },
-  statuses: { 1: 'it has found a problem; warnings and notes leave it at 0' },
+  statuses: { 1: 'a problem was found (warnings and notes exit with 0)' },
   async run(conclave, { options: { ttl: sessionTtlMs } }, { print, username }) {
     const verdicts = new Set<Verdict>();
     const report = (findings: readonly Finding[]): void => {
@@ -89,15 +91,18 @@ async function isDevServer({ store }: Conclave): Promise<boolean> {
 
 function aboutDevServer(): Finding {
   return {
-    ...note('server', 'this is `conclave dev`, for development and tests: one process, no replication'),
-    advice: 'use an etcd of 3 or 5 members in production, and ask again there',
+    ...note(
+      'server',
+      'this is `conclave dev`, a development and test server with one process and no replication',
+    ),
+    advice: 'in production, use an etcd cluster with 3 or 5 members and run conclave doctor against it',
   };
 }
 
 /** Returns the error to report when no endpoint responded: the error of the first endpoint. */
 function reasonOf(answers: readonly EndpointAnswer[]): unknown {
   const [first] = answers;
-  return first && 'error' in first ? first.error : new UnavailableError('no endpoint was named');
+  return first && 'error' in first ? first.error : new UnavailableError('no endpoints are configured');
 }
 
 /** Runs a check and turns a library error into a finding, so that the remaining checks still run. */
@@ -105,9 +110,9 @@ async function examine(name: string, check: Check, context: CheckContext): Promi
   try {
     return await check(context);
   } catch (error) {
-    if (isConclaveError(error, 'AUTH')) return [note(name, `not looked at: ${oneLine(error)}`)];
+    if (isConclaveError(error, 'AUTH')) return [note(name, `skipped: ${oneLine(error)}`)];
     if (!isConclaveError(error)) throw error;
-    return [problem(name, `could not be looked at: ${oneLine(error)}`, 'see the other findings')];
+    return [problem(name, `the check could not run: ${oneLine(error)}`, 'see the other findings')];
   }
 }
 

@@ -8,5 +8,5 @@ export async function checkNames({ conclave }: CheckContext): Promise<readonly F
   const names: string[] = [];
   for await (const { name } of conclave.list()) names.push(name);
   const found = lookAlikes(names).map((text) => warning('names', text, lookAlikesAdvice));
-  return found.length > 0 ? found : [ok('names', 'no two locks in use look alike')];
+  return found.length > 0 ? found : [ok('names', 'no locks in use have look-alike names')];
 }

@@ -39,13 +39,13 @@ export async function checkPermissions(context: CheckContext): Promise<readonly 
   await attempt('get', () => store.get(key));
   await attempt('watch', () => watchUntil(conclave, key, ({ kind }) => kind === 'created'));
   await attempt('delete', () => store.remove(key));
-  await attempt('end leases', () => store.lease.revoke(id));
+  await attempt('revoke leases', () => store.lease.revoke(id));
   if (denied.length > 0)
     return [
       problem(
         'permissions',
-        `this user may not ${denied.join(', ')} below ${namespace}/`,
-        `grant a role readwrite on the prefix ${namespace}/`,
+        `this user lacks permission to ${denied.join(', ')} under ${namespace}/`,
+        `grant the user a role with readwrite permission on the prefix ${namespace}/`,
       ),
     ];
   const outside = hasLogin && (await mayReadEverything(conclave));
@@ -53,12 +53,12 @@ export async function checkPermissions(context: CheckContext): Promise<readonly 
     return [
       warning(
         'permissions',
-        `this user may put, get, watch and delete below ${namespace}/, and read all other keys too`,
-        `a role readwrite on the prefix ${namespace}/ is enough`,
+        `this user can put, get, watch and delete under ${namespace}/, but can also read all other keys`,
+        `a role with readwrite permission on the prefix ${namespace}/ is sufficient`,
       ),
     ];
-  const also = hasLogin ? ', and reads nothing else' : '; nobody has to log in to do that';
-  return [ok('permissions', `put, get, watch and delete below ${namespace}/ work${also}`)];
+  const also = hasLogin ? ', and this user cannot read the entire keyspace' : ' without a password';
+  return [ok('permissions', `put, get, watch and delete are allowed under ${namespace}/${also}`)];
 }
 
 /** Measures read and write latency, and compares it with the time available for a lease renewal. */
@@ -81,22 +81,22 @@ export async function checkDelays(context: CheckContext): Promise<readonly Findi
 
 export function judgeDelays({ reads, writes }: Delays, sessionTtlMs: number): readonly Finding[] {
   const worst = Math.max(...reads, ...writes);
-  const text = `a read takes ${spread(reads)}, a write ${spread(writes)}, of ${writes.length} each`;
+  const text = `median latency is ${spread(reads)} for reads and ${spread(writes)} for writes, over ${writes.length} requests each`;
   const third = sessionTtlMs / 3;
   if (worst > 2 * third)
     return [
       problem(
         'delays',
-        `${text}: a session of ${sessionTtlMs} ms is lost whenever a renewal takes as long`,
-        'find out what slows etcd (its disk, as a rule) or the network, or use a longer sessionTtlMs',
+        `${text}. A session with a TTL of ${sessionTtlMs} ms is lost whenever a renewal is this slow`,
+        'investigate the latency of etcd (usually its disk) and the network, or increase sessionTtlMs',
       ),
     ];
   if (worst > third)
     return [
       warning(
         'delays',
-        `${text}: a session of ${sessionTtlMs} ms has ${Math.round(2 * third)} ms for a renewal that is late`,
-        'find out what slows etcd (its disk, as a rule) or the network, or use a longer sessionTtlMs',
+        `${text}. A session with a TTL of ${sessionTtlMs} ms allows only ${Math.round(2 * third)} ms for a slow renewal`,
+        'investigate the latency of etcd (usually its disk) and the network, or increase sessionTtlMs',
       ),
     ];
   return [ok('delays', text)];
@@ -122,24 +122,24 @@ export function judgeTtl(
 ): readonly Finding[] {
   const electionMs = (shortestTtlSeconds * 1_000) / 1.5;
   const neededMs = Math.ceil(3 * (electionMs + delayMs));
-  const text = `sessions of ${sessionTtlMs} ms; the election timeout is ${Math.round(electionMs)} ms or less`;
+  const text = `the session TTL is ${sessionTtlMs} ms and the election timeout is at most ${Math.round(electionMs)} ms`;
   if (sessionTtlMs < shortestTtlSeconds * 1_000)
     return [
       warning(
         'ttl',
-        `${text}: etcd makes them ${shortestTtlSeconds} s, so a crash is noticed later than was asked for`,
-        `use a sessionTtlMs of ${neededMs} or more`,
+        `${text}. etcd raises the TTL to ${shortestTtlSeconds} s, so crashes are detected later than configured`,
+        `set sessionTtlMs to at least ${neededMs}`,
       ),
     ];
   if (sessionTtlMs < neededMs)
     return [
       warning(
         'ttl',
-        `${text}: a change of the leader can outlast them, and all locks are lost`,
-        `use a sessionTtlMs of ${neededMs} or more`,
+        `${text}. Sessions can expire during an etcd leader election, which loses all locks`,
+        `set sessionTtlMs to at least ${neededMs}`,
       ),
     ];
-  return [ok('ttl', `${text}: they outlive a change of the leader`)];
+  return [ok('ttl', `${text}, so sessions survive an etcd leader election`)];
 }
 
 /**
@@ -176,19 +176,30 @@ async function compactRevisionOf(conclave: Conclave, key: string): Promise<bigin
 /** @param compactRevision the oldest retained revision, or 0n if the history was never compacted */
 export function judgeHistory(revision: bigint, compactRevision: bigint): readonly Finding[] {
   const kept = revision - compactRevision;
-  const advice = 'set --auto-compaction-retention (it is off by default), or compact from time to time';
+  const advice = 'set --auto-compaction-retention (off by default), or compact periodically';
   if (kept > longHistory)
-    return [warning('history', `${kept} revisions are kept, and fill the database until it is full`, advice)];
+    return [
+      warning(
+        'history',
+        `${kept} revisions are retained, and the history will grow until etcd is over quota`,
+        advice,
+      ),
+    ];
   if (compactRevision === 0n)
-    return [note('history', `all ${kept} revisions are kept, nothing was ever compacted: ${advice}`)];
-  return [ok('history', `${kept} revisions are kept, those before ${compactRevision} were compacted`)];
+    return [
+      note(
+        'history',
+        `all ${kept} revisions are retained, because the history has never been compacted; ${advice}`,
+      ),
+    ];
+  return [ok('history', `${kept} revisions are retained; revisions before ${compactRevision} are compacted`)];
 }
 
 /** Reports that clocks were not checked, because they cannot be measured through etcd. */
 export function aboutClocks(): Finding {
   return note(
     'clocks',
-    'not looked at: etcd tells no time. They need not agree, only run equally fast; `since` in lists is the holder’s own',
+    'skipped: etcd does not report its time. Clocks must run at the same rate but need not be synchronized. `since` in listings comes from the clock of the holder',
   );
 }
 
@@ -212,7 +223,7 @@ async function watchUntil(
     for await (const notice of store.watch(key, { startRevision, signal })) if (isEnough(notice)) return;
   } catch (error) {
     if (!signal.aborted) throw error;
-    throw new UnavailableError(`watch ${key}: nothing was told within ${watchMs} ms`, { cause: error });
+    throw new UnavailableError(`watch ${key}: no response within ${watchMs} ms`, { cause: error });
   }
 }
 
@@ -236,7 +247,7 @@ async function timed(work: () => Promise<unknown>): Promise<number> {
 function spread(delays: readonly number[]): string {
   const sorted = [...delays].sort((a, b) => a - b);
   const median = sorted[Math.floor(sorted.length / 2)] ?? 0;
-  return `${round(median)} ms (at worst ${round(sorted.at(-1) ?? 0)})`;
+  return `${round(median)} ms (max ${round(sorted.at(-1) ?? 0)})`;
 }
 
 function round(ms: number): string {

@@ -17,14 +17,14 @@ interface Bug {
 /** Known bugs, taken from etcd's changelogs up to 3.4.45, 3.5.33 and 3.6.14. */
 const bugs: readonly Bug[] = [
   {
-    what: 'a watch can miss events while the history is compacted: waiters learn late that it is their turn (etcd #17610, #18089, #19179)',
+    what: 'watches can miss events during compaction, which delays waiters (etcd #17610, #18089, #19179)',
     fixedIn: [
       [3, 4, 36],
       [3, 5, 18],
     ],
   },
   {
-    what: 'a read can be older than it claims after a leader change (etcd #20418)',
+    what: 'reads can return stale data after a leader change (etcd #20418)',
     fixedIn: [
       [3, 4, 42],
       [3, 5, 28],
@@ -33,14 +33,14 @@ const bugs: readonly Bug[] = [
     since: [3, 4, 20],
   },
   {
-    what: 'a former leader that was stalled can revoke leases that are alive: locks are lost early (etcd #15247)',
+    what: 'a stalled former leader can revoke live leases, so locks are lost early (etcd #15247)',
     fixedIn: [
       [3, 4, 31],
       [3, 5, 13],
     ],
   },
   {
-    what: 'a renewal can be confirmed for a lease that is gone: a loss is noticed late',
+    what: 'renewing a lease that no longer exists can succeed, so a lost lock is detected late',
     fixedIn: [
       [3, 4, 38],
       [3, 5, 23],
@@ -48,7 +48,7 @@ const bugs: readonly Bug[] = [
     ],
   },
   {
-    what: 'whoever reaches etcd can list, grant and renew leases without logging in (CVE-2026-33413)',
+    what: 'unauthenticated clients can list, grant and renew leases (CVE-2026-33413)',
     fixedIn: [
       [3, 4, 42],
       [3, 5, 28],
@@ -57,7 +57,7 @@ const bugs: readonly Bug[] = [
     onlyWithLogin: true,
   },
   {
-    what: 'nested transactions get around permissions (CVE-2026-33343)',
+    what: 'nested transactions bypass permission checks (CVE-2026-33343)',
     fixedIn: [
       [3, 4, 42],
       [3, 5, 28],
@@ -66,7 +66,7 @@ const bugs: readonly Bug[] = [
     onlyWithLogin: true,
   },
   {
-    what: 'a put within a nested transaction reads what its user may not read, or attaches it to a lease (etcd #21681)',
+    what: 'a put in a nested transaction can read data or attach a lease without permission (etcd #21681)',
     fixedIn: [
       [3, 4, 44],
       [3, 5, 30],
@@ -75,7 +75,7 @@ const bugs: readonly Bug[] = [
     onlyWithLogin: true,
   },
   {
-    what: 'who may read one key can watch all keys after it (GHSA-xg4h-6gfc-h4m8)',
+    what: 'a user who can read one key can watch all keys after it (GHSA-xg4h-6gfc-h4m8)',
     fixedIn: [
       [3, 5, 33],
       [3, 6, 14],
@@ -83,7 +83,7 @@ const bugs: readonly Bug[] = [
     onlyWithLogin: true,
   },
   {
-    what: 'a change of the addresses of a learner gives it a vote (etcd #21736)',
+    what: 'updating the addresses of a learner makes it a voting member (etcd #21736)',
     fixedIn: [
       [3, 5, 31],
       [3, 6, 12],
@@ -98,18 +98,31 @@ export function judgeVersions(answered: readonly Answered[], hasLogin: boolean):
   const versions = [...new Set(answered.map(({ status }) => status.version))].sort();
   const differing =
     versions.length > 1
-      ? [warning('versions', `the members run ${versions.join(' and ')}`, 'finish the upgrade')]
+      ? [
+          warning(
+            'versions',
+            `the members run different versions: ${versions.join(' and ')}`,
+            'finish the upgrade',
+          ),
+        ]
       : [];
   return [...differing, ...versions.flatMap((version) => judgeVersion(version, hasLogin))];
 }
 
 export function judgeVersion(text: string, hasLogin: boolean): readonly Finding[] {
   const version = parseVersion(text);
-  if (!version) return [warning('version', `etcd calls itself ${text}`, 'nothing is known about it')];
+  if (!version)
+    return [
+      warning(
+        'version',
+        `etcd reports an unrecognized version: ${text}`,
+        'check this version for known bugs manually',
+      ),
+    ];
   if (compare(version, oldest) < 0)
-    return [problem('version', `etcd ${text} is older than what this library runs on`, 'use 3.4 or newer')];
+    return [problem('version', `etcd ${text} is not supported`, 'upgrade to 3.4 or newer')];
   const found = bugs.filter((bug) => isIn(version, bug));
-  if (found.length === 0) return [ok('version', `etcd ${text}, of which no bug is known that matters here`)];
+  if (found.length === 0) return [ok('version', `etcd ${text} has no known bugs that affect Conclave`)];
   return found.map(({ what, onlyWithLogin = false, fixedIn }) => {
     const isHarmful = onlyWithLogin && hasLogin;
     const make = isHarmful ? problem : warning;

@@ -5,12 +5,12 @@ import { keyHelp, rangeOf, rangeOptions } from './range.js';
 
 export const kvDel: Command = command({
   name: 'kv del',
-  description: `Delete a key, or many.
+  description: `Delete a key or a range of keys.
 
-${keyHelp} conclave prints how many were deleted. None is no failure.`,
+${keyHelp} Prints the number of deleted keys. It is not an error if no key matches.`,
   examples: ['conclave kv del app/color', 'conclave kv del app/ --prefix --prev-kv'],
   operands: ['KEY'],
-  options: { ...rangeOptions, 'prev-kv': { description: 'print what was deleted' } },
+  options: { ...rangeOptions, 'prev-kv': { description: 'also print the deleted keys and values' } },
   prepare: ({ operands: [key], options }) => ({ target: rangeOf(key, options), prevKv: options['prev-kv'] }),
   async run({ store }, { target, prevKv }, { isJson, signals }) {
     const signal = signals.interruption();

@@ -11,28 +11,28 @@ const sortTargets = ['key', 'version', 'create', 'mod', 'value'] as const;
 
 export const kvGet: Command = command({
   name: 'kv get',
-  description: `Print a key of etcd, or many.
+  description: `Get a key or a range of keys.
 
 ${keyHelp}
 
-The value of one key is printed as it is. Of many keys there is a line each: the key, a tab and the value, with
-control characters escaped. If there are none, nothing is printed and the status is 0. With --json, a value that is
-not text is in valueBase64.`,
+For a single key, prints the raw value. For a range, prints one line per key: the key, a tab and the value, with
+control characters escaped. An empty range prints nothing and exits with 0. With --json, binary values are printed in
+valueBase64.`,
   examples: ['conclave kv get app/color', 'conclave kv get app/ --prefix --limit 10 --sort=-mod'],
   operands: ['KEY'],
   options: {
     ...rangeOptions,
-    rev: { value: 'N', description: 'as it was at this revision', parse: parseInt64 },
-    limit: { value: 'N', description: 'this many at most', parse: parseCount },
+    rev: { value: 'N', description: 'read at this revision', parse: parseInt64 },
+    limit: { value: 'N', description: 'maximum number of keys to return', parse: parseCount },
     sort: {
       value: 'BY',
-      description: `${sortTargets.join(', ')}; in descending order with a - before it: --sort=-mod (default key)`,
+      description: `sort by one of ${sortTargets.join(', ')}; prefix with - for descending order, as in --sort=-mod (default key)`,
       parse: parseSort,
     },
-    'keys-only': { description: 'without the values' },
-    'count-only': { description: 'only how many there are' },
+    'keys-only': { description: 'print only the keys' },
+    'count-only': { description: 'print only the number of keys' },
   },
-  statuses: { 66: 'there is no such key, or the revision is compacted away or not reached yet' },
+  statuses: { 66: 'key not found, or the revision is compacted or in the future' },
   prepare: ({ operands: [key], options }) => ({ key, target: rangeOf(key, options), options }),
   async run({ store }, { key, target, options }, { isJson, print, signals }) {
     const { rev: revision, limit, sort, 'keys-only': keysOnly, 'count-only': countOnly } = options;
@@ -48,7 +48,7 @@ not text is in valueBase64.`,
     }
     const isOne = target === key;
     if (isOne && kvs.length === 0) {
-      const text = `there is no key ${JSON.stringify(key)} (revision ${header.revision})`;
+      const text = `key ${JSON.stringify(key)} not found (revision ${header.revision})`;
       throw new Failure(exitStatus.missing, text);
     }
     for (const kv of kvs) {

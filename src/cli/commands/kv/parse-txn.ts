@@ -35,7 +35,7 @@ export function parseTxn(text: string): ParsedTxn {
   checkFields(parts, ['if', 'then', 'else'], 'the transaction');
   const list = <T>(name: string, read: (each: unknown, where: string) => T): readonly T[] => {
     const value = parts[name] ?? [];
-    if (!Array.isArray(value)) throw wrong(name, 'expected a list');
+    if (!Array.isArray(value)) throw wrong(name, 'expected an array');
     return value.map((each: unknown, i) => explained(`${name}[${i}]`, (where) => read(each, where)));
   };
   return { if: list('if', readCondition), then: list('then', readOp), else: list('else', readOp) };
@@ -101,13 +101,13 @@ function readBytes(json: unknown, where: string): string | Uint8Array {
     const bytes = typeof base64 === 'string' ? Buffer.from(base64, 'base64') : undefined;
     if (bytes?.toString('base64') === base64) return new Uint8Array(bytes ?? []);
   }
-  throw wrong(where, 'expected text or { "base64": "..." }');
+  throw wrong(where, 'expected a string or { "base64": "..." }');
 }
 
 function readNumber(json: unknown, where: string): bigint {
   if (typeof json === 'number' && Number.isSafeInteger(json) && json >= 0) return BigInt(json);
   if (typeof json === 'string' && /^(\d+|0x[0-9a-f]+)$/i.test(json)) return BigInt(json);
-  throw wrong(where, 'expected a whole number, 0 or more; a large one as a string');
+  throw wrong(where, 'expected a non-negative integer (pass large integers as strings)');
 }
 
 function readFlag(fields: Fields, name: string, where: string): boolean {
@@ -125,7 +125,7 @@ function fieldsOf(json: unknown, where: string): Fields {
 function checkFields(fields: Fields, known: readonly string[], where: string): void {
   const unknown = Object.keys(fields).find((name) => !known.includes(name));
   if (unknown !== undefined)
-    throw wrong(where, `does not know ${JSON.stringify(unknown)}, only ${known.join(', ')}`);
+    throw wrong(where, `unknown field ${JSON.stringify(unknown)}, expected one of ${known.join(', ')}`);
 }
 
 /** Adds the location in the JSON to the library's argument errors. */

@@ -8,28 +8,28 @@ import { keyHelp } from './range.js';
 
 export const kvPut: Command = command({
   name: 'kv put',
-  description: `Put a value at a key.
+  description: `Write a value to a key.
 
-${keyHelp} If VALUE is -, it is read from stdin, every byte of it. conclave prints the revision.`,
+${keyHelp} If VALUE is -, the value is read from stdin byte for byte. Prints the new revision.`,
   examples: ['conclave kv put app/color green', 'conclave kv put app/logo - < logo.png'],
   operands: ['KEY', 'VALUE'],
   options: {
     lease: {
       value: 'ID',
-      description: 'delete the key when this lease ends; with 0x before an ID as etcdctl shows it',
+      description: 'attach the key to this lease; prefix hexadecimal IDs from etcdctl with 0x',
       parse: parseInt64,
       excludes: ['ttl'],
     },
     ttl: {
       value: 'DURATION',
-      description: 'delete the key when this time has passed; whole seconds',
+      description: 'delete the key after this time, in whole seconds',
       parse: parseSeconds,
     },
-    'prev-kv': { description: 'print what stood there before' },
+    'prev-kv': { description: 'also print the previous key and value' },
   },
-  statuses: { 66: 'there is no such lease' },
+  statuses: { 66: 'lease not found' },
   async prepare({ operands: [key, value], options }) {
-    if (key === '') throw usageError('KEY is empty');
+    if (key === '') throw usageError('KEY must not be empty');
     return { key, value: value === '-' ? await readStdin() : value, options };
   },
   async run({ store }, { key, value, options }, { isJson, signals }) {

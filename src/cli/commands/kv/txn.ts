@@ -8,9 +8,9 @@ import { pairAsJson } from './printing.js';
 
 export const kvTxn: Command = command({
   name: 'kv txn',
-  description: `Do several things at once, if conditions hold.
+  description: `Run an atomic conditional transaction.
 
-JSON says what; without it, it is read from stdin:
+The transaction is given in JSON, either as an argument or on stdin:
 
   {
     "if": [{ "key": "a", "value": "1" }, { "key": "b", "version": { ">": 3 } }],
@@ -18,24 +18,24 @@ JSON says what; without it, it is read from stdin:
     "else": [{ "get": "a" }]
   }
 
-"if" lists conditions, all of which have to hold. Each compares one of value, version, createRevision, modRevision and
-lease: with what it has to equal, or with { OPERATOR: OPERAND }, where OPERATOR is =, !=, < or >. A key that does not
-exist has version 0, and no value.
+"if" lists conditions that must all be true. Each condition compares one of value, version, createRevision, modRevision
+or lease. Give a plain value to test for equality, or { OPERATOR: OPERAND }, where OPERATOR is =, !=, < or >. A missing
+key has version 0 and no value.
 
 "then" and "else" list operations: { "get": KEY, "limit": N, "keysOnly": true }, { "put": KEY, "value": TEXT, "lease":
 ID } or { "del": KEY }.
 
-Conditions, get and del take "prefix": true or "end": KEY for many keys. What is not text is { "base64": "..." }.
-Large numbers may be strings. A key is the whole key: --namespace is not put in front of it.
+To select a range, add "prefix": true or "end": KEY to a condition, get or del. Write binary data as { "base64": "..." }.
+Large numbers can be strings. Keys are full etcd keys; --namespace is not prepended.
 
-Prints a JSON object: succeeded, revision, and the result of each operation.`,
+Prints a JSON object with succeeded, revision and the result of each operation.`,
   examples: [`conclave kv txn '{"if":[{"key":"a","version":0}],"then":[{"put":"a","value":"1"}]}'`],
   operands: ['[JSON]'],
   options: {},
   statuses: {
-    1: 'the conditions did not hold, and "else" was done',
-    65: 'what is read from stdin is not UTF-8',
-    66: 'there is no such lease',
+    1: 'a condition was false, and the "else" branch ran',
+    65: 'stdin is not valid UTF-8',
+    66: 'lease not found',
   },
   prepare: async ({ operands: [text] }) => parseTxn(text ?? (await readStdinText())),
   async run({ store }, parts, { signals }) {

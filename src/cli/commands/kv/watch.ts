@@ -7,21 +7,21 @@ import { keyHelp, rangeOf, rangeOptions } from './range.js';
 
 export const kvWatch: Command = command({
   name: 'kv watch',
-  description: `Print each change of a key, or of many.
+  description: `Watch a key or a range of keys for changes.
 
-${keyHelp} It goes on until SIGINT or SIGTERM.
+${keyHelp} Runs until SIGINT or SIGTERM.
 
-A line has put or delete, the revision, the key, the value, and with --prev-kv the value before, with tabs between
-them. With --json there is an object for each change, and before the first one {"type":"created"} with the revision
-after which nothing is missed.`,
+Prints one tab-separated line per change: put or delete, the revision, the key, the value and, with --prev-kv, the
+previous value. With --json, prints one object per change, preceded by a {"type":"created"} object. Every change after
+the revision in that object is reported.`,
   examples: ['conclave kv watch app/ --prefix'],
   operands: ['KEY'],
   options: {
     ...rangeOptions,
-    rev: { value: 'N', description: 'from this revision on; by default from now on', parse: parseInt64 },
-    'prev-kv': { description: 'with what stood there before' },
+    rev: { value: 'N', description: 'start at this revision (default: only new changes)', parse: parseInt64 },
+    'prev-kv': { description: 'also print the previous value' },
   },
-  statuses: { 66: 'the revision is compacted away' },
+  statuses: { 66: 'the revision is compacted' },
   prepare: ({ operands: [key], options }) => ({ target: rangeOf(key, options), options }),
   run: ({ store }, { target, options: { rev: startRevision = 0n, 'prev-kv': prevKv } }, context) =>
     context.signals.untilStopped(async (signal) => {

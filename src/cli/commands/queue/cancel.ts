@@ -3,17 +3,17 @@ import { missing } from '../../hints/other-namespaces.js';
 
 export const queueCancel: Command = command({
   name: 'queue cancel',
-  description: `Take back a job that has not ended.
+  description: `Cancel a waiting or running job.
 
-One that waits is never begun. One that runs is told to stop, and is not tried again. Under conclave queue work its
-command gets SIGTERM. If it is done all the same, it counts as done.`,
+A waiting job never starts. A running job is signaled to stop and is not retried; under "conclave queue work", its
+command receives SIGTERM. If the job still succeeds, it counts as completed.`,
   examples: ['conclave queue cancel mails welcome-ada'],
   operands: ['NAME', 'ID'],
   options: {},
-  statuses: { 66: 'there is no such job, or it has ended' },
+  statuses: { 66: 'job not found, or already finished' },
   async run(conclave, { operands: [name, id] }, { print }) {
     const was = await conclave.queue(name).cancel(id);
-    if (!was) throw await missing(conclave, `there is no job ${JSON.stringify(id)}, or it has ended,`);
+    if (!was) throw await missing(conclave, `no waiting or running job ${JSON.stringify(id)}`);
     print({ id, was }, was === 'waiting' ? 'cancelled' : 'told to stop');
   },
 });

@@ -4,19 +4,19 @@ import { oneLine } from '../../failure.js';
 import { printJson, printTable } from '../../io/printing.js';
 import { missing } from '../../hints/other-namespaces.js';
 
-const statuses = { 66: 'no job of this ID has failed for good' };
+const statuses = { 66: 'dead-letter job not found' };
 
 export const queueDead: Command = command({
   name: 'queue dead',
-  description: `List, retry or delete jobs that failed for good.
+  description: `List, retry or delete dead-letter jobs.
 
-The list says why each failed, and when; with --json also its value, and what each attempt failed with, as conclave
-queue show does for one job. A job that is put back has all its attempts again.`,
+Shows when and why each job failed. --json adds the job's value and the error of each attempt, which "conclave queue
+show" prints for a single job. Retrying a job resets its attempt count.`,
   examples: ['conclave queue dead mails', 'conclave queue dead mails --all'],
   operands: ['NAME'],
   options: {
-    retry: { value: 'ID', description: 'put this job back', excludes: ['all', 'drop'] },
-    all: { description: 'put all of them back, and print how many', excludes: ['drop'] },
+    retry: { value: 'ID', description: 'retry this job', excludes: ['all', 'drop'] },
+    all: { description: 'retry all dead-letter jobs and print the count', excludes: ['drop'] },
     drop: { value: 'ID', description: 'delete this job' },
   },
   statuses,
@@ -31,9 +31,9 @@ queue show does for one job. A job that is put back has all its attempts again.`
 
 export const queueRetry: Command = command({
   name: 'queue retry',
-  description: `Put back a job that failed for good.
+  description: `Retry a dead-letter job.
 
-It has all its attempts again.`,
+Moves the job back to the queue and resets its attempt count.`,
   examples: ['conclave queue retry mails welcome-ada'],
   operands: ['NAME', 'ID'],
   options: {},
@@ -47,7 +47,7 @@ async function settle(
   { print }: Context,
 ): Promise<void> {
   if (!(await conclave.queue(name).deadLetters[did](id)))
-    throw await missing(conclave, `there is no job ${JSON.stringify(id)} that failed for good`);
+    throw await missing(conclave, `dead-letter job ${JSON.stringify(id)} not found`);
   print({ id, did }, did === 'retry' ? 'put back' : 'dropped');
 }
 
@@ -59,5 +59,5 @@ async function list(conclave: Conclave, name: string, { isJson, tellWhere }: Con
     rows.push([id, reason, String(attempts), diedAt.toISOString(), oneLine(error)]);
   }
   if (!isJson) printTable(['ID', 'REASON', 'ATTEMPTS', 'SINCE', 'ERROR'], rows);
-  if (rows.length === 0) await tellWhere(`no job has failed for good at the queue ${JSON.stringify(name)}`);
+  if (rows.length === 0) await tellWhere(`queue ${JSON.stringify(name)} has no dead-letter jobs`);
 }

@@ -12,19 +12,19 @@ const parseState = oneOf<JobState>(['ready', 'grouped', 'delayed', 'held', 'runn
 
 export const queueJobs: Command = command({
   name: 'queue jobs',
-  description: `List the jobs that wait or run.
+  description: `List waiting or running jobs.
 
-They stand in the order in which they come up. Those that failed for good: conclave queue dead.`,
+Jobs are listed in queue order. To list dead-letter jobs, use "conclave queue dead".`,
   examples: ['conclave queue jobs mails', 'conclave queue jobs mails --state delayed --limit 100 --json'],
   operands: ['NAME'],
   options: {
     state: {
       value: 'STATE',
-      description: 'ready (the default), grouped, delayed, held (waits for others) or running',
+      description: 'one of ready, grouped, delayed, held (waiting for other jobs), running (default ready)',
       parse: parseState,
     },
-    group: { value: 'GROUP', description: 'only jobs of this group' },
-    limit: { value: 'N', description: 'how many at most; 20 by default', parse: parseCount },
+    group: { value: 'GROUP', description: 'list only the jobs in this group' },
+    limit: { value: 'N', description: 'maximum number of jobs to list (default 20)', parse: parseCount },
   },
   async run(conclave, { operands: [name], options: { state, group, limit = 20 } }, { isJson, tellWhere }) {
     const queue = conclave.queue(name);
@@ -37,11 +37,11 @@ They stand in the order in which they come up. Those that failed for good: concl
     } while (after !== undefined && found.length < limit);
     const jobs = found.slice(0, limit);
     if (jobs.length === 0) {
-      const nothing = `no job${group === undefined ? '' : ` of the group ${JSON.stringify(group)}`} is ${state ?? 'ready'}`;
+      const nothing = `no ${state ?? 'ready'} jobs${group === undefined ? '' : ` in group ${JSON.stringify(group)}`}`;
       const all = await queue.inspect();
       const options = group === undefined ? '--state' : '--state and --group';
-      if (remaining(all) > 0) warn(`${nothing}; ${summary(name, all)}: choose by ${options}`);
-      else await tellWhere(`${nothing} at the queue ${JSON.stringify(name)}`);
+      if (remaining(all) > 0) warn(`${nothing}; ${summary(name, all)}. Use ${options} to list other jobs`);
+      else await tellWhere(`queue ${JSON.stringify(name)} has ${nothing}`);
     }
     if (isJson) {
       for (const job of jobs) printJson(job);
@@ -58,17 +58,17 @@ They stand in the order in which they come up. Those that failed for good: concl
 
 export const queueShow: Command = command({
   name: 'queue show',
-  description: `Show what is known of a job.
+  description: `Show the details of a job.
 
-Where it waits, who has it, or how it has ended, as long as that is remembered; and what its attempts failed with.`,
+Shows the state of the job, its worker if it is running, and the errors of its failed attempts. For a finished job, shows
+the outcome for as long as it is retained.`,
   examples: ['conclave queue show mails welcome-ada'],
   operands: ['NAME', 'ID'],
   options: {},
-  statuses: { 66: 'there is no such job, or nothing is remembered of it' },
+  statuses: { 66: 'job not found, or its outcome is no longer retained' },
   async run(conclave, { operands: [name, id] }, { isJson }) {
     const job = await conclave.queue(name).get(id);
-    if (!job)
-      throw await missing(conclave, `there is no job ${JSON.stringify(id)}, or nothing is remembered of it,`);
+    if (!job) throw await missing(conclave, `no job or retained outcome with ID ${JSON.stringify(id)}`);
     if (isJson) {
       printJson({ id, ...job });
       return;

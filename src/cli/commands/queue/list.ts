@@ -5,7 +5,7 @@ export const queueList: Command = command({
   name: 'queue list',
   description: `List all queues.
 
-A line has how many jobs wait, run and have failed for good, and how many workers wait.`,
+Each row shows the number of waiting, running and dead-letter jobs, and the number of idle workers.`,
   examples: ['conclave queue list'],
   operands: [],
   options: {},
@@ -20,6 +20,6 @@ A line has how many jobs wait, run and have failed for good, and how many worker
     }
     const header = ['NAME', 'READY', 'DELAYED', 'GROUPED', 'HELD', 'RUNNING', 'DEAD', 'WORKERS', 'PAUSED'];
     if (!isJson) printTable(header, rows, ['PAUSED']);
-    if (rows.length === 0) await tellWhere('there is no queue');
+    if (rows.length === 0) await tellWhere('no queues');
   },
 });

@@ -12,12 +12,12 @@ const parseFormat = oneOf(['text', 'json']);
 
 export const queuePush: Command = command({
   name: 'queue push',
-  description: `Put a job into a queue, or one for each line.
+  description: `Enqueue a job, or one job per line of stdin.
 
-VALUE is what the worker gets; by default an empty text. conclave prints the id of the job.
+VALUE is passed to the worker, and defaults to an empty string. Prints the job ID.
 
-If VALUE is -, each line of stdin that is not empty becomes a job, in the same order. conclave prints how many there
-are, or with --json the id of each. If it fails, stderr says how many are stored.`,
+If VALUE is -, each non-empty line of stdin is enqueued as a job, in order. Prints the number of jobs or, with --json,
+the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
   examples: [
     'conclave queue push mails ada@example.org --delay 5m',
     `conclave queue push mails '{"to":"ada"}' --as json --id welcome-ada`,
@@ -27,36 +27,37 @@ are, or with --json the id of each. If it fails, stderr says how many are stored
   options: {
     as: {
       value: 'text|json',
-      description: 'VALUE, or a line, is text as it stands (the default), or JSON',
+      description: 'treat VALUE or each line as plain text or as JSON (default text)',
       parse: parseFormat,
     },
     id: {
       value: 'ID',
       description:
-        'put the job only once, however often this is called, until an hour after its end. If it was put already, stderr says so',
+        'deduplicate by this job ID until an hour after the job finishes; a duplicate is skipped and reported on stderr',
     },
     priority: {
       value: 'N',
-      description: '0 to 9, by default 0; higher ones are taken first',
+      description: 'priority from 0 to 9; higher priorities run first (default 0)',
       parse: parsePriority,
     },
     delay: {
       value: 'DURATION',
-      description: 'let nobody work on it before that time has passed, by the clock of this machine',
+      description: 'delay the job by this duration, measured by the clock of this machine',
       parse: parseDuration,
     },
-    group: { value: 'G', description: 'jobs of a group are worked on one at a time' },
-    attempts: { value: 'N', description: 'how often it may fail; by default 3', parse: parseCount },
+    group: { value: 'G', description: 'job group; jobs in the same group run one at a time' },
+    attempts: { value: 'N', description: 'maximum number of attempts (default 3)', parse: parseCount },
   },
   prepare({ operands: [name, text = ''], options: { as, delay, ...others } }) {
-    if (text === '-' && others.id !== undefined) throw usageError('--id is for one job, and - puts many');
+    if (text === '-' && others.id !== undefined)
+      throw usageError('--id applies to a single job and cannot be used when VALUE is -');
     let isTold = as !== undefined;
     const read = (line: string, what: string): unknown => {
       if (as === 'json') return parseJson(line, what);
       if (!isTold && looksLikeObject(line)) {
         isTold = true;
         warn(
-          `${what} looks like JSON, and is put as a text. For an object add --as json, for a text --as text`,
+          `${what} looks like JSON but will be enqueued as a string. Use --as json to enqueue an object, or --as text to silence this warning`,
         );
       }
       return line;
@@ -68,21 +69,21 @@ are, or with --json the id of each. If it fails, stderr says how many are stored
       jobFor: { read, options: defined({ ...others, delayMs: delay }) },
     };
   },
-  statuses: { 65: 'what is read from stdin is not UTF-8' },
+  statuses: { 65: 'stdin is not valid UTF-8' },
   async run(conclave, { name, value, jobFor }, context) {
     const queue = conclave.queue(name);
     if (value === undefined) return pushLines(queue, jobFor, context);
     const enqueued = await queue.enqueue(value, jobFor.options);
     context.print(enqueued, enqueued.id);
-    if (enqueued.reason) warn(`nothing was put: ${why[enqueued.reason]}`);
+    if (enqueued.reason) warn(`job not enqueued: ${why[enqueued.reason]}`);
   },
 });
 
 const why: Readonly<Record<NonNullable<Enqueued['reason']>, string>> = {
-  waiting: 'a job of this id waits already',
-  running: 'a job of this id runs',
-  dead: 'a job of this id is a dead letter: retry or drop it',
-  ended: 'a job of this id has ended not long ago',
+  waiting: 'a job with this ID is already waiting',
+  running: 'a job with this ID is already running',
+  dead: 'a job with this ID is in the dead-letter queue. Retry or drop that job',
+  ended: 'a job with this ID finished recently',
 };
 
 function looksLikeObject(text: string): boolean {
@@ -92,7 +93,7 @@ function looksLikeObject(text: string): boolean {
 
 function parsePriority(text: string, option: string): number {
   if (/^\d$/.test(text)) return Number(text);
-  throw unexpected(option, 'a whole number from 0 to 9', text);
+  throw unexpected(option, 'an integer from 0 to 9', text);
 }
 
 interface JobReader {
@@ -124,7 +125,7 @@ async function pushLines(
       const enqueued = await queue.enqueueAll(jobs.slice(from, from + perTransaction));
       count += enqueued.length;
       if (isJson) for (const each of enqueued) print(each);
-      status.show(progressBar(count, undefined, 'jobs put'));
+      status.show(progressBar(count, undefined, 'jobs enqueued'));
     }
   };
   const interruption = signals.interruption();
@@ -142,7 +143,7 @@ async function pushLines(
   } catch (error) {
     status.clear();
     // The outcome of the last request may be unknown.
-    warn(`${count} ${isConclaveError(error) ? 'surely ' : ''}put before it ended`);
+    warn(`${isConclaveError(error) ? 'at least ' : ''}${count} enqueued before the command stopped`);
     throw error;
   } finally {
     interruption.removeEventListener('abort', onAbort);

@@ -6,14 +6,15 @@ import { observeQueue, type QueueView, remaining } from './observe-state.js';
 
 export const queueStat: Command = command({
   name: 'queue stat',
-  description: `Show how many jobs wait, and who works on what.
+  description: `Show the job counts and running jobs of a queue.
 
-It also says how many have failed for good, how far each running job is, and since when.`,
+The counts include dead-letter jobs. Each running job is listed with its worker, start time and progress.`,
   examples: ['conclave queue stat mails --watch'],
   operands: ['NAME'],
   options: {
     watch: {
-      description: 'until SIGINT or SIGTERM, print a line for each change; on a terminal with a progress bar',
+      description:
+        'print a line for each change until SIGINT or SIGTERM; also shows a progress bar on a terminal',
     },
   },
   async run(conclave, { operands: [name], options }, context) {
@@ -22,7 +23,7 @@ It also says how many have failed for good, how far each running job is, and sin
     const state = await queue.inspect();
     context.print({ name, ...state }, summary(name, state));
     if (remaining(state) + state.dead + state.workers === 0)
-      await context.tellWhere(`no job or worker is at the queue ${JSON.stringify(name)}`);
+      await context.tellWhere(`queue ${JSON.stringify(name)} has no jobs or workers`);
     if (context.isJson || state.running.length === 0) return;
     const columns = ['JOB', 'ATTEMPT', 'WORKER', 'SINCE', 'PROGRESS'];
     printTable(columns, state.running.map(cellsOf), ['PROGRESS']);

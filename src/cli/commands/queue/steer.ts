@@ -5,9 +5,9 @@ import { missing } from '../../hints/other-namespaces.js';
 
 export const queuePause: Command = command({
   name: 'queue pause',
-  description: `Let no worker take a job.
+  description: `Pause a queue.
 
-Running jobs go on. It ends with conclave queue resume.`,
+Workers stop claiming jobs until you run "conclave queue resume". Running jobs continue.`,
   examples: ['conclave queue pause mails'],
   operands: ['NAME'],
   options: {},
@@ -19,7 +19,7 @@ Running jobs go on. It ends with conclave queue resume.`,
 
 export const queueResume: Command = command({
   name: 'queue resume',
-  description: `Let workers take jobs again.`,
+  description: `Resume a paused queue.`,
   examples: ['conclave queue resume mails'],
   operands: ['NAME'],
   options: {},
@@ -31,15 +31,15 @@ export const queueResume: Command = command({
 
 export const queueDrain: Command = command({
   name: 'queue drain',
-  description: `Remove all jobs that wait.
+  description: `Remove all waiting jobs.
 
-Those that run go on, and those that failed for good stay. It works while etcd is over its quota.`,
+Running jobs and dead-letter jobs are not affected. This command works even while etcd is over quota.`,
   examples: ['conclave queue drain mails', 'conclave queue drain mails --older-than 24h'],
   operands: ['NAME'],
   options: {
     'older-than': {
       value: 'TIME',
-      description: 'only jobs that were put at least this long ago',
+      description: 'remove only jobs enqueued at least this long ago',
       parse: parseDuration,
     },
   },
@@ -57,7 +57,7 @@ export const queueSchedules: Command = command({
   options: {},
   async run(conclave, { operands: [name] }, { isJson, tellWhere }) {
     const schedules = await conclave.queue(name).schedules();
-    if (schedules.length === 0) await tellWhere(`there is no schedule at the queue ${JSON.stringify(name)}`);
+    if (schedules.length === 0) await tellWhere(`queue ${JSON.stringify(name)} has no schedules`);
     if (isJson) {
       for (const schedule of schedules) printJson(schedule);
       return;
@@ -74,16 +74,16 @@ export const queueSchedules: Command = command({
 
 export const queueUnschedule: Command = command({
   name: 'queue unschedule',
-  description: `End a schedule.
+  description: `Delete a schedule.
 
-The jobs that it has put stay.`,
+Jobs that the schedule has already enqueued are kept.`,
   examples: ['conclave queue unschedule reports nightly'],
   operands: ['NAME', 'ID'],
   options: {},
-  statuses: { 66: 'there is no such schedule' },
+  statuses: { 66: 'schedule not found' },
   async run(conclave, { operands: [name, schedule] }, { print }) {
     if (!(await conclave.queue(name).unschedule(schedule)))
-      throw await missing(conclave, `there is no schedule ${JSON.stringify(schedule)}`);
+      throw await missing(conclave, `schedule ${JSON.stringify(schedule)} not found`);
     print({ name, schedule }, 'ended');
   },
 });

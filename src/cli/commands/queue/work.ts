@@ -15,23 +15,22 @@ export const queueWork: Command = command({
   name: 'queue work',
   description: `Run a command for each job.
 
-CMD reads the value from stdin: a text as it stands, anything else as JSON. It finds the id of the job in
-CONCLAVE_JOB_ID, and in CONCLAVE_JOB_ATTEMPT which attempt it is, beginning with 1. Its exit status says what becomes
-of the job:
+CMD receives the job's value on stdin: a string as is, any other value as JSON. CONCLAVE_JOB_ID contains the job ID, and
+CONCLAVE_JOB_ATTEMPT the attempt number, starting at 1. The exit status of CMD determines the outcome:
 
-  0              it is done
-  65             it has failed for good: see conclave queue dead
-  anything else  it has failed, and is tried again later, as often as it may
+  0              the job is completed
+  65             the job is dead-lettered (see "conclave queue dead")
+  anything else  the attempt failed; the job is retried if it has attempts left
 
-A job may be worked on twice, because a worker that is lost may have done it already. CONCLAVE_FENCING_TOKEN grows
-with each delivery of a job: let the place that CMD writes to keep the highest it has seen, and refuse smaller ones.
+A job can run twice, because a worker can be lost after it has done the work. CONCLAVE_FENCING_TOKEN increases with each
+delivery of a job. The system that CMD writes to should store the highest token it has seen and reject lower ones.
 
-If somebody cancels the job, CMD gets SIGTERM and may take its time. If the job is lost, CMD gets SIGTERM, and SIGKILL
-as soon as somebody else may have the job.
+If the job is canceled, CMD receives SIGTERM and has no deadline to exit. If the claim on the job is lost, CMD receives
+SIGTERM, then SIGKILL as soon as another worker could claim the job.
 
-After the first SIGINT, SIGTERM or SIGHUP no more jobs are taken, and those that run are waited for. (Ctrl-C reaches
-CMD, too.) The second sends SIGTERM to CMD; if it fails then, the job is given back, and the attempt does not count.
-The third ends conclave at once.`,
+On the first SIGINT, SIGTERM or SIGHUP, conclave stops claiming jobs and waits for running jobs to finish. (Ctrl-C also
+reaches CMD.) The second signal sends SIGTERM to CMD; if CMD then fails, the job returns to the queue and the attempt is
+not counted. The third signal exits immediately.`,
   examples: [
     'conclave queue work mails --concurrency 4 -- ./send.sh',
     'conclave queue work mails --until-empty -- ./send.sh',
@@ -41,20 +40,21 @@ The third ends conclave at once.`,
   options: {
     concurrency: {
       value: 'N',
-      description: 'how many commands run at a time',
+      description: 'number of jobs to run concurrently',
       parse: parseCount,
       default: '1',
     },
     ttl: holdOptions.ttl,
     'until-empty': {
-      description: 'end as soon as no job waits or runs, anywhere; jobs that wait for another attempt count',
+      description:
+        'exit when the queue has no waiting or running jobs on any worker; jobs awaiting a retry count as waiting',
     },
   },
   statuses: {
-    0: 'after the first signal; with --until-empty also when the queue is empty',
-    126: 'CMD cannot be executed; the job is given back',
-    127: 'CMD is not found; the job is given back',
-    '128 + N': 'with --until-empty, signal N came before the queue was empty',
+    0: 'stopped by a signal or, with --until-empty, the queue is empty',
+    126: 'CMD cannot be executed; the job returns to the queue',
+    127: 'CMD not found; the job returns to the queue',
+    '128 + N': 'with --until-empty, signal N arrived before the queue was empty',
   },
   sessionTtlMs: ({ options }) => options.ttl,
   run: (conclave, { operands: [name], options, child }, { signals }) =>
@@ -187,6 +187,6 @@ class Work {
 
 function describe(status: number): string {
   return status > exitStatus.signalled
-    ? `the command was ended by signal ${status - exitStatus.signalled}`
-    : `the command ended with ${status}`;
+    ? `the command was terminated by signal ${status - exitStatus.signalled}`
+    : `the command exited with status ${status}`;
 }

@@ -53,11 +53,11 @@ function* shrinking(problems: number, longest: number): Generator<Extent, void, 
 
 function headline({ store, namespaces }: Summary, now: number): string {
   const etcd = `etcd at ${store.endpoints.join(', ')}`;
-  if (!store.isAnswering && namespaces.length === 0) return `${etcd} is away`;
-  if (!store.isAnswering) return `${etcd} is away; this is how it was ${ageOf(store.asOf, now)} ago`;
+  if (!store.isAnswering && namespaces.length === 0) return `${etcd} is unreachable`;
+  if (!store.isAnswering) return `${etcd} is unreachable; showing data from ${ageOf(store.asOf, now)} ago`;
   const names = namespaces.map(({ name }) => name);
-  if (names.length === 0 || names.length > 3) return `${etcd} answers; ${names.length} namespaces`;
-  return `${etcd} answers; ${names.length === 1 ? 'namespace' : 'namespaces'} ${names.join(', ')}`;
+  if (names.length === 0 || names.length > 3) return `${etcd} is reachable; ${names.length} namespaces`;
+  return `${etcd} is reachable; ${names.length === 1 ? 'namespace' : 'namespaces'} ${names.join(', ')}`;
 }
 
 function problemLines(
@@ -65,7 +65,7 @@ function problemLines(
   { problems: most, advised }: Extent,
   width: number,
 ): string[] {
-  if (problemCount === 0) return ['Nothing unusual.'];
+  if (problemCount === 0) return ['No problems found.'];
   const linesOf = ({ severity, about, text, advice }: Problem, place: number): string[] => {
     const label = (severity === 'critical' ? 'CRITICAL' : 'warning').padEnd(10);
     const where = about && namespaces.length > 1 ? `[${about.namespace}] ` : '';
@@ -93,9 +93,9 @@ function tableLines({ header, rows, count }: Table, most: number, width: number)
 /** Returns the totals that replace the tables when no rows are shown. */
 function totals({ summary }: Home, tables: readonly Table[], width: number): readonly string[] {
   if (tables.length === 0)
-    return summary.problemCount > 0 ? [] : ['No lock, queue, election, group or gate is in use.'];
+    return summary.problemCount > 0 ? [] : ['No locks, queues, elections, groups or gates are in use.'];
   const all = tables.map(({ noun, count }) => `${numberText(count)} ${noun}${count === 1 ? '' : 's'}`);
-  return ['', ...wrap(`No room for ${all.join(', ')}: conclave status | less`, width)];
+  return ['', ...wrap(`Not shown: ${all.join(', ')}. Run conclave status | less`, width)];
 }
 
 function more(count: number): readonly string[] {

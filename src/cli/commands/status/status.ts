@@ -8,17 +8,18 @@ import { type Home, reportOf, type Room } from './report.js';
 
 export const status: Command = command({
   name: 'status',
-  description: `Show what is stuck, and who holds what.
+  description: `Show problems and the busiest resources.
 
-First what is unusual, and what to do about it. Then the busiest locks, queues, elections and groups, and the closed gates, of all
-namespaces. A user who may not read all of etcd sees the namespace of --namespace. On a terminal it fits one screen.`,
+Lists problems first, each with a recommended action. Then lists the busiest locks, queues, elections and groups, and the
+closed gates, across all namespaces. A user who cannot read the entire keyspace sees only the namespace given by
+--namespace. On a terminal, the report is shortened to fit one screen.`,
   examples: ['conclave status', 'conclave status --watch', 'conclave status --only billing,shop --json'],
   operands: [],
   options: {
     only: onlyNamespaces,
-    watch: { description: 'go on until SIGINT or SIGTERM, also while etcd is away' },
+    watch: { description: 'keep updating until SIGINT or SIGTERM, even while etcd is unavailable' },
   },
-  statuses: { 1: 'something is critical: work stands still; warnings leave it at 0' },
+  statuses: { 1: 'a critical problem is blocking work (warnings exit with 0)' },
   async run(conclave, { options }, context) {
     const { openOverview } = await import('../../../overview/open-overview.js');
     const namespaces = options.only;
@@ -57,7 +58,7 @@ async function watch(overview: Overview, { isJson, print, signals }: Context): P
 }
 
 function homeIn(view: View): Home {
-  if (view.view !== 'home') throw new Error(`asked for the view home, got ${view.view}`);
+  if (view.view !== 'home') throw new Error(`expected the home view, got ${view.view}`);
   return view;
 }
 
