@@ -20,7 +20,7 @@ export interface Owner {
  * missing.
  */
 export const ownerToken: unique symbol = Symbol(
-  'ConclaveModule.forRoot(), which the decorators of conclave/nestjs need',
+  'ConclaveModule.forRoot(), which the conclave/nestjs decorators require',
 );
 
 /**
@@ -53,7 +53,7 @@ export function ownerOf(instance: Owned | undefined, { title }: Method): Owner {
   const owner = instance?.[ownerToken];
   if (owner) return owner;
   throw new Error(
-    `${title} was not run, since its object has no connection: ` +
-      'call it on a provider that Nest has made, and not before onModuleInit. One from useFactory must be a singleton',
+    `${title} was not run because its instance has no connection. ` +
+      'Call it on a provider that Nest created, and not before onModuleInit. A useFactory provider must be a singleton.',
   );
 }

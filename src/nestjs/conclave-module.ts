@@ -39,7 +39,7 @@ export class ConclaveModule {
     const { imports = [], inject = [], useFactory } = options;
     if (typeof useFactory !== 'function')
       throw new TypeError(
-        'ConclaveModule.forRootAsync needs useFactory: a function that returns the options',
+        'ConclaveModule.forRootAsync requires useFactory, a function that returns the options',
       );
     const handlers: DynamicModule = {
       module: ConclaveHandlersModule,
@@ -91,7 +91,7 @@ export function InjectConclave(): PropertyDecorator & ParameterDecorator {
 function connectOnce({ connection }: CheckedOptions, modules: ModulesContainer): Promise<Conclave> {
   if ([...modules.values()].filter(({ providers }) => providers.has(optionsToken)).length > 1)
     throw new Error(
-      'ConclaveModule is set up twice, and would start each handler twice: it is global, so import it in the root module alone',
+      'ConclaveModule is registered twice, which would start each handler twice. It is global, so import it only in the root module.',
     );
   return connect(connection);
 }

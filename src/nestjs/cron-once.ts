@@ -34,14 +34,14 @@ export function CronOnce(
   options: CronOnceOptions = {},
 ): MethodDecorator {
   if (!when)
-    throw new TypeError("@CronOnce needs a name and a timing, as in @CronOnce('report', '0 3 * * *')");
+    throw new TypeError("@CronOnce requires a name and a schedule, as in @CronOnce('report', '0 3 * * *')");
   checkOptions(options, ['catchUp', 'overlap', 'attempts', 'backoff', 'timeoutMs'], '@CronOnce');
   const { timeoutMs = Infinity, overlap = 'skip', ...others } = options;
   const timing = typeof when === 'string' ? { cron: when } : when;
   return handlerDecorator('@CronOnce', name, async ({ conclave, application, runtime, call, onError }) => {
     if (application === undefined)
       throw new TypeError(
-        "nothing tells its jobs from those of other applications: give ConclaveModule a name, as in { application: 'shop' }",
+        "an application name is required to separate its jobs from those of other applications. Pass one to ConclaveModule, as in { application: 'shop' }.",
       );
     const place = `cron/${application}/${name}`;
     const queue = conclave.queue<null>(place, { timeoutMs });

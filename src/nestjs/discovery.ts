@@ -45,17 +45,17 @@ export function handlersIn(provided: readonly Provided[]): BoundHandler[] {
       const { title, decorator, key } = handler;
       if (!isSingleton)
         throw new Error(
-          `${title} would never run: its class is transient, request-scoped, or injects what is request-scoped. Move it to a singleton provider`,
+          `${title} would never run: its class is transient, is request-scoped, or injects a request-scoped provider. Move it to a singleton provider.`,
         );
       const body = Reflect.get(instance, key) as Method['body'];
       if (Reflect.hasMetadata('SCHEDULER_TYPE', body))
         throw new Error(
-          `${title} also has @Cron, @Interval or @Timeout, which call it in every replica: use @CronOnce alone`,
+          `${title} also has @Cron, @Interval or @Timeout, which would call it in every replica. Use only @CronOnce.`,
         );
       const rival = found.get(decorator);
       if (rival)
         throw new Error(
-          `${title} competes with ${rival.title}, and may never run: use each name once, and provide its class in one module`,
+          `${title} competes with ${rival.title} and may never run. Use each name once, and provide its class in only one module.`,
         );
       found.set(decorator, { ...handler, instance, body });
     }

@@ -36,7 +36,7 @@ export const declaredHandlers: Map<object, readonly Handler[]> = new Map();
 
 export function handlerDecorator(kind: string, name: string, prepare: Handler['prepare']): MethodDecorator {
   if (typeof name !== 'string' || name === '')
-    throw new TypeError(`${kind} needs a name: a non-empty string`);
+    throw new TypeError(`${kind} requires a name, which must be a non-empty string`);
   const decorator = `${kind}(${JSON.stringify(name)})`;
   return (...place) => {
     const method = decoratedMethod(decorator, place);

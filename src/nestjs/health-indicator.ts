@@ -27,7 +27,7 @@ export class ConclaveHealthIndicator {
    */
   async isHealthy(key = 'conclave', options: HealthOptions = {}): Promise<Record<string, HealthStatus>> {
     const health = await this.#supervisor.conclave.health(options);
-    const message = this.#supervisor.problem ?? (health.connected ? undefined : 'the store does not answer');
+    const message = this.#supervisor.problem ?? (health.connected ? undefined : 'etcd is not responding');
     return {
       [key]: message === undefined ? { status: 'up', ...health } : { status: 'down', message, ...health },
     };

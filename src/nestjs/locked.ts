@@ -52,7 +52,7 @@ export function Locked(
     checkTimeout(timeoutMs, `${title}: timeoutMs`);
     if (Reflect.hasOwnMetadata(lockedKey, target, key))
       throw new TypeError(
-        `${title} stands twice, and locks taken one by one can deadlock: give one @Locked an array of names`,
+        `${title} is applied twice, and acquiring locks one by one can deadlock. Pass an array of names to a single @Locked.`,
       );
     Reflect.defineMetadata(lockedKey, true, target, key);
     injectOwner(method);
@@ -90,7 +90,7 @@ export function currentHold(): Hold {
   const hold = holds.getStore();
   if (hold) return hold;
   throw new Error(
-    'currentHold() was called outside a @Locked method, where there is no hold: call it in the method',
+    'currentHold() was called outside a @Locked method, where there is no hold. Call it inside the method.',
   );
 }
 
@@ -106,6 +106,6 @@ function checkNames(names: LockNames, title: string): LockNames {
   const all = [names].flat();
   if (all.length > 0 && all.every((name) => typeof name === 'string' && name !== '')) return names;
   throw new TypeError(
-    `${title}: the name of the lock must be a non-empty string, or an array of them; got ${inspect(names)}`,
+    `${title}: the lock name must be a non-empty string or an array of them, got ${inspect(names)}`,
   );
 }

@@ -19,15 +19,17 @@ export function decoratedMethod(
   [target, key, descriptor]: readonly [object, unknown, PropertyDescriptor?],
 ): Method {
   if (typeof key === 'object')
-    throw new TypeError(`${decorator} needs "experimentalDecorators": true in tsconfig.json, as Nest does`);
+    throw new TypeError(
+      `${decorator} requires "experimentalDecorators": true in tsconfig.json, as Nest does`,
+    );
   const { name } = typeof target === 'function' ? target : target.constructor;
   if (typeof key !== 'string' && typeof key !== 'symbol')
-    throw new TypeError(`${decorator} on the class ${name} has no effect: put it on a method`);
+    throw new TypeError(`${decorator} on the class ${name} has no effect. Apply it to a method.`);
   const title = `${decorator} on ${name}.${String(key)}`;
   const body: unknown = descriptor?.value;
   if (typeof target === 'function' || typeof body !== 'function')
     throw new TypeError(
-      `${title} has no effect on a property, an accessor or a static method: make it an instance method`,
+      `${title} has no effect on a property, an accessor or a static method. Apply it to an instance method.`,
     );
   return { prototype: target, key, body: body as Method['body'], title };
 }
@@ -42,7 +44,7 @@ export function checkResult({ title }: Method, result: unknown): unknown {
     typeof result === 'object' && result !== null && 'subscribe' in result && 'pipe' in result;
   if (!isObservable && !types.isGeneratorObject(result)) return result;
   throw new TypeError(
-    `${title} has returned an Observable or a generator, whose work has not run: await it in the method, as with lastValueFrom()`,
+    `${title} returned an Observable or a generator, whose work has not run yet. Await it inside the method, for example with lastValueFrom().`,
   );
 }
 

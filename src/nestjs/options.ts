@@ -56,7 +56,7 @@ export function checkModuleOptions(
   const options: typeof target = typeof target === 'string' ? { endpoints: target } : target;
   if (typeof options !== 'object' || options === null)
     throw new TypeError(
-      `ConclaveModule needs an address such as 'http://127.0.0.1:2379', or options; got ${String(options)}`,
+      `ConclaveModule requires an endpoint such as 'http://127.0.0.1:2379' or an options object, got ${String(options)}`,
     );
   const {
     application,

@@ -40,7 +40,7 @@ export class Supervisor implements Owner {
     const [late] = this.#hasStarted ? handlersOf(instance) : [];
     if (late)
       throw new Error(
-        `${late.title} would never run: its object is made after the application has started. Provide it in a module that is not loaded lazily`,
+        `${late.title} would never run: its instance was created after the application started. Provide it in a module that is not lazy-loaded.`,
       );
   }
 
@@ -59,7 +59,7 @@ export class Supervisor implements Owner {
     // Only a warning, because the class may belong to another application built from the same files.
     for (const { title } of handlersOutside(provided))
       this.#logger.warn(
-        `${title} does not run in this application: add its class to the providers of a module`,
+        `${title} does not run in this application. Add its class to the providers of a module.`,
       );
     const prepared = new Map<BoundHandler, Loop[]>();
     for (const handler of handlersIn(provided)) prepared.set(handler, await this.#prepare(handler));
@@ -123,7 +123,7 @@ export class Supervisor implements Owner {
     await settledWithin(runtime, this.#untilIdle(), drainTimeoutMs);
     for (const title of new Set(this.#running.values()))
       this.#logger.warn(
-        `${title} still runs after ${drainTimeoutMs} ms, and the shutdown goes on: have it end sooner, or raise drainTimeoutMs`,
+        `${title} is still running after ${drainTimeoutMs} ms, and the shutdown continues without it. Make it finish sooner, or increase drainTimeoutMs.`,
       );
   }
 

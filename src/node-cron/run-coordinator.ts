@@ -39,7 +39,7 @@ export interface CronCoordinator {
  */
 export function runCoordinator(conclave: Conclave): CronCoordinator {
   if (!(conclave instanceof Conclave))
-    throw new TypeError('runCoordinator needs a Conclave: give it the result of `await connect(...)`');
+    throw new TypeError('runCoordinator requires a Conclave. Pass the result of `await connect(...)`.');
   const connection = Conclave.connectionOf(conclave);
   return {
     async shouldRun(key) {
@@ -56,6 +56,6 @@ function parseKey(key: string): { readonly task: string; readonly instant: strin
   const [, task, instant] = /^(.+):(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)$/s.exec(key) ?? [];
   if (task !== undefined && instant !== undefined) return { task, instant };
   throw new TypeError(
-    `shouldRun needs a key as node-cron 4.6 makes it, such as "report:2027-01-05T02:00:00.000Z"; got ${JSON.stringify(key)}`,
+    `shouldRun requires a key in the format of node-cron 4.6, such as "report:2027-01-05T02:00:00.000Z", got ${JSON.stringify(key)}`,
   );
 }

@@ -88,8 +88,8 @@ export class RunLog {
 
   #tooOld(instant: string): ConflictError {
     return new ConflictError(
-      `${this.#title}: ${instant} is skipped: ${keptRuns} later instants were claimed, so it may have run already. ` +
-        `Either this clock is behind: set it; or another was ahead: set that, then delete the keys below ${this.#prefix}`,
+      `${this.#title}: skipping ${instant} because ${keptRuns} later occurrences were claimed, so it may have run already. ` +
+        `If this clock is behind, correct it. If another clock was ahead, correct that one, then delete the keys under ${this.#prefix}`,
     );
   }
 }

@@ -13,7 +13,7 @@ const contexts = new WeakMap<object, Context>();
  */
 export function contextOf(hold: Hold): Context {
   if (!('fencingToken' in Object(hold)))
-    throw new TypeError('contextOf needs a hold or a delivery: await acquire() or receive() first');
+    throw new TypeError('contextOf requires a hold or a delivery. Await acquire() or receive() first.');
   return contexts.get(hold) ?? context.active();
 }
 

@@ -39,12 +39,12 @@ export function instrument(options: InstrumentOptions = {}): Instrumentation {
   const { tracerProvider = trace.getTracerProvider(), meterProvider, maxQueues = 100 } = options;
   checkWholeNumber(maxQueues, 'maxQueues');
   if (!('getTracer' in Object(tracerProvider)))
-    throw new TypeError('tracerProvider must be a TracerProvider of OpenTelemetry');
+    throw new TypeError('tracerProvider must be an OpenTelemetry TracerProvider');
   if (meterProvider !== undefined && !('getMeter' in Object(meterProvider)))
-    throw new TypeError('meterProvider must be a MeterProvider of OpenTelemetry');
+    throw new TypeError('meterProvider must be an OpenTelemetry MeterProvider');
   if (running)
     throw new TypeError(
-      'instrument() was called before, and all would be counted twice: call it once, or disable() what it has returned',
+      'instrument() was already called, and a second call would record everything twice. Call it once, or call disable() on the first instrumentation.',
     );
 
   const telemetry = new Telemetry(tracerProvider, () => meterProvider ?? metrics.getMeterProvider());

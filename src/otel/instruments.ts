@@ -16,20 +16,48 @@ export function createInstruments(meter: Meter): Instruments {
   const count = (name: string, unit: string, description: string): Counter =>
     meter.createCounter(name, { unit, description });
   const instruments = {
-    waits: seconds('conclave.lock.wait.duration', long, 'From the call until it is granted, or given up.'),
-    holds: seconds('conclave.lock.hold.duration', long, 'From the grant until it is released, or lost.'),
-    operations: seconds('messaging.client.operation.duration', short, 'Of enqueuing and of settling.'),
+    waits: seconds(
+      'conclave.lock.wait.duration',
+      long,
+      'Time from requesting a lock until it is acquired or the wait is abandoned.',
+    ),
+    holds: seconds(
+      'conclave.lock.hold.duration',
+      long,
+      'Time from acquiring a lock until it is released or lost.',
+    ),
+    operations: seconds(
+      'messaging.client.operation.duration',
+      short,
+      'Duration of enqueue and settle operations.',
+    ),
     processing: seconds(
       'messaging.process.duration',
       long,
-      'From the delivery until it is settled, or lost.',
+      'Time from the delivery of a job until it is settled or lost.',
     ),
-    renewals: seconds('conclave.session.renewal.duration', short, 'Until etcd has answered a renewal.'),
-    lags: seconds('conclave.event_loop.lag', long, 'Of renewals that were more than 100 ms late.'),
-    sent: count('messaging.client.sent.messages', '{message}', 'Jobs that were to be enqueued.'),
-    consumed: count('messaging.client.consumed.messages', '{message}', 'Deliveries that have ended.'),
-    losses: count('conclave.session.losses', '{session}', 'Sessions that are over.'),
-    retries: count('conclave.retries', '{retry}', 'Requests and streams that were tried again.'),
+    renewals: seconds(
+      'conclave.session.renewal.duration',
+      short,
+      'Time for etcd to respond to a lease renewal.',
+    ),
+    lags: seconds(
+      'conclave.event_loop.lag',
+      long,
+      'Delay of lease renewals that were more than 100 ms late.',
+    ),
+    sent: count(
+      'messaging.client.sent.messages',
+      '{message}',
+      'Number of jobs that producers attempted to enqueue.',
+    ),
+    consumed: count(
+      'messaging.client.consumed.messages',
+      '{message}',
+      'Number of job deliveries that finished.',
+    ),
+    losses: count('conclave.session.losses', '{session}', 'Number of sessions lost.'),
+    retries: count('conclave.retries', '{retry}', 'Number of retries of requests and streams.'),
   };
   // Start the counters at 0, because Prometheus sees no increase in a series whose first sample is 1.
   for (const reason of ['expired', 'revoked', 'stalled'])

@@ -49,14 +49,14 @@ export class Batches<T, Id extends OutboxId> {
       } catch (cause) {
         refused.add(row.id);
         if (this.#refused.has(row.id)) continue;
-        const message = `${title}: row ${row.id} cannot be enqueued, and stays until you correct or delete it`;
+        const message = `${title}: row ${row.id} cannot be enqueued and stays in the table until you correct or delete it`;
         onRefused(new Error(`${message}: ${String(cause)}`, { cause }), row);
       }
     }
     this.#refused = refused;
     if (jobs.length === 0 && refused.size >= this.limit)
       throw new ConflictError(
-        `${title}: the first ${refused.size} rows cannot be enqueued, and hold up all others: correct or delete them`,
+        `${title}: the first ${refused.size} rows cannot be enqueued and are blocking all other rows. Correct or delete them.`,
       );
     const [first = []] = splitForTransactions(jobs.map(({ job }) => job));
     return jobs.slice(0, first.length);
@@ -64,7 +64,7 @@ export class Batches<T, Id extends OutboxId> {
 
   async #prepare({ id, value, options }: OutboxRow<InputOf<T>, Id>): Promise<RowJob<Id>> {
     const prepared = await this.#options.queue.nextJob(value, options ?? {}).prepare();
-    if (prepared.job.replaces) throw new TypeError('a row cannot replace a job: use reuseId');
+    if (prepared.job.replaces) throw new TypeError('an outbox row cannot use replace. Use reuseId instead.');
     return { ...prepared, rowId: id };
   }
 }

@@ -41,8 +41,8 @@ export function decodeCheckpoint<Id extends OutboxId>(kv: KeyValue | undefined):
   } catch (cause) {
     if (cause instanceof ConflictError) throw cause;
     throw new ConflictError(
-      `${toText(kv.key)} is no checkpoint of an outbox, so nobody knows which rows were enqueued last: ` +
-        'delete the key to go on, which may enqueue them again',
+      `${toText(kv.key)} is not an outbox checkpoint, so it is unknown which rows were enqueued last. ` +
+        'Delete the key to continue, which may enqueue those rows again.',
       { cause },
     );
   }

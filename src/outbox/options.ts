@@ -87,7 +87,7 @@ export function checkOutboxOptions<T, Id extends OutboxId>(
   checkOptions(options, knownOptions, 'relayOutbox');
   const { queue, read, remove, onError = () => {}, pollMs = 500, timeoutMs = 30_000 } = options;
   if (!(queue instanceof Queue))
-    throw new TypeError('relayOutbox: queue must be what conclave.queue(name) returns');
+    throw new TypeError('relayOutbox: queue must be a Queue returned by conclave.queue(name)');
   for (const [option, value] of Object.entries({ read, remove, onError }))
     if (typeof value !== 'function') throw new TypeError(`relayOutbox: ${option} must be a function`);
   for (const [option, ms] of Object.entries({ pollMs, timeoutMs }))

@@ -53,7 +53,7 @@ async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): 
   const names = running.get(connection) ?? new Set();
   if (names.has(name))
     throw new ConflictError(
-      `${checked.title} is relayed here already. Give each table a name of its own: relays of one name remove each other's ids`,
+      `${checked.title} already has a relay in this Conclave. Give each table its own name, because relays with the same name remove each other's ids.`,
     );
   running.set(connection, names.add(name));
   try {

@@ -88,8 +88,8 @@ export class Relay<T, Id extends OutboxId> {
     const survivor = rows.find(({ id }) => removed.has(String(id)));
     if (survivor)
       throw new ConflictError(
-        `${title}: read shows row ${survivor.id} after remove has resolved; nothing is enqueued until it is gone. ` +
-          'Let remove wait for its commit, read from the primary, and give no id to a second row',
+        `${title}: read returned row ${survivor.id} after remove had resolved, so nothing is enqueued until the row is gone. ` +
+          'Make remove wait for its commit, read from the primary, and never reuse a row id.',
       );
     return this.#batches.of(rows, (error, row) => {
       signal.throwIfAborted(); // a closing Conclave rejects every row
@@ -130,7 +130,9 @@ export class Relay<T, Id extends OutboxId> {
       );
       if (succeeded) return { ids, modRevision: header.revision };
       sending?.fail(
-        new ConflictError(`${this.#options.title}: the store has changed, so the rows are read again`),
+        new ConflictError(
+          `${this.#options.title}: a concurrent change in etcd prevented the enqueue, so the rows will be read again`,
+        ),
       );
       return undefined;
     } catch (error) {

@@ -47,7 +47,7 @@ export class Table<T, Id extends OutboxId> {
   ): Promise<Result> {
     const { title, timeoutMs } = this.#options;
     const wait = Wait.start(this.#runtime, { signal, timeoutMs }, `${title}: ${what}`);
-    wait.obstacle = '; no row is lost: look at the database, or raise timeoutMs';
+    wait.obstacle = '; no rows are lost. Check the database, or increase timeoutMs.';
     try {
       return await wait.race(call(wait.signal));
     } finally {
@@ -59,7 +59,7 @@ export class Table<T, Id extends OutboxId> {
 function checkRows(rows: readonly OutboxRow[], what: string): void {
   if (!Array.isArray(rows) || !rows.every((row) => typeof row === 'object' && row !== null))
     throw new TypeError(
-      `${what} must return an array of { id, value }; with pg, that is the rows of the result`,
+      `${what} must return an array of { id, value }. With pg, return the rows property of the result.`,
     );
   const ids = new Set<string>();
   for (const row of rows as readonly OutboxRow[]) {
@@ -67,9 +67,10 @@ function checkRows(rows: readonly OutboxRow[], what: string): void {
     checkOptions(row, ['id', 'value', 'options'], `${what}: row ${inspect(id)}`);
     if (!isId(id))
       throw new TypeError(
-        `${what}: the id of a row must be a text of up to ${maxIdLength} characters, a safe integer or a bigint; got ${inspect(id)}`,
+        `${what}: a row id must be a string of up to ${maxIdLength} characters, a safe integer or a bigint, got ${inspect(id)}`,
       );
-    if (ids.has(String(id))) throw new TypeError(`${what}: two rows have the id ${id}; each needs its own`);
+    if (ids.has(String(id)))
+      throw new TypeError(`${what}: two rows have the id ${id}. Row ids must be unique.`);
     ids.add(String(id));
   }
 }

@@ -55,7 +55,7 @@ export function reportSettling(
   settling?.endWith(settled, (wasHeld) => {
     if (wasHeld) return;
     const claim = { key: ticket.key, fencingToken: ticket.createRevision };
-    settling.fail(new HoldLostError(`${ticket.title} was not settled: its claim was gone`, claim));
+    settling.fail(new HoldLostError(`${ticket.title} was not settled because its claim was lost`, claim));
   });
 }
 

@@ -66,9 +66,9 @@ export async function checkTiming(timing: Timing, now: number, what: string): Pr
   // From plain JavaScript it may be anything.
   const { cron, timeZone, everyMs }: { cron?: unknown; timeZone?: unknown; everyMs?: unknown } = timing;
   if ((cron === undefined) === (everyMs === undefined))
-    throw new TypeError(`${what} needs { cron } or { everyMs }`);
+    throw new TypeError(`${what} requires either { cron } or { everyMs }`);
   if (everyMs !== undefined) {
-    if (timeZone !== undefined) throw new TypeError(`${what}: timeZone goes with cron, not with everyMs`);
+    if (timeZone !== undefined) throw new TypeError(`${what}: timeZone applies only to cron, not to everyMs`);
     return {
       everyMs: checkWholeNumber(everyMs as number, `${what}: everyMs`, { min: minEveryMs, max: maxEveryMs }),
     };
@@ -93,7 +93,7 @@ function checkCron(cron: unknown, what: string): string {
   // The parser would accept dates and years as well.
   if (fields.length !== 5 && fields.length !== 6 && !(fields.length === 1 && fields[0]?.startsWith('@')))
     throw new RangeError(
-      `${what}: cron ${JSON.stringify(cron)} must have five fields, or six with the second first, or be a name like "@daily"`,
+      `${what}: cron ${JSON.stringify(cron)} must have five fields, or six with seconds first, or be an alias such as "@daily"`,
     );
   return fields.join(' ');
 }
@@ -103,7 +103,7 @@ function checkTimeZone(timeZone: unknown = 'UTC', what: string): string {
   try {
     new Intl.DateTimeFormat('en', { timeZone });
   } catch (error) {
-    throw new RangeError(`${what}: no such time zone: ${JSON.stringify(timeZone)}`, { cause: error });
+    throw new RangeError(`${what}: unknown time zone ${JSON.stringify(timeZone)}`, { cause: error });
   }
   return timeZone;
 }

@@ -416,9 +416,9 @@ interface ClaimOutcome {
 }
 
 /** Rejects a `receive` whose permit was lost before it got a job. */
-export const permitLost: Error = new Error('the permit to run a job was lost before there was a job');
+export const permitLost: Error = new Error('the permit to run a job was lost before a job was available');
 
 /** Rejects a `receive` that would wait with a permit although another one does. */
-export const permitSpare: Error = new Error('another call of this process waits with a permit');
+export const permitSpare: Error = new Error('another call in this process is already waiting with a permit');
 
 const nothingPending = new Error('no receive is pending');

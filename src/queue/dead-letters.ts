@@ -131,7 +131,7 @@ export class DeadLetters {
         if (!letter) return false;
         if (!deadIn(letter))
           throw new ConflictError(
-            `dead letter ${JSON.stringify(id)} cannot be retried: another program has overwritten it; drop it`,
+            `dead-letter job ${JSON.stringify(id)} cannot be retried because another application overwrote it. Drop it instead.`,
           );
         if (await this.#retry([letter], signal)) return true;
       }
@@ -319,7 +319,7 @@ function isReadable(kv: KeyValue): boolean {
 /** Never throws: a list shows all dead letters, also those that cannot be read. */
 export function letterIn(kv: KeyValue): DeadLetter {
   const id = idIn(toText(kv.key));
-  let because = 'what is stored of it was written by another program';
+  let because = "the job's data was written by another application";
   try {
     const dead = deadIn(kv);
     if (dead) return readable(id, dead);
@@ -361,7 +361,7 @@ interface DeadJob {
 /** The job of a dead letter, as it is put back: without its place and `expiresAt`. */
 function jobIn(kv: KeyValue): DeadJob {
   const dead = deadIn(kv);
-  if (!dead) throw new TypeError('an unreadable dead letter was to be retried');
+  if (!dead) throw new TypeError('cannot retry an unreadable dead-letter job');
   const { value, priority, attempts, backoff, enqueuedAt, timeoutMs, group, isNamed, steps, trace } =
     dead.body;
   const body = {

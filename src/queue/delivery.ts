@@ -228,8 +228,9 @@ export class Delivery<T = unknown> extends Hold {
    */
   async step(name: string, work: () => unknown): Promise<unknown>;
   async step(name: string, work: () => unknown): Promise<unknown> {
-    if (typeof name !== 'string' || name === '') throw new TypeError('the name of a step must be a text');
-    if (typeof work !== 'function') throw new TypeError(`step ${JSON.stringify(name)} needs a function`);
+    if (typeof name !== 'string' || name === '')
+      throw new TypeError('the step name must be a non-empty string');
+    if (typeof work !== 'function') throw new TypeError(`step ${JSON.stringify(name)} requires a function`);
     this.assertStanding();
     return this.#steps.run(name, work);
   }
@@ -360,7 +361,7 @@ export class Delivery<T = unknown> extends Hold {
       this.#decision.decide('ack', { kind: 'completed' });
       const job = `job ${JSON.stringify(this.id)}`;
       const why = cause instanceof Error ? cause.message : String(cause);
-      const text = `${job} is done, but what its handler returned is not kept: ${why}`;
+      const text = `${job} completed, but its result cannot be stored: ${why}`;
       return { error: new TypeError(text, { cause }), hasFailed: false };
     }
   }
@@ -391,7 +392,10 @@ export class Delivery<T = unknown> extends Hold {
   /** The attempt has failed, whatever its worker does: the job, and its group, go on at once. */
   #timeIsUp(timeoutMs: number): void {
     const job = `job ${JSON.stringify(this.id)}`;
-    const error = new WaitTimeoutError(`${job} was not done within its timeoutMs of ${timeoutMs}`, timeoutMs);
+    const error = new WaitTimeoutError(
+      `${job} did not finish within its timeoutMs of ${timeoutMs}`,
+      timeoutMs,
+    );
     if (this.#decision.isMade) return;
     this.#decision.decide('timeoutMs', this.#afterFailure({ error }));
     this.#overdue = error;
@@ -414,7 +418,7 @@ export class Delivery<T = unknown> extends Hold {
     const first = this.#decision.decide(method, disposition);
     if (first === method) return super.release();
     throw new ConflictError(
-      `job ${JSON.stringify(this.id)} was settled already, by ${first}: this ${method} has changed nothing`,
+      `job ${JSON.stringify(this.id)} was already settled by ${first}, so this ${method} call had no effect`,
     );
   }
 }

@@ -211,8 +211,8 @@ export class Enqueuer {
       const { title } = this.#parts.layout;
       reject(
         new ResourceExhaustedError(
-          `${title} is full: ${size.jobs} jobs wait or run, and ${more} more would exceed its maxSize of ${maxSize}; ` +
-            'nothing was put: try again when jobs have ended',
+          `${title} is full: ${size.jobs} jobs are waiting or running, and ${more} more would exceed its maxSize of ${maxSize}. ` +
+            'Nothing was enqueued. Retry after some jobs have finished.',
         ),
       );
       return false;
@@ -222,7 +222,8 @@ export class Enqueuer {
   /** Pauses, so that of many processes that put jobs at a time each comes through. */
   async #standAside(refusals: number, wait: Wait): Promise<void> {
     const { runtime } = this.#parts.connection;
-    wait.obstacle = ': other processes put jobs all the time, and were first; nothing was put: try again';
+    wait.obstacle =
+      ': concurrent enqueues from other processes kept conflicting with this one. Nothing was enqueued. Retry the call.';
     await sleep(runtime, runtime.random() * backOffMs(refusals, 5, 500), { signal: wait.signal });
   }
 
@@ -279,10 +280,10 @@ export class Enqueuer {
     const reads = jobs.map(({ id }) => readsOfKnown(layout, id, revision));
     const { results } = await readTogether(connection.store, reads.flat()).catch((error: unknown) => {
       // Any other error would say that nothing was put.
-      const why = isConclaveError(error, 'COMPACTED') ? 'it is compacted' : String(error);
+      const why = isConclaveError(error, 'COMPACTED') ? 'the revision was compacted' : String(error);
       throw new OutcomeUnknownError(
-        `${layout.title}: enqueue: the jobs are in the queue, or were; ` +
-          `whether this call or an earlier one has put them cannot be read: ${why}`,
+        `${layout.title}: enqueue: the jobs were enqueued, ` +
+          `but it is unknown whether this call or an earlier one created them: ${why}`,
         { cause: error },
       );
     });

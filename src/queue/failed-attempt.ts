@@ -76,7 +76,7 @@ export function errorText(error: unknown): string {
   try {
     text = objectText(error) ?? String(error);
   } catch {
-    text = `what was thrown cannot be shown as text: ${typeof error}`;
+    text = `the thrown value cannot be converted to a string: ${typeof error}`;
   }
   return text.length > 1_000 ? `${text.slice(0, 1_000)}...` : text;
 }

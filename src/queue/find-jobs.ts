@@ -207,7 +207,8 @@ function rangesAfter(
   const key = toBytes(after, `${what}: after`);
   const at = ranges.findIndex((range) => contains(spanOf(range), keyText(key)));
   const range = ranges[at];
-  if (!range) throw new RangeError(`${what}: after must be the \`next\` of a page of the same list`);
+  if (!range)
+    throw new RangeError(`${what}: after must be the \`next\` cursor of a page from the same listing`);
   return [{ ...range, key: new Uint8Array([...key, 0]) }, ...ranges.slice(at + 1)];
 }
 

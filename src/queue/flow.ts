@@ -39,10 +39,10 @@ export async function prepareFlow(
 ): Promise<readonly PreparedJob[]> {
   const what = `${parts.layout.title}: enqueueFlow`;
   if (!Array.isArray(jobs))
-    throw new TypeError(`${what}: it needs an array of { id, value, after, ...options }`);
+    throw new TypeError(`${what}: expected an array of { id, value, after, ...options }`);
   if (options.keepMs === 0)
     throw new RangeError(
-      `${what}: the queue has a keepMs of 0, but how a job has ended must be known until those that wait for it begin`,
+      `${what}: the queue's keepMs is 0, but the outcome of a job must be retained until its dependents start. Set keepMs to at least 1000.`,
     );
   const byId = checkIds(jobs, what);
   const prepared: PreparedJob[] = [];
@@ -61,8 +61,8 @@ export async function prepareFlow(
     const bytes = Buffer.byteLength(JSON.stringify(prerequisites));
     if (bytes > maxAfterBytes)
       throw new RangeError(
-        `${what}: job ${JSON.stringify(rest.id)} waits for too many others: their ids have ${bytes} bytes (at most ` +
-          `${maxAfterBytes}); let some jobs between them wait for a part each`,
+        `${what}: job ${JSON.stringify(rest.id)} has too many dependencies: their ids total ${bytes} bytes (maximum ` +
+          `${maxAfterBytes}). Split them among intermediate jobs.`,
       );
     prepared.push({ ...job, bytes: job.bytes + bytes, after: prerequisites });
   }
@@ -75,10 +75,9 @@ function checkIds(jobs: readonly (FlowOptions & { readonly value: unknown })[], 
   const byId = new Map<string, FlowOptions & { readonly value: unknown }>();
   for (const job of jobs) {
     const { id, dependentsIfFailed = 'hold' } = job;
-    if (typeof id !== 'string') throw new TypeError(`${what}: each job needs an id`);
+    if (typeof id !== 'string') throw new TypeError(`${what}: every job must have an id`);
     if (byId.has(id)) throw new TypeError(`${what}: two jobs have the id ${JSON.stringify(id)}`);
-    if (job.replace)
-      throw new TypeError(`${what}: replace is for jobs that wait for no others: use reuseId instead`);
+    if (job.replace) throw new TypeError(`${what}: replace is not supported in a flow. Use reuseId instead.`);
     if (!policies.includes(dependentsIfFailed))
       throw new TypeError(
         `${what}: dependentsIfFailed must be one of ${policies.join(', ')}; got ${JSON.stringify(dependentsIfFailed)}`,
@@ -88,10 +87,10 @@ function checkIds(jobs: readonly (FlowOptions & { readonly value: unknown })[], 
   for (const { id, after = [] } of jobs) {
     const name = `${what}: job ${JSON.stringify(id)}`;
     if (!Array.isArray(after)) throw new TypeError(`${name}: after must be an array of ids`);
-    if (new Set(after).size < after.length) throw new TypeError(`${name} names a job twice in its after`);
+    if (new Set(after).size < after.length) throw new TypeError(`${name} lists the same job twice in after`);
     for (const other of after as readonly string[])
       if (!byId.has(other))
-        throw new TypeError(`${name} is to run after ${JSON.stringify(other)}, which is no job of this flow`);
+        throw new TypeError(`${name} depends on ${JSON.stringify(other)}, which is not in this flow`);
   }
   return byId;
 }
@@ -114,7 +113,7 @@ function inOrder(jobs: FlowJobs, what: string): readonly (FlowOptions & { readon
     }
   if (order.length < jobs.size) {
     const circle = circleAmong(jobs, new Set(order));
-    throw new TypeError(`${what}: these jobs wait for each other in a circle: ${circle.join(' after ')}`);
+    throw new TypeError(`${what}: the dependencies form a cycle: ${circle.join(' after ')}`);
   }
   return order.flatMap((id) => jobs.get(id) ?? []);
 }

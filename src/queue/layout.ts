@@ -50,7 +50,7 @@ export class QueueLayout {
 
   /** @throws TypeError, RangeError for a bad name */
   constructor(namespace: string, name: string) {
-    if (typeof name !== 'string') throw new TypeError('the name of a queue must be a string');
+    if (typeof name !== 'string') throw new TypeError('the queue name must be a string');
     const prefix = linePrefix(namespace, 'queue', name);
     this.prefix = prefix;
     this.name = name;

@@ -37,26 +37,28 @@ export async function prepareNext(
   id: string,
 ): Promise<readonly JobToPut[]> {
   if (!next.every((each) => each instanceof NextJob))
-    throw new TypeError('next must be what queue.nextJob(value) returns, or a list of that');
+    throw new TypeError('next must be the result of queue.nextJob(value), or an array of such results');
   if (next.length > jobsPerTransaction)
     throw new RangeError(
-      `${next.length} next jobs are too many for one transaction (at most ${jobsPerTransaction})`,
+      `${next.length} next jobs do not fit in one transaction (maximum ${jobsPerTransaction})`,
     );
   const jobs = await Promise.all(next.map((each) => each.prepare()));
   if (jobs.some(({ job }) => job.replaces))
-    throw new TypeError('a next job cannot replace another one: use reuseId, or enqueue it after the ack');
+    throw new TypeError('a next job cannot use replace. Use reuseId, or enqueue the job after the ack.');
   if (jobs.some(({ parts }) => parts.connection.store !== connection.store))
-    throw new TypeError('the next job must be of a queue of the same Conclave: one transaction puts it');
+    throw new TypeError(
+      'a next job must belong to a queue of the same Conclave, because it is enqueued in the same transaction',
+    );
   const keys = new Set(jobs.map(({ parts, job }) => parts.layout.job(job.id)));
   if (keys.has(layout.job(id)))
     throw new TypeError(
-      `a next job has the id of the one that it follows, ${JSON.stringify(id)}: give it another`,
+      `a next job has the same id as the job being acknowledged, ${JSON.stringify(id)}. Use a different id.`,
     );
   if (keys.size < jobs.length) throw new TypeError('two of the next jobs have the same id');
   const bytes = jobs.reduce((sum, { job }) => sum + job.bytes, 0);
   if (bytes > maxBytes)
     throw new RangeError(
-      `the next jobs have ${bytes} bytes: too many for one transaction (at most ${maxBytes})`,
+      `the next jobs total ${bytes} bytes and do not fit in one transaction (maximum ${maxBytes})`,
     );
   return jobs;
 }

@@ -120,7 +120,7 @@ export class Permits {
     const { signal } = wait;
     const permit = await this.#acquirer.tryAcquire(spec, { signal }, (grant) => new Hold(grant));
     if (permit) return permit;
-    wait.obstacle = `; ${this.#maxRunning} jobs run already`;
+    wait.obstacle = `; ${this.#maxRunning} jobs are already running`;
     throw wait.timeout();
   }
 }

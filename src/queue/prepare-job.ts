@@ -87,7 +87,7 @@ export async function snapshotValue(
 ): Promise<Snapshot> {
   const text = JSON.stringify(checkJson(value));
   const bytes = Buffer.byteLength(text);
-  if (bytes > maxBytes) throw new RangeError(`${what}: ${bytes} bytes are too many (at most ${maxBytes})`);
+  if (bytes > maxBytes) throw new RangeError(`${what}: ${bytes} bytes exceeds the maximum of ${maxBytes}`);
   const copy: unknown = JSON.parse(text);
   // The schema checks what a worker will read: a Date, for example, is a string there.
   if (schema) await validate(schema, copy, what);

@@ -156,7 +156,7 @@ export function checkQueueOptions(options: QueueOptions, what: string): CheckedQ
   if (schema !== undefined) checkSchema(schema, `${what}: schema`);
   checkTimeout(keepMs, `${what}: keepMs`);
   if (keepMs === Infinity || (keepMs > 0 && keepMs < 1_000))
-    throw new RangeError(`${what}: keepMs must be 0, or from 1000 on; got ${keepMs}`);
+    throw new RangeError(`${what}: keepMs must be 0, or finite and at least 1000, got ${keepMs}`);
   return {
     schema,
     attempts: checkWholeNumber(attempts, `${what}: attempts`),
@@ -192,7 +192,7 @@ export function checkEnqueueOptions(
   checkOptions(options, enqueueOptionNames, what);
   const { id, group, priority = 0, attempts = defaults.attempts, delayMs, timeoutMs } = options;
   if (delayMs !== undefined && options.runAt !== undefined)
-    throw new TypeError(`${what}: runAt and delayMs exclude each other: give one of them`);
+    throw new TypeError(`${what}: runAt and delayMs are mutually exclusive. Pass only one of them.`);
   if (delayMs !== undefined && checkDuration(delayMs, `${what}: delayMs`) === Infinity)
     throw new RangeError(`${what}: delayMs must be finite`);
   if (id !== undefined) checkName(id, `${what}: id`);
@@ -200,7 +200,7 @@ export function checkEnqueueOptions(
     const value = options[option];
     if (value !== undefined && typeof value !== 'boolean')
       throw new TypeError(`${what}: ${option} must be true or false`);
-    if (value && id === undefined) throw new TypeError(`${what}: ${option} needs an id`);
+    if (value && id === undefined) throw new TypeError(`${what}: ${option} requires an id`);
   }
   if (group !== undefined) checkName(group, `${what}: group`);
   checkWholeNumber(priority, `${what}: priority`, { min: 0, max: 9 });
@@ -221,13 +221,12 @@ export function checkEnqueueOptions(
 function checkFinite(timeoutMs: number, what: string): number {
   if (timeoutMs !== Infinity) return timeoutMs;
   throw new RangeError(
-    `${what}: timeoutMs must be finite: ${maxTimerMs} is the most, and leaving it out is the default`,
+    `${what}: timeoutMs must be finite (maximum ${maxTimerMs}). Omit it to use the default.`,
   );
 }
 
 function checkTimeLimit(timeoutMs: number, what: string): number {
-  if (timeoutMs === 0)
-    throw new RangeError(`${what}: timeoutMs must be more than 0: nothing is done in no time`);
+  if (timeoutMs === 0) throw new RangeError(`${what}: timeoutMs must be greater than 0, got 0`);
   return checkTimeout(timeoutMs, `${what}: timeoutMs`);
 }
 
@@ -250,7 +249,7 @@ function checkBackoff(backoff: Backoff, defaults: Required<Backoff>, what: strin
   );
   const maxMs = checkTimeout(backoff.maxMs ?? Math.max(defaults.maxMs, minMs), `${what}: backoff.maxMs`);
   if (maxMs === Infinity) throw new RangeError(`${what}: backoff.maxMs must be finite`);
-  if (minMs > maxMs) throw new RangeError(`${what}: backoff.minMs is more than backoff.maxMs`);
+  if (minMs > maxMs) throw new RangeError(`${what}: backoff.minMs must not be greater than backoff.maxMs`);
   return { minMs, maxMs };
 }
 
@@ -258,7 +257,8 @@ function checkBackoff(backoff: Backoff, defaults: Required<Backoff>, what: strin
 function checkTime(time: Date | number | undefined, what: string): number | undefined {
   if (time === undefined) return undefined;
   const ms = toWallMs(time);
-  if (ms === undefined) throw new TypeError(`${what} must be a Date, or milliseconds since 1970`);
+  if (ms === undefined)
+    throw new TypeError(`${what} must be a Date or a number of milliseconds since the Unix epoch`);
   if (!Number.isFinite(ms) || Math.abs(ms) > 8.64e15)
     throw new RangeError(`${what} is not a valid time: ${String(time)}`);
   return ms;

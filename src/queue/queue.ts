@@ -132,7 +132,7 @@ export class Queue<T = unknown> {
   async enqueue(value: InputOf<T>, options: EnqueueOptions = {}): Promise<Enqueued> {
     const job = await prepareJob(this.#parts, this.#options, value, options);
     const [enqueued] = await this.#send([job]);
-    if (!enqueued) throw new TypeError('nothing was put');
+    if (!enqueued) throw new TypeError('nothing was enqueued');
     return enqueued;
   }
 
@@ -144,7 +144,7 @@ export class Queue<T = unknown> {
    *   the failure stay in the queue.
    */
   async enqueueAll(jobs: readonly NewJob<InputOf<T>>[]): Promise<readonly Enqueued[]> {
-    if (!Array.isArray(jobs)) throw new TypeError('enqueueAll needs an array of { value, ...options }');
+    if (!Array.isArray(jobs)) throw new TypeError('enqueueAll requires an array of { value, ...options }');
     const prepared: PreparedJob[] = [];
     for (const job of jobs as readonly NewJob<InputOf<T>>[]) {
       const { value, ...options } = job;
@@ -556,7 +556,7 @@ export class Queue<T = unknown> {
     return runtime.setTimer(
       store.timeoutMs,
       () => {
-        if (wait.obstacle === '') wait.obstacle = '; the store does not answer';
+        if (wait.obstacle === '') wait.obstacle = '; etcd is not responding';
         over.abort(wait.timeout());
       },
       { isLimit: true },

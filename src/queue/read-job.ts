@@ -44,7 +44,7 @@ export async function readJob(
     await settle(parts, job, { kind: 'dead', job: { ...job, record }, reason });
     listener.ended(body.group);
   };
-  if (!stored) return bury('unreadable', 'what was stored of it is gone, or was written by another program');
+  if (!stored) return bury('unreadable', "the job's data is missing or was written by another application");
   const { expiresAt, value } = body;
   const { runtime } = connection;
   if (expiresAt !== undefined && runtime.wallNow() > expiresAt) return bury('expired');

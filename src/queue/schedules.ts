@@ -83,14 +83,18 @@ export class Schedules {
     const { layout } = this.#parts;
     if (typeof set !== 'string' || set === '')
       throw new TypeError(
-        `${layout.title}: scheduleAll needs the name of the set, such as that of the program`,
+        `${layout.title}: scheduleAll requires a name for the set, such as the name of the application`,
       );
     if (!Array.isArray(schedules))
-      throw new TypeError(`${layout.title}: scheduleAll needs an array of { name, when, value, ...options }`);
+      throw new TypeError(
+        `${layout.title}: scheduleAll requires an array of { name, when, value, ...options }`,
+      );
     const definitions = new Map<string, ScheduleDefinition>();
     for (const { name, when, value, ...options } of schedules as readonly NewSchedule<unknown>[]) {
       if (definitions.has(name))
-        throw new TypeError(`${layout.title}: scheduleAll was given two schedules ${JSON.stringify(name)}`);
+        throw new TypeError(
+          `${layout.title}: scheduleAll received two schedules named ${JSON.stringify(name)}`,
+        );
       definitions.set(name, { ...(await this.#definition(name, when, value, options)), set });
     }
     const put: Schedule[] = [];

@@ -96,7 +96,7 @@ export async function settle(
       isPostponed = true;
       session.runInBackground(settled(false).then(onEnd, onEnd));
       throw new ResourceExhaustedError(
-        `${job.ticket.title} is not settled yet: the store is over its space quota; it is tried again until there is space`,
+        `${job.ticket.title} is not settled yet because etcd is over quota. Conclave keeps retrying until space is available.`,
         { cause: error },
       );
     }
@@ -202,11 +202,11 @@ class Settlement {
     const { ticket } = this.#job;
     const text = `the session ended before ${ticket.title} was settled`;
     if (this.#mayBeApplied)
-      return new OutcomeUnknownError(`${text}: either it is settled, or another worker gets the job`, {
+      return new OutcomeUnknownError(`${text}: either it was settled, or another worker will get the job`, {
         cause,
       });
     return new HoldLostError(
-      `${text}: another worker gets the job`,
+      `${text}: another worker will get the job`,
       { key: ticket.key, fencingToken: ticket.createRevision },
       { cause },
     );

@@ -51,7 +51,7 @@ function stepOf(name: string, result: unknown): Step & { readonly problem?: Erro
     return { result: JSON.parse(JSON.stringify(checkJson(result))) as unknown };
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : String(cause);
-    const text = `step ${JSON.stringify(name)} is done, but what it returned cannot be kept for another attempt`;
+    const text = `step ${JSON.stringify(name)} completed, but its result cannot be stored for later attempts`;
     return { problem: new TypeError(`${text}: ${why}`, { cause }) };
   }
 }

@@ -51,14 +51,14 @@ export async function waitFor(parts: QueueParts, id: string, options: WaitOption
       if (!found.job) {
         if (seenAt === undefined)
           throw new NotFoundError(
-            `${title}: there is no such job, or how it ended is not kept; what was put with an id is remembered for keepMs`,
+            `${title}: there is no such job, or its outcome was not retained. Jobs enqueued with an id are retained for keepMs.`,
           );
         const goneAt = await deletionOf(parts, id, { from: seenAt, to: found.revision }, signal);
         const endThen = await endAt(parts, id, goneAt, signal);
         if (endThen) return endThen;
         throw new NotFoundError(
-          `${title}: it has ended while the store could not be watched, and nothing tells how; ` +
-            'give jobs an id, and a keepMs that is longer than the store may be away',
+          `${title}: the job finished while etcd could not be watched, and its outcome was not retained. ` +
+            'Give jobs an id, and set keepMs longer than the longest etcd outage you expect.',
         );
       }
       if (wait.immediate) throw wait.timeout();

@@ -129,7 +129,7 @@ export class WaitingWorker implements Watcher {
   async nextCandidates(signal: AbortSignal): Promise<Candidates | undefined> {
     const { idleViews } = this.#connection;
     const [spot] = this.#ticket.spots;
-    if (!spot) throw new TypeError('a worker without a place');
+    if (!spot) throw new TypeError('the worker has no position in the wait queue');
     const headTimer = new HeadTimer(this.#connection.runtime);
     try {
       return await withOwnSignal(signal, async (over) => {

@@ -63,7 +63,7 @@ export async function work<T>(
   checkTimeout(drainTimeoutMs, 'drainTimeoutMs');
   if (typeof handler !== 'function')
     throw new TypeError(
-      `${title} needs a function, or the URL of a module: new URL('./handler.js', import.meta.url), or pathToFileURL(path)`,
+      `${title} requires a function or a module URL, such as new URL('./handler.js', import.meta.url) or pathToFileURL(path)`,
     );
   if (onError !== undefined && typeof onError !== 'function')
     throw new TypeError('onError must be a function');

@@ -145,7 +145,7 @@ export function flowContract(stage: Stage): void {
 
       expect(await one.waitFor('ship')).toMatchObject({
         state: 'dead',
-        error: expect.stringMatching(/"charge".*cancelled/) as unknown,
+        error: expect.stringMatching(/"charge".*canceled/) as unknown,
       });
       expect((await take(other)).value).toBe('report');
     });

@@ -83,7 +83,7 @@ export class RecipeItems {
     const session = await this.#retryWhileWaiting(wait, () => wait.race(this.#connection.session()));
     if (this.#connection.isForOneSession) wait.endsWith(session.signal);
     const queue = this.#connection.queues.of(session, `${this.#prefix} ${what}`);
-    if (queue.isBusy) wait.obstacle = '; other tasks of this process wait for it, too';
+    if (queue.isBusy) wait.obstacle = '; other calls in this process are also waiting for the queue';
     const turn = await queue.enter(wait.signal);
     wait.obstacle = '';
     try {
@@ -105,7 +105,7 @@ export class RecipeItems {
           if (isOurs) return item.value;
           continue;
         }
-        wait.obstacle = '; it is empty';
+        wait.obstacle = '; the queue is empty';
         if (wait.immediate) throw wait.timeout();
         await arrivals.after(revision, wait.signal);
       }
@@ -126,7 +126,7 @@ export class RecipeItems {
       if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) throw error;
       const key = JSON.stringify(toText(item.key));
       throw new OutcomeUnknownError(
-        `${this.title}: ${key} may have been taken by this call; if it is gone from the store, it may be lost`,
+        `${this.title}: this call may have dequeued ${key}. If the key no longer exists in etcd, the item may be lost.`,
         { cause: error },
       );
     }
@@ -158,4 +158,4 @@ export class RecipeItems {
 }
 
 /** Thrown to try another key. */
-const placeTaken = new Error('the place is taken');
+const placeTaken = new Error('the key is already in use');

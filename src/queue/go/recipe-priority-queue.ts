@@ -77,7 +77,7 @@ export class RecipePriorityQueue {
     const name = nextItemName(key?.slice(start.length));
     if (name !== undefined) return { revision: header.revision, name };
     throw new ConflictError(
-      `${this.#items.title}: ${JSON.stringify(key)} was not put by a priority queue, so no item can follow it: delete that key`,
+      `${this.#items.title}: cannot enqueue after ${JSON.stringify(key)}, which is not a priority queue item. Delete that key.`,
     );
   }
 }

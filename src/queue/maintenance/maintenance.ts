@@ -52,7 +52,7 @@ export class Maintenance {
 
   constructor(parts: QueueParts, options: RescueOptions) {
     const { connection, layout } = parts;
-    const line = new Line({ prefix: layout.maintenance, title: `upkeep of ${layout.title}` });
+    const line = new Line({ prefix: layout.maintenance, title: `maintenance of ${layout.title}` });
     this.#parts = parts;
     this.#options = options;
     const { idleViews: views } = connection;

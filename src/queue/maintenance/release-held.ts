@@ -138,7 +138,7 @@ class Release {
     for (const { job, id } of ended) this.#jobs.end(job, id);
     const { ready } = this.#jobs;
     for (const job of ready)
-      if (!job.record) failed.set(job, 'another program has overwritten what the job waits for');
+      if (!job.record) failed.set(job, "another application overwrote the job's list of dependencies");
     await this.#note(ended.filter(({ job }) => !ready.has(job) && !failed.has(job)));
     await this.#forgetLeftOver();
     const areFailed = await this.#fail(failed);
@@ -340,13 +340,13 @@ interface Verdicts {
 
 /** Why a job never runs that was to run after this one. */
 function reason(id: string, { dead }: Found, end: JobEnd | undefined): string {
-  const other = `the job waits for ${JSON.stringify(id)}, which`;
-  if (end?.state === 'cancelled') return `${other} was cancelled`;
+  const other = `the job depends on ${JSON.stringify(id)}, which`;
+  if (end?.state === 'cancelled') return `${other} was canceled`;
   if (end?.state === 'dead')
     return dead
-      ? `${other} has failed for good: ${end.error ?? end.reason}`
-      : `${other} has failed for good, and was dropped`;
-  return `${other} has ended, but nothing tells how: queues with flows need a longer keepMs`;
+      ? `${other} failed permanently: ${end.error ?? end.reason}`
+      : `${other} failed permanently and was dropped`;
+  return `${other} finished, but its outcome was not retained. Increase the queue's keepMs.`;
 }
 
 /** False if a newer version of this library has put it: it is left to that. */

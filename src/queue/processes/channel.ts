@@ -43,9 +43,12 @@ export class Channel<Theirs extends Calls<Theirs>, Ours extends Calls<Ours>> {
       try {
         this.#send({ conclave: 'call', id, name, args });
       } catch (cause) {
-        throw new TypeError(`only data can go to and from the process of a handler: ${String(cause)}`, {
-          cause,
-        });
+        throw new TypeError(
+          `only serializable data can be sent to or from a handler process: ${String(cause)}`,
+          {
+            cause,
+          },
+        );
       }
       this.#pending.set(id, { resolve, reject });
     });

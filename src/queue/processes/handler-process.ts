@@ -141,8 +141,8 @@ export class HandlerProcess {
     if (timeoutMs === Infinity) return undefined;
     const kill = (): void => {
       if (!delivery.over.aborted || delivery.isTakenAway) return;
-      const what = `the handler had settled job ${JSON.stringify(id)}, but ran on beyond its timeoutMs of ${timeoutMs}`;
-      const text = `${what}, so its process was killed: return after ack, retry, fail, postpone or release`;
+      const what = `the handler settled job ${JSON.stringify(id)} but kept running past its timeoutMs of ${timeoutMs}`;
+      const text = `${what}, so its process was killed. Return after calling ack, retry, fail, postpone or release.`;
       this.#channel.close(new WaitTimeoutError(text, timeoutMs));
       this.#kill();
     };
@@ -188,16 +188,15 @@ export class HandlerProcess {
 
   #endError(exitCode: number | null, signal: NodeJS.Signals | null): Error {
     const how = this.#crash
-      ? `has crashed: ${errorText(this.#crash.cause)}`
+      ? `crashed: ${errorText(this.#crash.cause)}`
       : signal
-        ? `was ended by ${signal}${hints[signal] ?? ''}`
-        : `has exited with status ${String(exitCode)}`;
-    return Object.assign(new Error(`the process of the handler ${how}`, this.#crash), { exitCode, signal });
+        ? `was terminated by ${signal}${hints[signal] ?? ''}`
+        : `exited with status ${String(exitCode)}`;
+    return Object.assign(new Error(`the handler process ${how}`, this.#crash), { exitCode, signal });
   }
 }
 
 const hints: Partial<Record<NodeJS.Signals, string>> = {
-  SIGABRT: ': it may have run out of memory, see its stderr',
-  SIGKILL:
-    ': the system may have run out of memory, or the event loop of its parent was blocked for too long',
+  SIGABRT: ': it may have run out of memory; check its stderr',
+  SIGKILL: ": the system may have run out of memory, or the parent's event loop was blocked for too long",
 };

@@ -44,7 +44,7 @@ export class Pool {
       return child;
     } catch (cause) {
       throw new Error(
-        `${this.#title} takes no jobs, as it cannot load ${this.#options.url}: ${errorText(cause)}`,
+        `${this.#title} stopped because it cannot load ${this.#options.url}: ${errorText(cause)}`,
         { cause },
       );
     } finally {
@@ -56,8 +56,8 @@ export class Pool {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
     process.emitWarning(
-      `${this.#title} has waited for ${slowLoadMs / 1_000} s for ${this.#options.url} to load, and that process takes no job ` +
-        'until it has: look at what the module and its imports compute or await at their top level',
+      `${this.#title} has waited ${slowLoadMs / 1_000} s for ${this.#options.url} to load, and that process cannot run jobs ` +
+        'until it does. Check for slow top-level code or top-level await in the module and its imports.',
       'ConclaveWarning',
     );
   }

@@ -75,12 +75,11 @@ export async function workInProcesses<T>(
 }
 
 function checkModule({ protocol, href }: URL, title: string): void {
-  if (protocol !== 'file:')
-    throw new TypeError(`${title} needs the URL of a file, not one that begins with ${protocol}`);
+  if (protocol !== 'file:') throw new TypeError(`${title} requires a file: URL, got a ${protocol} URL`);
   if (process.env[handlerVariable] === href)
     throw new TypeError(
-      `${title} was called in the process of its own handler, and would start processes without end: ` +
-        'put the handler into a module that does not call work, and imports none that does',
+      `${title} was called inside its own handler process, which would spawn processes endlessly. ` +
+        'Move the handler to a module that does not call work, directly or through its imports.',
     );
 }
 
@@ -88,6 +87,6 @@ function checkExecArgv(execArgv: unknown, title: string): void {
   const isList = Array.isArray(execArgv) && execArgv.every((each) => typeof each === 'string');
   if (!isList || execArgv[0]?.startsWith('-') === false)
     throw new TypeError(
-      `${title}: execArgv must be a list of Node's options, such as ['--max-old-space-size=512']`,
+      `${title}: execArgv must be an array of Node.js options, such as ['--max-old-space-size=512']`,
     );
 }

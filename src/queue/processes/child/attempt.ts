@@ -43,7 +43,7 @@ export class Attempt {
 
   async runStep(call: number): Promise<PackedJson> {
     const work = this.#steps.get(call);
-    if (!work) throw new Error('the handler has ended before this step began: await its steps');
+    if (!work) throw new Error('the handler finished before this step started. Await every step.');
     return packJson(await work());
   }
 
@@ -66,7 +66,7 @@ export class Attempt {
       ack: async (result, options?: object) => {
         if (Object.keys(options ?? {}).length > 0)
           throw new TypeError(
-            'ack takes no options in a process of its own: use enqueueFlow for jobs that follow this one',
+            'ack does not accept options in a child process. Use enqueueFlow for follow-up jobs.',
           );
         return this.#call('ack', packJson(result));
       },
@@ -82,7 +82,7 @@ export class Attempt {
   }
 
   async #step(name: string, work: () => unknown): Promise<unknown> {
-    if (typeof work !== 'function') throw new TypeError(`step ${JSON.stringify(name)} needs a function`);
+    if (typeof work !== 'function') throw new TypeError(`step ${JSON.stringify(name)} requires a function`);
     const call = stepCalls++;
     let working: Promise<unknown> | undefined;
     this.#steps.set(
@@ -102,7 +102,7 @@ export class Attempt {
   /** Refuses what comes late: the parent would apply it to the next job. */
   readonly #call: Parent['call'] = (name, ...args) => {
     if (!this.#hasEnded) return this.#parent.call(name, ...args);
-    const text = `the handler of job ${JSON.stringify(this.#job.id)} has ended: this ${name} has changed nothing`;
+    const text = `the handler of job ${JSON.stringify(this.#job.id)} has already finished, so this ${name} call had no effect`;
     return Promise.reject(new HoldLostError(text, this.#job));
   };
 }

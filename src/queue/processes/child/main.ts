@@ -42,7 +42,7 @@ function handlerIn(module: unknown): ProcessHandler {
   const found = typeof exported === 'function' ? exported : defaultOf(exported);
   if (typeof found === 'function') return found as ProcessHandler;
   throw new TypeError(
-    'its default export is not a function: write `export default handler`, or `module.exports = handler`',
+    'its default export is not a function. Use `export default handler` or `module.exports = handler`.',
   );
 }
 
