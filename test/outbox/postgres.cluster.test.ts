@@ -50,7 +50,7 @@ it('each row of PostgreSQL becomes one job: with a late commit, a leader killed 
   const blocked = "pg_stat_activity where wait_event_type = 'Lock'";
 
   // Row 2 commits when row 3 has been relayed.
-  await db.query(sqlIn('guide/outbox'));
+  await db.query(sqlIn('guide/queues/outbox'));
   await slow.query(`begin; ${insert(2)}`);
   await db.query(insert(3));
   const killed = start();
