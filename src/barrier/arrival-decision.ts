@@ -90,13 +90,13 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
 
   progressIn(barrier: BarrierState): string {
     const { parties } = this.#rules;
-    return `${Math.min(parties, barrier.partiesOf(parties).length)} of ${parties} have come`;
+    return `${Math.min(parties, barrier.partiesOf(parties).length)} of ${parties} have arrived`;
   }
 
   #whyRefused(barrier: BarrierState, isFirst: boolean): string | undefined {
     const { parties, isExclusive } = this.#rules;
     if (isExclusive && barrier.inside().length > 0) {
-      return `the previous round is still inside: ${barrier.inside().length} have not left yet`;
+      return `the previous round is still inside the barrier (${barrier.inside().length} yet to leave). Retry after all its parties have left`;
     }
     // The remaining conditions are checked only once, because no party can get ahead of this one later.
     if (!isFirst) return undefined;
@@ -104,11 +104,12 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
     const wanted = oldest && contentOf(oldest)?.parties;
     if (wanted !== parties) {
       return wanted === undefined
-        ? 'its oldest ticket was written by another program, or a newer version of Conclave'
-        : `it was begun with ${wanted} parties, this program names ${parties}: they have to agree`;
+        ? 'the oldest ticket was written by another application or a newer version of Conclave'
+        : `this client specifies ${parties} parties, but the round was started with ${wanted}. Use the same number in every client`;
     }
     const place = barrier.partiesOf(parties).findIndex((ticket) => isSame(ticket, this.#mine));
-    if (isExclusive && place >= parties) return `${parties} parties have come already`;
+    if (isExclusive && place >= parties)
+      return `the round is full: all ${parties} parties have already arrived`;
     return undefined;
   }
 
@@ -155,14 +156,14 @@ export function arrivalResultIn(barrier: BarrierState, ticket: TicketId): Arriva
   if (outcome.kind === 'unreadable') {
     return {
       kind: 'refused',
-      why: 'its outcome was written by another program, or a newer version of Conclave',
+      why: 'the outcome of the round was written by another application or a newer version of Conclave',
     };
   }
   const name = ticketNameIn(ticket.key);
   const index = outcome.parties.findIndex((party) => party.ticket === name);
   return index >= 0
     ? { ...outcome, index }
-    : { kind: 'refused', why: 'its round was complete without this party' };
+    : { kind: 'refused', why: 'the round completed without this party' };
 }
 
 function withdrawalsBetween(before: BarrierState, now: BarrierState): number {

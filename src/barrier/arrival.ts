@@ -109,7 +109,7 @@ export class Arrival {
    */
   broken({ ticket, holder }: Party, when = ''): BrokenBarrierError {
     const key = this.keys.arrivals + ticket;
-    const message = `${this.keys.title}: the round is broken${when}: ${holder} (${key}) is gone`;
+    const message = `${this.keys.title}: the round broke${when} because ${holder} (${key}) is gone`;
     return new BrokenBarrierError(message, { key, party: holder });
   }
 
@@ -126,7 +126,7 @@ export class Arrival {
     const request = line.request(session, { parties: rules.parties }, wait);
     const taking = takeTicket(request, { signal: wait.signal, isPatient: true });
     try {
-      wait.obstacle = '; the store has not answered yet';
+      wait.obstacle = '; etcd has not responded yet';
       const ticket = await wait.race(taking);
       const result = await line.untilDecided(ticket, new ArrivalDecision(rules, ticket), wait);
       if (result.kind !== 'refused') return { ticket, result };

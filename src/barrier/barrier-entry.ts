@@ -147,14 +147,16 @@ export class BarrierEntry implements AsyncDisposable {
       then: [remove(this.key)],
     });
     try {
-      wait.obstacle = '; the store has not answered yet';
+      wait.obstacle = '; etcd has not responded yet';
       const taken = await wait.race(taking);
       if (!(taken instanceof Ticket)) return await this.#ticket.explainGone(wait.signal);
       const decision = new DepartureDecision(keys, this.#entered, taken);
       const outcome = await line.untilDecided(taken, decision, wait);
       if (outcome === 'gone') return await this.#ticket.explainGone(wait.signal);
-      if (outcome.kind === 'broken') throw this.#arrival.broken(outcome.by, ' while it was left');
-      if (outcome.kind === 'unreadable') throw new ConflictError(`${keys.title}: its outcome cannot be read`);
+      if (outcome.kind === 'broken')
+        throw this.#arrival.broken(outcome.by, ' while its parties were leaving');
+      if (outcome.kind === 'unreadable')
+        throw new ConflictError(`${keys.title}: cannot read the outcome of the round`);
     } finally {
       line.end();
       cleanup.add(this.#clean(taking));

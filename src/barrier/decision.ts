@@ -117,12 +117,12 @@ class DecisionProcess<Result> {
 
   get #spot(): Spot {
     const [spot] = this.#ticket.spots;
-    if (!spot) throw new TypeError('a ticket without a line');
+    if (!spot) throw new TypeError('the ticket is not in any wait queue');
     return spot;
   }
 
   #outcome(): Result {
-    if (!this.#result) throw new TypeError('not decided');
+    if (!this.#result) throw new TypeError('the outcome has not been decided');
     return this.#result.is;
   }
 

@@ -63,7 +63,7 @@ export class DoubleBarrier {
    * @throws any error of `enter`; the error thrown by `work`; otherwise any error of `leave`
    */
   async run<T>(work: (entry: BarrierEntry) => T | Promise<T>, options: WaitOptions = {}): Promise<T> {
-    if (typeof work !== 'function') throw new TypeError('run needs a function');
+    if (typeof work !== 'function') throw new TypeError('run requires a function');
     const { connection } = this.#arrival;
     // Start the callback in the same turn in which the party enters, so that `close` knows about it.
     const { running } = await this.#arrival.enter(options, (entered) => ({

@@ -149,7 +149,7 @@ export class Gate {
   }
 
   #isClosed([read]: readonly OpResult[]): AlreadyExistsError {
-    const by = read?.kind === 'get' && read.kvs[0] ? ` by ${describeTicket(read.kvs[0])}` : '';
-    return new AlreadyExistsError(`${this.#line.title} (${this.#key}) is closed already${by}`);
+    const by = read?.kind === 'get' && read.kvs[0] ? ` (closed by ${describeTicket(read.kvs[0])})` : '';
+    return new AlreadyExistsError(`${this.#line.title} (${this.#key}) is already closed${by}`);
   }
 }

@@ -228,11 +228,11 @@ export class CountDownLatch {
     const stored = latch && toText(latch.value);
     if (stored === undefined || stored === String(this.#count)) return undefined;
     return new ConflictError(
-      `${this.#line.title} was made for a count of ${stored}, this program names ${this.#count}: they have to agree`,
+      `${this.#line.title} was created with count ${stored}, but this client specifies ${this.#count}. Use the same count in every client`,
     );
   }
 
   #wasReset(): ConflictError {
-    return new ConflictError(`${this.#line.title} was reset while this program waited for it`);
+    return new ConflictError(`${this.#line.title} was reset while this client was waiting for it`);
   }
 }
