@@ -111,7 +111,7 @@ function frozen<T>(value: unknown, json: unknown): Omit<GoodValue<T>, 'revision'
 
 /** Freezes plain objects and arrays, because all readers share them. Class instances are not frozen. */
 function freeze(value: unknown, levels = maxLevels): unknown {
-  if (levels === 0) throw new RangeError(`it is nested more than ${maxLevels} levels deep`);
+  if (levels === 0) throw new RangeError(`the value is nested more than ${maxLevels} levels deep`);
   if (typeof value !== 'object' || value === null || Object.isFrozen(value)) return value;
   const prototype: unknown = Object.getPrototypeOf(value);
   if (!Array.isArray(value) && prototype !== Object.prototype && prototype !== null) return value;

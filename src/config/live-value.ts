@@ -89,7 +89,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   get current(): Value {
     const good = this.#good ?? this.#fallback.now;
     if (good) return good.value;
-    throw new NotFoundError(`${this.#title} has no value, and no fallback: await ready() before using it`);
+    throw new NotFoundError(`${this.#title} has no value and no fallback. Await ready() before reading it`);
   }
 
   /** The revision at which `current` was stored, or 0n for the fallback. */
@@ -247,7 +247,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   #nothing(revision?: bigint): NotFoundError {
     const when = revision === undefined ? '' : ` at revision ${revision}`;
     return new NotFoundError(
-      `${this.#title}: nothing is stored at ${this.key}${when}, and there is no fallback`,
+      `${this.#title}: no value is stored at ${this.key}${when}, and there is no fallback`,
     );
   }
 }

@@ -142,8 +142,9 @@ export class Writer {
     const { ifRevision, force = false } = options;
     if (typeof force !== 'boolean') throw new TypeError(`${what}: force must be true or false`);
     if (ifRevision !== undefined && typeof ifRevision !== 'bigint')
-      throw new TypeError(`${what}: ifRevision must be a bigint, a revision`);
-    if (ifRevision !== undefined && force) throw new TypeError(`${what}: either ifRevision or force`);
+      throw new TypeError(`${what}: ifRevision must be a revision of type bigint`);
+    if (ifRevision !== undefined && force)
+      throw new TypeError(`${what}: specify either ifRevision or force, not both`);
     return force ? undefined : (ifRevision ?? this.#knownRevision(key));
   }
 
@@ -169,14 +170,14 @@ export class Writer {
   }
 
   #conflict(key: string, kv: KeyValue | undefined, { ifRevision }: SetOptions): ConflictError {
-    const found = kv ? `a value of revision ${kv.modRevision} is stored` : 'nothing is stored';
+    const found = kv ? `the stored value has revision ${kv.modRevision}` : 'no value is stored';
     return new ConflictError(`${this.#title} (${key}): ${found}; ${this.#expectation(ifRevision)}`);
   }
 
   #expectation(ifRevision: bigint | undefined): string {
-    if (ifRevision === 0n) return 'expected none';
-    if (ifRevision !== undefined) return `expected the one of revision ${ifRevision}`;
-    if (this.#follower.seen) return 'it has changed since this object saw it last';
-    return 'this object has not read it yet: call ready() first, or pass ifRevision or force';
+    if (ifRevision === 0n) return 'expected no value';
+    if (ifRevision !== undefined) return `expected revision ${ifRevision}`;
+    if (this.#follower.seen) return 'the key has changed since this object last saw it';
+    return 'this object has not read the key yet. Call ready() first, or pass ifRevision or force';
   }
 }
