@@ -159,7 +159,9 @@ export class Group<T = StandardSchema<string>> {
     const layout = new ShardsLayout(connection.namespace, this.#layout, count);
     return new Shards(connection, layout, async (signal) => {
       if (!this.#values.areText)
-        throw new TypeError(`${title}: the group has a schema, so run needs { member }: join first`);
+        throw new TypeError(
+          `${title}: run requires { member } because the group has a schema. Call join() first and pass its result`,
+        );
       return this.join('', { signal });
     });
   }

@@ -97,7 +97,7 @@ export class MemberListReader<Value> {
       const text = readContent(ticket)?.value;
       const what = `the value of ${key}`;
       if (text === undefined) {
-        const issue = { message: 'another program has written it' };
+        const issue = { message: 'written by another application' };
         throw new InvalidValueError(`${what} is not valid: ${issue.message}`, [issue]);
       }
       return { member: { ...readTicket(ticket), id, value: (await this.#values.read(text, what)) as Value } };

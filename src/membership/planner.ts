@@ -29,7 +29,7 @@ export function oldestWithSameCount({ shards, title }: Pick<ShardsLayout, 'shard
     const other = older[0] && contentOf(older[0])?.parties;
     if (other !== undefined && other !== shards) {
       throw new Disagreement(
-        `${title}: this program names ${shards} shards, the running ones name ${other}: all have to agree`,
+        `${title}: this client specifies ${shards} shards, but the running members use ${other}. Use the same number in every client`,
       );
     }
     return noOlderTicket(older, mine);

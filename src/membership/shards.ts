@@ -212,7 +212,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
         if (signal.aborted) return;
         workers.want(
           shardsOf(id, this.#layout, state),
-          new Error(`${title}: another member is to have this shard`),
+          new Error(`${title}: this shard was reassigned to another member`),
         );
       }
     } catch (error) {
