@@ -31,7 +31,7 @@ export function sharedEngines(): Map<string, SharedEngine> {
   const registry = common[place];
   if (registry.version === version) return registry.engines;
   throw new UnsupportedError(
-    'another version of conclave in this process shares `memory:NAME` in a way that this one does not know: ' +
-      'use one version, or an etcd',
+    'another version of conclave in this process shares `memory:NAME` engines in an incompatible way. ' +
+      'Use a single version, or connect to etcd',
   );
 }

@@ -71,7 +71,7 @@ export class MemoryTransport implements Transport {
     if (this.#closed) return new MemberConnection(cancelled('the transport is closed', { neverSent: true }));
     if (!this.endpoints.includes(endpoint))
       return new MemberConnection(
-        new TransportError('unavailable', `there is no endpoint ${endpoint}`, { neverSent: true }),
+        new TransportError('unavailable', `unknown endpoint ${endpoint}`, { neverSent: true }),
       );
     const connection = this.#connections.get(endpoint) ?? new MemberConnection();
     this.#connections.set(endpoint, connection);
