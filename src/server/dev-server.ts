@@ -85,7 +85,7 @@ export class DevServer implements AsyncDisposable {
    *   ConflictError, UnavailableError if the data file cannot be used
    */
   static async open(options: DevServerOptions = {}): Promise<DevServer> {
-    checkOptions(options, ['port', 'data', 'runtime', 'progressNotifyMs'], 'a dev server');
+    checkOptions(options, ['port', 'data', 'runtime', 'progressNotifyMs'], 'devServer');
     const { runtime = systemRuntime, port = 0, data } = options;
     checkWholeNumber(port, 'port', { min: 0, max: 65_535 });
     const store = await openStore(data, { runtime, keptRevisions });

@@ -85,7 +85,7 @@ async function bodyOf(request: IncomingMessage): Promise<string> {
     if (bytes > maxBodyBytes)
       throw new TransportError(
         'resource-exhausted',
-        `a request of more than ${maxBodyBytes} bytes is not read`,
+        `the request body exceeds the limit of ${maxBodyBytes} bytes`,
       );
     chunks.push(chunk);
   }

@@ -103,6 +103,6 @@ function isFromWebsite({ headers: { origin } }: IncomingMessage): boolean {
 }
 
 function forbid(response: ServerResponse): void {
-  const why = 'conclave dev takes nothing from websites: only pages of localhost may call it';
+  const why = 'conclave dev rejects requests from websites. Only pages served from localhost may call it';
   refuse(response, new TransportError('permission-denied', why));
 }

@@ -267,7 +267,7 @@ export function list<T, S>(field: Field<T, S>): Field<readonly Exclude<T, undefi
     toJson: (values) => values.map((value) => field.toJson(value)),
     fromJson: (json) => {
       if (Array.isArray(json)) return json.map((each) => field.fromJson(each) as Element);
-      throw unexpected('a list', json);
+      throw unexpected('an array', json);
     },
   };
 }
@@ -287,7 +287,7 @@ const noBytes: Uint8Array = new Uint8Array();
 function wholeNumber(json: unknown): bigint {
   if (typeof json === 'number' && Number.isSafeInteger(json)) return BigInt(json);
   if (typeof json === 'string' && /^-?\d{1,20}$/.test(json)) return BigInt(json);
-  throw unexpected('a whole number', json);
+  throw unexpected('an integer', json);
 }
 
 function unexpected(expected: string, value: unknown): MalformedMessage {

@@ -225,7 +225,7 @@ function writeAt(file: number, position: number, bytes: Buffer): void {
 
 function changedByOthers(path: string): ConflictError {
   return new ConflictError(
-    `another program has changed ${path}: end all that use it, and start again with what stands there`,
+    `${path} was modified by another process. Stop all processes that use the file, then restart from its current contents`,
   );
 }
 
@@ -237,7 +237,7 @@ function notWritten(path: string, cause: unknown): TransportError {
   const why = cause instanceof Error ? cause.message : String(cause);
   return new TransportError(
     'unavailable',
-    `${path} cannot be written (${why}): what was changed since may be lost. The next request tries it again`,
+    `cannot write ${path} (${why}). Changes since the last successful write may be lost. The next request retries the write`,
     { cause },
   );
 }

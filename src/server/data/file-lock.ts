@@ -26,7 +26,7 @@ export async function lockFile(path: string, platform: NodeJS.Platform = process
       return listen(address);
     }
     throw new UnavailableError(
-      `${path} is in use by another process: end that one, or name another file here`,
+      `${path} is in use by another process. Stop that process, or use a different file`,
       { cause: error },
     );
   }

@@ -58,8 +58,8 @@ function checksumAfter(before: string, json: string): string {
 
 function damaged(path: string, line: number, offset: number): ConflictError {
   return new ConflictError(
-    `${path} is damaged in line ${line}, which begins at byte ${offset}: it is not what was written there. ` +
-      'The file was left as it is. Put back a copy of it, or keep what comes before the damage: ' +
+    `${path} is corrupt: checksum mismatch in line ${line}, which starts at byte ${offset}. ` +
+      'The file was not modified. Restore it from a backup, or keep the data before that line: ' +
       `head -c ${offset} FILE > NEWFILE`,
   );
 }

@@ -55,7 +55,7 @@ export async function openData(
     if (isConclaveError(error)) throw error;
     const reason = error instanceof TransportError ? error.cause : error;
     const why = reason instanceof Error ? reason.message : String(reason);
-    throw new UnavailableError(`${path} cannot be used to keep data: ${why}`, { cause: error });
+    throw new UnavailableError(`cannot use ${path} as a data file: ${why}`, { cause: error });
   }
 }
 
@@ -66,7 +66,8 @@ export async function openData(
  */
 async function existing(path: string): Promise<string> {
   const found = await stat(path).catch(() => undefined);
-  if (found && !found.isFile()) throw new ConflictError(`${path} is no file: name one to keep data in`);
+  if (found && !found.isFile())
+    throw new ConflictError(`${path} is not a regular file. Specify a file to store the data in`);
   await (await open(path, 'a')).close();
   return realpath(path);
 }

@@ -25,9 +25,9 @@ export interface Found extends Written {
 export function readData(content: Buffer, path: string): Found {
   const begins = content.toString('latin1', 0, presentBeginning.length);
   if (!begins.startsWith(beginning.slice(0, begins.length)))
-    throw new ConflictError(`${path} holds something else than data of conclave dev: name another file`);
+    throw new ConflictError(`${path} is not a conclave dev data file. Use a different file`);
   if (!presentBeginning.startsWith(begins))
-    throw new ConflictError(`${path} was written by a newer version of conclave: open it with that`);
+    throw new ConflictError(`${path} was written by a newer version of conclave. Open it with that version`);
   const written = readLines(content, path);
   const [heading, ...lines] = written.values as [Heading | undefined, ...EntryText[][]];
   return { ...written, heading, past: lines.flat().map(fromText) };

@@ -83,7 +83,7 @@ const refusals: readonly (readonly [TransportStatus, string, Readonly<Record<str
   ],
   [
     'unimplemented',
-    'conclave dev has no users and roles: try them on an etcd',
+    'conclave dev does not support users or roles. Use a real etcd server',
     {
       '/etcdserverpb.Auth/UserAdd': '/v3/auth/user/add',
       '/etcdserverpb.Auth/UserGet': '/v3/auth/user/get',
@@ -100,7 +100,7 @@ const refusals: readonly (readonly [TransportStatus, string, Readonly<Record<str
   ],
   [
     'unimplemented',
-    'conclave dev is one process, and no other can join it: try a cluster with etcd',
+    'conclave dev is a single process and does not support cluster changes. Use a real etcd cluster',
     {
       '/etcdserverpb.Cluster/MemberAdd': '/v3/cluster/member/add',
       '/etcdserverpb.Cluster/MemberRemove': '/v3/cluster/member/remove',
@@ -111,7 +111,7 @@ const refusals: readonly (readonly [TransportStatus, string, Readonly<Record<str
   ],
   [
     'unimplemented',
-    'conclave dev gives no snapshots: to keep its data, start it with --data FILE',
+    'conclave dev does not support snapshots. To persist its data, start it with --data FILE',
     { '/etcdserverpb.Maintenance/Snapshot': '/v3/maintenance/snapshot' },
   ],
 ];
