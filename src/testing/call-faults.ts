@@ -103,8 +103,9 @@ export class CallFaults {
   add<T extends Target>(filter: CallFilter<T>, verdict: Injection): Fault {
     const { nth = 1, method } = filter;
     if (method !== undefined && !Object.hasOwn(targets, method))
-      throw new TypeError(`there is no method ${method}; there are ${Object.keys(targets).join(', ')}`);
-    if (!Number.isInteger(nth) || nth < 1) throw new RangeError(`nth counts from 1, got ${nth}`);
+      throw new TypeError(`unknown method ${method}; expected one of ${Object.keys(targets).join(', ')}`);
+    if (!Number.isInteger(nth) || nth < 1)
+      throw new RangeError(`nth must be an integer of at least 1, got ${nth}`);
     const armed: Armed = { verdict, remaining: nth, matches: (call) => matches(call, filter) };
     this.#armed.add(armed);
     return {

@@ -6,7 +6,7 @@ const latestLines = 10;
 
 /** Describes the most likely mistake, which the rest of the message would not reveal. */
 const hint =
-  'if the code waits for something real (I/O, setTimeout), the world cannot know: use a fake or world.sleep, or await it outside of run';
+  'The world cannot detect waits for real I/O or setTimeout. Use a fake or world.sleep, or await them outside of run.';
 
 /**
  * Thrown when `world.run` cannot settle a promise, because the time limit was reached or no timers are left.
@@ -18,11 +18,11 @@ export class DeadlockError extends Error {
   constructor(clock: VirtualClock, peers: readonly Peer[], trace: Trace, limitMs: number) {
     const why =
       clock.nextAt === undefined
-        ? 'waits for ever: no timer is set that could change anything'
-        : `not settled within the limit of ${limitMs} ms`;
+        ? 'the promise can never settle because no timers are pending'
+        : `the promise did not settle within the limit of ${limitMs} ms`;
     const states = peers.map((peer) => `  ${peer.describe()}`);
     const latest = trace.tail.slice(-latestLines).map((line) => `  ${line}`);
-    const when = `it is ${Math.round(clock.now())} ms`;
-    super([`${why}; ${when}`, hint, ...states, 'the latest traffic:', ...latest].join('\n'));
+    const when = `virtual time is ${Math.round(clock.now())} ms`;
+    super([`${why}; ${when}`, hint, ...states, 'Recent traffic:', ...latest].join('\n'));
   }
 }

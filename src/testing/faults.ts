@@ -111,7 +111,8 @@ export abstract class Faults {
    */
   killThread(client: Party): void {
     const { thread } = this.disturb('kill thread', client);
-    if (!thread) throw new TypeError("this client has no thread to kill: open it with keepAlive: 'thread'");
+    if (!thread)
+      throw new TypeError("this client has no keep-alive thread to kill. Open it with keepAlive: 'thread'");
     thread.kill();
   }
 
@@ -137,7 +138,7 @@ export abstract class Faults {
    * @throws RangeError if `ms` is not finite
    */
   jumpWall(client: Party, ms: number): void {
-    if (!Number.isFinite(ms)) throw new RangeError(`a clock cannot jump by ${ms} ms`);
+    if (!Number.isFinite(ms)) throw new RangeError(`ms must be finite, got ${ms}`);
     const { runtime, thread } = this.disturb('jump', client);
     runtime.jumpWall(ms);
     thread?.runtime.jumpWall(ms);
@@ -148,7 +149,7 @@ export abstract class Faults {
   /** Partitions the client from the cluster. Data sent in either direction arrives after `heal`. */
   partition(client: Party, { endpoint, blocks = 'both', refuses = false }: PartitionOptions = {}): void {
     if (!['requests', 'replies', 'both'].includes(blocks))
-      throw new TypeError(`blocks is "requests", "replies" or "both", got ${blocks}`);
+      throw new TypeError(`blocks must be "requests", "replies" or "both", got ${blocks}`);
     for (const route of routes(this.disturb('partition', client), endpoint)) {
       if (!refuses) {
         route.block('partition', blocks);
@@ -190,14 +191,14 @@ export abstract class Faults {
    * @throws RangeError if `ms` is negative or not finite
    */
   lagWatches(client: Party, ms: Delay): void {
-    checkDelay('a lag', ms);
+    checkDelay('the lag', ms);
     for (const route of routes(this.disturb('lag', client))) route.watchLag.setDelay(() => this.#draw(ms));
   }
 
   /** Breaks the client's watch or keep-alive streams. Undelivered messages are lost. */
   breakStreams(client: Party, kind: StreamKind, { endpoint }: Pick<PartitionOptions, 'endpoint'> = {}): void {
     if (!['watch', 'keepAlive'].includes(kind))
-      throw new TypeError(`a stream is "watch" or "keepAlive", got ${kind}`);
+      throw new TypeError(`kind must be "watch" or "keepAlive", got ${kind}`);
     routes(this.peerOf(client), endpoint);
     this.disturb('break', client).transport.breakStreams(kind, endpoint);
   }
@@ -274,7 +275,7 @@ export abstract class Faults {
     ms: number,
     { readsStale = false }: { readonly readsStale?: boolean } = {},
   ): void {
-    checkMs('a lag', ms);
+    checkMs('the lag', ms);
     const lag = ms > 0 ? { ms, readsStale } : undefined;
     for (const route of this.#routesTo('lag', endpoint)) route.lag = lag;
     if (lag) this.#lags.set(endpoint, lag);
@@ -311,7 +312,7 @@ export abstract class Faults {
     const { namespace, transport } = this.disturb('expire session', client);
     const { kvs } = this.engine.execute('get', get(prefix(`${namespace}/session/`), { keysOnly: true }));
     const leases = new Set(kvs.map(({ lease }) => lease).filter((lease) => transport.leases.has(lease)));
-    if (leases.size === 0) throw new Error('this client has no session: nothing would expire');
+    if (leases.size === 0) throw new Error('this client has no session to expire');
     for (const lease of leases) this.engine.expireLease(lease);
     await this.settle();
   }
@@ -328,7 +329,7 @@ export abstract class Faults {
     const { transport } = this.disturb('stalled leader revokes', client);
     this.engine.raftTerm += 1n;
     const revoked = [...transport.leases].filter((lease) => this.engine.expireLease(lease));
-    if (revoked.length === 0) throw new Error('this client has no lease: nothing would be revoked');
+    if (revoked.length === 0) throw new Error('this client has no lease to revoke');
   }
 
   /**
@@ -385,7 +386,8 @@ export abstract class Faults {
   /** @throws TypeError if the client does not belong to this world */
   protected peerOf(client: Party): Peer {
     const peer = client instanceof Conclave ? this.clients.get(client) : client;
-    if (peer === undefined || !this.peers.includes(peer)) throw new TypeError('not a client of this world');
+    if (peer === undefined || !this.peers.includes(peer))
+      throw new TypeError('this client does not belong to this world');
     return peer;
   }
 

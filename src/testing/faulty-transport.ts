@@ -275,7 +275,7 @@ export class FaultyTransport implements Transport {
     if (this.#isClosed) return new TransportError('cancelled', 'the transport is closed', neverSent);
     const route = this.#find(endpoint);
     if (route === undefined)
-      return new TransportError('unavailable', `there is no endpoint ${endpoint}`, neverSent);
+      return new TransportError('unavailable', `unknown endpoint ${endpoint}`, neverSent);
     return route.isRefusing
       ? new TransportError('unavailable', `connection refused: ${endpoint}`, neverSent)
       : route;

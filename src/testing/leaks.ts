@@ -17,7 +17,9 @@ export class LeakError extends Error {
   readonly leaks: readonly string[];
 
   constructor(leaks: readonly string[]) {
-    super(`left behind after all clients were closed:\n${leaks.map((leak) => `  ${leak}`).join('\n')}`);
+    super(
+      `resources were left behind after all clients were closed:\n${leaks.map((leak) => `  ${leak}`).join('\n')}`,
+    );
     this.leaks = leaks;
   }
 }

@@ -8,12 +8,12 @@ export function checkDelay(name: string, delay: Delay): void {
   const [low, high] = typeof delay === 'number' ? [delay, delay] : delay;
   checkMs(name, low);
   checkMs(name, high);
-  if (high < low) throw new RangeError(`${name} goes from low to high, got ${low} to ${high}`);
+  if (high < low) throw new RangeError(`${name} must be a range from low to high, got ${low} to ${high}`);
 }
 
 /** @throws RangeError if `ms` is negative or not finite, because virtual time could never reach it */
 export function checkMs(name: string, ms: number): void {
-  if (!(ms >= 0 && ms < Infinity)) throw new RangeError(`${name} must be finite and 0 or more, got ${ms}`);
+  if (!(ms >= 0 && ms < Infinity)) throw new RangeError(`${name} must be finite and at least 0, got ${ms}`);
 }
 
 /** The reason that a path is blocked. */

@@ -66,7 +66,7 @@ export class PeerRuntime implements Runtime {
   constructor(options: PeerRuntimeOptions) {
     const { clockRate = 1 } = options;
     if (!(clockRate > 0 && clockRate < Infinity))
-      throw new RangeError(`clockRate must be above 0, got ${clockRate}`);
+      throw new RangeError(`clockRate must be finite and greater than 0, got ${clockRate}`);
     this.#options = options;
     this.#rate = clockRate;
   }

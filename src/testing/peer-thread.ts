@@ -51,7 +51,7 @@ export class PeerThread {
     };
     this.kill = () => {
       void end();
-      death.put(new Error('it was killed'));
+      death.put(new Error('the thread was killed'));
     };
     return {
       send: (message) => commands.put(message),

@@ -71,7 +71,7 @@ export class Peer {
   describe(): string {
     const ways = this.transport.routes
       .filter(({ isOpen }) => !isOpen)
-      .map(({ endpoint }) => `no way to ${endpoint}`);
+      .map(({ endpoint }) => `cannot reach ${endpoint}`);
     return [`${this.name} is ${this.activity}`, ...ways].join(', ');
   }
 

@@ -49,5 +49,6 @@ export class ProbeHooks {
  */
 export function checkProbe(name: string): void {
   const known: readonly string[] = probes;
-  if (!known.includes(name)) throw new TypeError(`there is no probe ${name}; there are ${probes.join(', ')}`);
+  if (!known.includes(name))
+    throw new TypeError(`unknown probe ${name}; expected one of ${probes.join(', ')}`);
 }

@@ -77,7 +77,8 @@ export class VirtualClock {
    * @throws RangeError if `ms` is negative or not finite; any error thrown by a timer callback
    */
   advance(ms: number): Promise<void> {
-    if (!Number.isFinite(ms) || ms < 0) throw new RangeError(`time cannot advance by ${ms} ms`);
+    if (!Number.isFinite(ms) || ms < 0)
+      throw new RangeError(`cannot advance time by ${ms} ms: the value must be finite and at least 0`);
     return this.#inTurn(() => this.#advanceTo(this.#now + ms));
   }
 
@@ -107,7 +108,10 @@ export class VirtualClock {
     await this.#drain();
     for (let steps = 0, timer = this.#queue.takeDue(end); timer; timer = this.#queue.takeDue(end)) {
       steps = timer.at > this.#now ? 0 : steps + 1;
-      if (steps > maxStepsAtOneTime) throw new Error(`timers set each other for ever at ${this.#now} ms`);
+      if (steps > maxStepsAtOneTime)
+        throw new Error(
+          `infinite timer loop at ${this.#now} ms: timers keep setting new timers without any time passing`,
+        );
       this.#now = Math.max(this.#now, timer.at);
       timer.callback();
       await this.#drain();

@@ -123,9 +123,9 @@ export class World extends Faults implements AsyncDisposable {
 
   static open(options: WorldOptions = {}): Promise<World> {
     const { seed = 1, members = 3, drain, trace = true } = options;
-    if (!Number.isSafeInteger(seed)) throw new RangeError(`seed must be a whole number, got ${seed}`);
+    if (!Number.isSafeInteger(seed)) throw new RangeError(`seed must be an integer, got ${seed}`);
     if (!Number.isInteger(members) || members < 1)
-      throw new RangeError(`members must be 1 or more, got ${members}`);
+      throw new RangeError(`members must be an integer of at least 1, got ${members}`);
     return Promise.resolve(new World({ seed, members, trace, ...(drain && { drain }) }));
   }
 
@@ -357,6 +357,6 @@ export class World extends Faults implements AsyncDisposable {
 /** @throws TypeError, RangeError for an invalid promise or limit, such as a function that was not called */
 function checkWait(promise: unknown, limitMs: number): void {
   const isThenable = typeof promise === 'object' && promise !== null && 'then' in promise;
-  if (!isThenable) throw new TypeError(`run waits for a promise, got ${typeof promise}`);
-  if (!(limitMs >= 0)) throw new RangeError(`limitMs must be 0 or more, got ${limitMs}`);
+  if (!isThenable) throw new TypeError(`run requires a promise, got ${typeof promise}`);
+  if (!(limitMs >= 0)) throw new RangeError(`limitMs must be at least 0, got ${limitMs}`);
 }

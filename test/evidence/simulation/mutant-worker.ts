@@ -41,5 +41,5 @@ async function find({ workload: name, size, firstSeed, lastSeed, rule }: Search)
 
 /** What was planted does not fit what is around it: that is another bug than the one it stands for. */
 function isRot({ rule, what }: Violation): boolean {
-  return rule === 'error' && /^(?:Type|Reference|Syntax)Error\b|timers set each other for ever/.test(what);
+  return rule === 'error' && /^(?:Type|Reference|Syntax)Error\b|infinite timer loop/.test(what);
 }
