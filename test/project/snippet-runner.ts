@@ -37,7 +37,10 @@ export async function runSnippet(snippet: Snippet, endpoint = '127.0.0.1:2379'):
   }
 }
 
-export function checkOutput({ file, line, output }: Snippet, printed: string): void {
+export function checkOutput(
+  { file, line, output }: Pick<Snippet, 'file' | 'line' | 'output'>,
+  printed: string,
+): void {
   if (output === undefined || isPrinted(output, printed)) return;
   throw new Error(`${file}:${line} says that this is printed:\n${output}\nbut it was:\n${printed}`);
 }
