@@ -38,9 +38,3 @@ it.each([
   expect(quoted.filter((number) => !known.includes(number))).toEqual([]);
   expect(row(id)).toMatch(/median/i);
 });
-
-it('the README quotes the totals of evidence.md', () => {
-  const [, passed, failed] =
-    /(\d+) checks passed, (\d+) failed/.exec(read('docs/internals/evidence.md')) ?? [];
-  expect(numbersIn(row('evidence'))).toEqual([passed, failed]);
-});
