@@ -124,7 +124,7 @@ describe('a store that is full', () => {
       // etcd checks the quota against the size at its last batch commit, so it accepts more than fits.
       for (let i = 0; i < 2_000; i++) await store.put('big', randomBytes(50_000));
     };
-    await expect(fill()).rejects.toThrow(/space/);
+    await expect(fill()).rejects.toThrow(/over quota/);
     const { alarms } = await store.maintenance.alarms();
     const { header, errors } = await store.maintenance.status();
     expect(alarms).toEqual([{ memberId: header.memberId, type: 'nospace' }]);
@@ -135,7 +135,7 @@ describe('a store that is full', () => {
     const before = await store.maintenance.status();
     await store.maintenance.defragment({ endpoint });
     expect((await store.maintenance.status()).dbSizeBytes).toBeLessThan(before.dbSizeBytes);
-    await expect(store.put('small', '')).rejects.toThrow(/space/);
+    await expect(store.put('small', '')).rejects.toThrow(/over quota/);
     for (const alarm of alarms) await store.maintenance.disarm(alarm);
     expect(await store.maintenance.alarms()).toMatchObject({ alarms: [] });
     await store.put('small', '');

@@ -296,7 +296,12 @@ describe('a stream', () => {
   it('that a proxy forbids is opened elsewhere: no lease is to blame', async () => {
     const kept = keep(1n);
     kept.lease.renewNow();
-    stream().end(new TransportError('permission-denied', 'this is not etcd: HTTP status 403, text/html'));
+    stream().end(
+      new TransportError(
+        'permission-denied',
+        'the server is not etcd: it responded with HTTP status 403, text/html',
+      ),
+    );
     await runtime.advance(0);
     expect(asked()).toEqual(['a', 'b']);
     expect(stream().leases).toEqual([1n]);

@@ -137,7 +137,7 @@ const unsent: readonly Row[] = [
   ],
   ['unavailable', 'Channel closed before call started', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
   ['unavailable', 'Name resolution failed for target dns:nowhere', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
-  ['cancelled', 'cancelled by the caller', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
+  ['cancelled', 'canceled by the caller', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
   ['deadline-exceeded', 'authentication took too long', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
   ['internal', 'etcdserver: internal', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
   // The login before the request was refused: the request did not leave, and would not the next time either.

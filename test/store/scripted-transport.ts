@@ -172,7 +172,7 @@ export class ScriptedTransport implements Transport {
       const settle = { resolve: resolve as (response: unknown) => void, reject };
       const call = new ScriptedCall(endpoint, method, request, options, settle);
       whenAborted(options.signal, () =>
-        reject(new TransportError('cancelled', 'cancelled by the caller', { neverSent: !this.sends })),
+        reject(new TransportError('cancelled', 'canceled by the caller', { neverSent: !this.sends })),
       );
       this.calls.push(call);
       this.onCall(call);

@@ -54,7 +54,7 @@ export class AdminCaller {
   transport(what: string): AdminTransport {
     if (this.#admin) return this.#admin;
     throw new UnsupportedError(
-      `${what}: the embedded engine has no members, users or database file to administer; connect to an etcd`,
+      `${what}: not supported by the embedded engine, which has no members, users or database file; connect to an etcd cluster`,
     );
   }
 
@@ -128,7 +128,7 @@ export class AdminCaller {
     const { all } = this.#endpoints;
     if (all.includes(endpoint)) return;
     throw new TypeError(
-      `${what}: endpoint must be one of ${all.join(', ')}, not ${JSON.stringify(endpoint)}`,
+      `${what}: endpoint must be one of ${all.join(', ')}, got ${JSON.stringify(endpoint)}`,
     );
   }
 }

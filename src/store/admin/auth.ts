@@ -209,14 +209,14 @@ function userAndRole(name: string, role: string): { name: string; role: string }
 function passwordOf(options: NewUserOptions | undefined): string | undefined {
   const { password, noPassword = false } = options ?? {};
   if ((password !== undefined) === noPassword)
-    throw new TypeError('auth.users.add needs a password, or noPassword: true');
+    throw new TypeError('auth.users.add requires either a password or noPassword: true');
   return noPassword ? undefined : checkText(password ?? '', 'password');
 }
 
 function checkAccess(access: Access): Access {
   // etcd would silently treat an unknown value as "read".
   if (!['read', 'write', 'readwrite'].includes(access))
-    throw new TypeError(`access must be read, write or readwrite, not ${JSON.stringify(access)}`);
+    throw new TypeError(`access must be read, write or readwrite, got ${JSON.stringify(access)}`);
   return access;
 }
 

@@ -157,10 +157,10 @@ const url = /^https?:\/\/(?:\[[\da-fA-F:.]+\]|[^\s/:,@?#[\]]+):\d{1,5}$/;
 
 function checkUrls(peerUrls: readonly string[]): readonly string[] {
   if (!Array.isArray(peerUrls) || peerUrls.length === 0)
-    throw new TypeError('peerUrls must be an array of at least one address');
+    throw new TypeError('peerUrls must be an array of at least one URL');
   for (const each of peerUrls as readonly unknown[])
     if (typeof each !== 'string' || !url.test(each))
-      throw new TypeError(`a peer URL must be http(s)://host:port, not ${JSON.stringify(each)}`);
+      throw new TypeError(`a peer URL must be http(s)://host:port, got ${JSON.stringify(each)}`);
   return [...(peerUrls as readonly string[])];
 }
 
@@ -173,6 +173,6 @@ const maxMemberId = 2n ** 64n - 1n;
  */
 export function checkMemberId(id: bigint, what: string): bigint {
   if (typeof id !== 'bigint') throw new TypeError(`${what} must be a bigint`);
-  if (id <= 0n || id > maxMemberId) throw new RangeError(`${what} must be from 1 to 2^64 - 1, got ${id}`);
+  if (id <= 0n || id > maxMemberId) throw new RangeError(`${what} must be between 1 and 2^64 - 1, got ${id}`);
   return id;
 }

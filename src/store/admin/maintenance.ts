@@ -146,7 +146,9 @@ export class Maintenance {
     const endpoint = await this.#caller.findEndpoint(isLeader, signal, this.#remainingMs(until));
     if (endpoint !== undefined) return endpoint;
     const known = this.#endpoints.all.join(', ');
-    throw new UnavailableError(`${what}: none of ${known} is the leader; see cluster.sync`);
+    throw new UnavailableError(
+      `${what}: none of ${known} is the leader; call cluster.sync() to update the endpoints`,
+    );
   }
 
   #remainingMs(until: number): number {
@@ -162,6 +164,6 @@ function checkAlarm(alarm: Alarm): { memberId: bigint; type: 'nospace' | 'corrup
   const { type, memberId } = alarm;
   // etcd would silently treat any other type as "none" and do nothing.
   if (type !== 'nospace' && type !== 'corrupt')
-    throw new TypeError(`an alarm that can be disarmed is nospace or corrupt, not ${JSON.stringify(type)}`);
+    throw new TypeError(`only nospace and corrupt alarms can be disarmed, got ${JSON.stringify(type)}`);
   return { memberId: checkMemberId(memberId, 'alarm.memberId'), type };
 }

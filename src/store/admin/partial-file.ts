@@ -65,7 +65,7 @@ export class PartialFile {
 }
 
 export function alreadyExists(path: string, cause?: unknown): AlreadyExistsError {
-  return new AlreadyExistsError(`there is a file ${path} already`, { cause });
+  return new AlreadyExistsError(`the file ${path} already exists`, { cause });
 }
 
 /** Syncs a directory so that the new file name survives a power failure, on systems that support it. */

@@ -35,9 +35,9 @@ export class SnapshotCheck {
    */
   complaint(): string | undefined {
     if (this.#size % sectorBytes !== trailerBytes)
-      return `it ends without a checksum, after ${this.#size} bytes`;
+      return `the snapshot ended without a checksum after ${this.#size} bytes`;
     const isRight = this.#hash.digest().equals(this.#tail);
-    return isRight ? undefined : 'its checksum is wrong';
+    return isRight ? undefined : 'the snapshot does not match its checksum';
   }
 
   #keepTail(bytes: Uint8Array): void {

@@ -60,7 +60,7 @@ export async function saveSnapshot(
   checkOptions(options, ['signal', 'timeoutMs', 'endpoint', 'overwrite', 'onProgress'], what);
   const { overwrite = false, onProgress = () => {}, signal, timeoutMs } = options;
   if (typeof path !== 'string' || path === '')
-    throw new TypeError(`${what}: path must be the name of a file`);
+    throw new TypeError(`${what}: path must be a non-empty string`);
   if (typeof onProgress !== 'function') throw new TypeError(`${what}: onProgress must be a function`);
   if (options.endpoint !== undefined) caller.checkEndpoint(options.endpoint, what);
   const wait = Wait.start(runtime, { signal, timeoutMs }, what);
@@ -148,7 +148,7 @@ async function* pieces({
     }
   } catch (error) {
     if (!silence.signal.aborted || signal.aborted) throw error;
-    throw new TransportError('unavailable', `nothing came for ${silenceMs} ms`, { cause: error });
+    throw new TransportError('unavailable', `no data received for ${silenceMs} ms`, { cause: error });
   } finally {
     await stream.return(); // closes the stream if the consumer stopped early
   }

@@ -77,7 +77,7 @@ export async function runAtomically<T>(
   options: AtomicOptions,
 ): Promise<T> {
   checkOptions(options, ['timeoutMs', 'signal', 'maxAttempts'], 'atomically');
-  if (typeof body !== 'function') throw new TypeError('atomically: a function is missing');
+  if (typeof body !== 'function') throw new TypeError('atomically: body must be a function');
   const { maxAttempts = Infinity, timeoutMs, signal } = options;
   if (maxAttempts !== Infinity) checkWholeNumber(maxAttempts, 'atomically: maxAttempts');
   const { runtime } = committer.store;
@@ -90,7 +90,7 @@ export async function runAtomically<T>(
       again: (error) => {
         if (!(error instanceof LostRun)) return false;
         lost++;
-        wait.obstacle = `; lost ${lost} ${lost === 1 ? 'time' : 'times'} against others, last on ${error.on}`;
+        wait.obstacle = `; conflicted with other writers ${lost} ${lost === 1 ? 'time' : 'times'}, most recently on ${error.on}`;
         if (wait.immediate) throw wait.timeout();
         if (lost >= maxAttempts) throw new ConflictError(`atomically${wait.obstacle.replace(';', ':')}`);
         return true;
@@ -111,7 +111,7 @@ class LostRun extends Error {
     const others = keys.length - named.length;
     this.on =
       named.join(', ') + (others > 0 ? ` and ${others} more` : '') ||
-      'a revision that could not be read any more';
+      'a revision that was no longer readable';
   }
 }
 
@@ -147,9 +147,9 @@ async function attempt<T>(
 /** Adds the key counts to etcd's error, which says only that there were too many operations. */
 function explained(error: unknown, { keys, ranges, writes }: ChangeSet): unknown {
   if (!isConclaveError(error, 'INVALID_REQUEST') || !/too many operations/.test(error.message)) return error;
-  const relied = `relies on ${keys.length + ranges.length} keys and ranges and writes ${writes.length}`;
+  const relied = `the transaction depends on ${keys.length + ranges.length} keys and ranges and writes ${writes.length}`;
   return new InvalidRequestError(
-    `atomically: ${relied}, more than etcd takes in one transaction (--max-txn-ops)`,
+    `atomically: ${relied}, which exceeds etcd's limit on operations per transaction (--max-txn-ops)`,
     {
       cause: error,
     },

@@ -71,7 +71,9 @@ async function settle(store: Store, change: ChangeSet, { anchor, error }: Unknow
       return isOpen && !isSpaceExceeded(failure) && store.runtime.now() < until;
     },
   }).catch((failure: unknown) => {
-    throw new OutcomeUnknownError(`${error.message}; finding out has failed, too`, { cause: failure });
+    throw new OutcomeUnknownError(`${error.message}; the attempt to determine the outcome also failed`, {
+      cause: failure,
+    });
   });
   if (answer.succeeded) return undefined;
   const [fenced, ...reads] = answer.responses as readonly [OpResult, ...OpResult[]];
@@ -79,14 +81,14 @@ async function settle(store: Store, change: ChangeSet, { anchor, error }: Unknow
   // The reads follow the fence in the same transaction, so the anchor key is among the changed keys.
   if (isFenced || isSurelyNotDone(change, reads)) return changedKeys(change, reads);
   throw new OutcomeUnknownError(
-    `${error.message.split(';')[0] ?? ''}; what it was to write has been written, by it or by others. No copy of it can be applied any more`,
+    `${error.message.split(';')[0] ?? ''}; its keys have been written, either by this transaction or by another client. No delayed request can still be applied`,
     { cause: error },
   );
 }
 
 function onlyCreates(error: OutcomeUnknownError): OutcomeUnknownError {
   return new OutcomeUnknownError(
-    `${error.message}; it writes only keys that were not there, so sending it again might do it twice`,
+    `${error.message}; it only creates new keys, so a retry could apply it twice`,
     { cause: error },
   );
 }

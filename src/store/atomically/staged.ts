@@ -169,7 +169,7 @@ export class Staged implements Transaction {
 
   #assertOpen(): void {
     if (this.#isOver)
-      throw new ClosedError('atomically: this transaction is over; use it only until the function returns');
+      throw new ClosedError('atomically: this transaction has ended; use it only until the function returns');
   }
 }
 

@@ -150,10 +150,11 @@ export class KeepAlive {
    * @throws RangeError for an invalid TTL; AlreadyExistsError; ClosedError
    */
   add(id: bigint, { ttlMs, sentAt }: GrantedLease, listener: KeepAliveListener): KeptLease {
-    if (!(ttlMs > 0 && ttlMs < Infinity)) throw new RangeError(`a lease cannot be kept for ${ttlMs} ms`);
+    if (!(ttlMs > 0 && ttlMs < Infinity))
+      throw new RangeError(`a lease TTL must be finite and greater than 0, got ${ttlMs} ms`);
     if (this.#closed) throw new ClosedError(`lease ${id.toString(16)}: the connection is closed`);
     if (this.#leases.has(id)) {
-      throw new AlreadyExistsError(`lease ${id.toString(16)} is kept alive already on this connection`);
+      throw new AlreadyExistsError(`lease ${id.toString(16)} is already being kept alive on this connection`);
     }
     const lease = new KeptLease(this, id, { ttlMs, sentAt }, listener);
     this.#leases.set(id, lease);
@@ -245,7 +246,7 @@ export class KeepAlive {
     if (!this.#stream || !this.#isSilent(now)) return this.#schedule();
     const { endpoint } = this.#stream;
     // Order matters: the reset also ends the stream, and the failure must not be counted twice.
-    this.#broken(new TransportError('unavailable', 'keep-alive stream silent'));
+    this.#broken(new TransportError('unavailable', 'keep-alive stream timed out'));
     this.#transport.reset(endpoint);
   }
 
@@ -366,7 +367,7 @@ export class KeepAlive {
     if (!lease || !sent) return;
     if (!this.#highWater.sees(header)) {
       return this.#broken(
-        new TransportError('unavailable', 'keep-alive answered by a member with an old raft term'),
+        new TransportError('unavailable', 'keep-alive response came from a member with a stale Raft term'),
       );
     }
     if (ttlSeconds <= 0) {

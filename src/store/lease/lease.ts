@@ -84,7 +84,7 @@ export class Leases {
     const id = givenId === undefined ? this.#runtime.id() : checkInt64(givenId, 'a lease id');
     checkWholeNumber(ttlSeconds, 'ttlSeconds', { max: maxTtlSeconds });
     // For 0n, the server would choose an id, and a different one for each retry.
-    if (id <= 0n) throw new RangeError(`a lease id must be above 0, got ${id}`);
+    if (id <= 0n) throw new RangeError(`a lease id must be greater than 0, got ${id}`);
     const sent = { sentAt: 0, sentAtWall: 0 };
     const onSend = (): void => {
       sent.sentAt = this.#runtime.now();
@@ -103,7 +103,7 @@ export class Leases {
   async #granted(id: bigint, options: CallOptions): Promise<Omit<Lease, 'sentAt' | 'sentAtWall'>> {
     const { header, ttlSeconds, grantedTtlSeconds } = await this.timeToLive(id, options);
     if (ttlSeconds < 0)
-      throw new NotFoundError(`lease ${id.toString(16)} ran out before its grant was answered`);
+      throw new NotFoundError(`lease ${id.toString(16)} expired before its grant was confirmed`);
     return { header, id, ttlSeconds: grantedTtlSeconds };
   }
 
@@ -181,7 +181,7 @@ export class Leases {
     checkInt64(id, 'a lease id');
     const { signal, ttlSeconds = 15 } = options;
     checkNumber(ttlSeconds, 'ttlSeconds');
-    if (!(ttlSeconds > 0)) throw new RangeError(`ttlSeconds must be above 0, got ${ttlSeconds}`);
+    if (!(ttlSeconds > 0)) throw new RangeError(`ttlSeconds must be greater than 0, got ${ttlSeconds}`);
     signal?.throwIfAborted();
     const pipe = new Pipe<Renewal>(signal);
     const granted = { ttlMs: ttlSeconds * 1_000, sentAt: this.#runtime.now() };

@@ -180,8 +180,8 @@ export function put(key: Bytes, value: Bytes, options: PutOptions = {}): PutOp {
   const { lease = 0n, prevKv = false, ignoreValue = false, ignoreLease = false } = options;
   const bytes = toBytes(value);
   // The server also rejects these two combinations, but these messages identify the argument.
-  if (ignoreValue && bytes.length > 0) throw new TypeError('with ignoreValue the value must be empty');
-  if (ignoreLease && lease !== 0n) throw new TypeError('with ignoreLease no lease can be given');
+  if (ignoreValue && bytes.length > 0) throw new TypeError('the value must be empty when ignoreValue is set');
+  if (ignoreLease && lease !== 0n) throw new TypeError('lease must not be specified when ignoreLease is set');
   checkInt64(lease, 'lease');
   return { kind: 'put', key: toBytes(key, 'key', 1), value: bytes, lease, prevKv, ignoreValue, ignoreLease };
 }
@@ -226,11 +226,9 @@ function checkParts({
   else: otherwise = [],
 }: TxnParts<readonly Op[], readonly Op[]>): void {
   if (![compares, then, otherwise].every(Array.isArray))
-    throw new TypeError(
-      'a transaction takes arrays of conditions and of operations, such as [put(key, value)]',
-    );
+    throw new TypeError('if, then and else of a transaction must be arrays, such as [put(key, value)]');
   compares.forEach((each: unknown, i) => {
-    if (!hasField(each, 'target')) throw new TypeError(`if[${i}] is nothing that compare.* has returned`);
+    if (!hasField(each, 'target')) throw new TypeError(`if[${i}] must be a comparison built with compare.*`);
   });
   for (const op of [...then, ...otherwise]) checkOp(op);
 }
@@ -242,7 +240,7 @@ export function checkOp(op: unknown): void {
     (kind === 'put' && hasField(op, 'key') && hasField(op, 'value')) ||
     ((kind === 'get' || kind === 'remove') && hasField(op, 'range')) ||
     (kind === 'txn' && hasField(op, 'then'));
-  if (!isWhole) throw new TypeError('an operation must be what get(), put(), remove() or txn() has returned');
+  if (!isWhole) throw new TypeError('an operation must be built with get(), put(), remove() or txn()');
 }
 
 function hasField<K extends string>(value: unknown, field: K): value is Record<K, unknown> {
@@ -317,7 +315,7 @@ function checkedSort([target, order]: readonly [SortTarget, SortOrder]): readonl
 export function toRange(target: RangeLike): KeyRange {
   if (typeof target === 'string' || target instanceof Uint8Array) return { key: toBytes(target, 'key', 1) };
   if (typeof target !== 'object' || !(target.key instanceof Uint8Array))
-    throw new TypeError('expected a key, or what prefix, range or fromKey return');
+    throw new TypeError('expected a key, or a range built with prefix(), range() or fromKey()');
   return { key: toBytes(target.key, 'key', 1), ...(target.end && { end: toBytes(target.end, 'range end') }) };
 }
 

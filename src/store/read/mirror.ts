@@ -61,9 +61,9 @@ export interface MirrorOptions {
 }
 
 /** Aborts a lagging watch. The watch is reopened at its last revision, so no changes are skipped. */
-const late = new Error('the watch is late');
+const late = new Error('the watch is lagging');
 /** Aborts a watch that has missed a change. The range is then re-read. */
-const wrong = new Error('the watch has left out a change');
+const wrong = new Error('the watch missed a change');
 
 /**
  * Aborts a watch that has been idle for many revisions, so that it can restart at a later one. Otherwise, a
@@ -74,7 +74,7 @@ class FarBehind extends Error {
   readonly revision: bigint;
 
   constructor(revision: bigint) {
-    super('the watch is to begin later');
+    super('the watch should restart at a later revision');
     this.revision = revision;
   }
 }

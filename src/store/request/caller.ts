@@ -212,7 +212,7 @@ export class Caller {
       const response = await request.send(endpoint, { signal, requireLeader });
       const { header } = response;
       if (header && proof && !this.#highWater.accepts(header, known, proof)) {
-        const text = `answered from revision ${header.revision}, after ${known.revision} had been seen`;
+        const text = `stale response at revision ${header.revision}; revision ${known.revision} had already been seen`;
         throw new TransportError('unavailable', text);
       }
       this.#endpoints.succeeded(endpoint, wroteAt);
@@ -222,7 +222,7 @@ export class Caller {
       const isSilence = signal.aborted && error.status === 'cancelled';
       if (blamesEndpoint(error)) this.#endpoints.failed(endpoint, isSilence ? wroteAt : undefined);
       if (!isSilence) throw error;
-      const silence = `no answer from ${endpoint} within ${Math.round(timeoutMs)} ms`;
+      const silence = `no response from ${endpoint} within ${Math.round(timeoutMs)} ms`;
       throw new TransportError('deadline-exceeded', silence, { neverSent: error.neverSent, cause: error });
     } finally {
       timer?.cancel();

@@ -54,7 +54,7 @@ export class Endpoints {
     this.#runtime = runtime;
     this.#all = endpoints.map((endpoint) => ({ endpoint, ...unknownEndpoint }));
     const first = this.#all[Math.floor(runtime.random() * this.#all.length)];
-    if (!first) throw new TypeError('at least one endpoint is needed');
+    if (!first) throw new TypeError('at least one endpoint is required');
     this.#current = first;
   }
 

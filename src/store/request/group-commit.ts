@@ -171,7 +171,7 @@ export class GroupCommit {
   #giveUp(link: Link<Member>): void {
     const { sent, options, fail } = link.value;
     const reason: unknown = options.signal.reason;
-    const text = 'cancelled by the caller';
+    const text = 'canceled by the caller';
     fail(new TransportError('cancelled', text, { neverSent: !sent, cause: reason }));
     if (sent?.members.every((member) => member.options.signal.aborted)) sent.over.abort(reason);
     this.#waiting.remove(link);

@@ -61,31 +61,32 @@ const knownAnswers: readonly KnownAnswer[] = [
   { says: /^grpc: received message larger than max/, error: invalid },
   { says: /lease not found/, error: notFound, meaning: 'the lease does not exist (expired or revoked)' },
   { says: /key not found|(user|role) name not found|(role|permission) is not granted/, error: notFound },
-  { says: /lease already exists/, error: alreadyExists, meaning: 'the lease exists already' },
+  { says: /lease already exists/, error: alreadyExists, meaning: 'the lease already exists' },
   { says: /(user|role) name already exists|member ID already exist/, error: alreadyExists },
   { says: /Peer URLs already exists/, error: alreadyExists },
   {
     says: /has been compacted/,
     error: (message, options) => new CompactedError(message, 0n, options),
-    meaning: 'that revision has been compacted away',
+    meaning: 'the requested revision has been compacted',
   },
   {
     says: /future revision/,
     error: (message, options) => new FutureRevisionError(message, options),
-    meaning: 'that revision is not there yet',
+    meaning: 'the requested revision does not exist yet',
   },
 
   {
     says: /permission denied/,
     error: denied,
-    meaning: "permission denied; the user's roles do not cover this",
+    meaning: "permission denied; the user's roles do not allow this request",
   },
   { says: /invalid user ID or password/, error: denied, meaning: 'wrong user name or password' },
-  { says: /user name is empty/, error: denied, meaning: 'the store wants a user name and password' },
+  { says: /user name is empty/, error: denied, meaning: 'etcd requires a user name and password' },
   {
     says: /password was given for no password user/, // has the status "unknown"
     error: denied,
-    meaning: 'this user has no password: connect with its certificate alone, without username and password',
+    meaning:
+      'this user has no password: connect with its client certificate only, and omit username and password',
   },
 ];
 
@@ -142,7 +143,7 @@ export function toConclaveError(error: TransportError, what: string, isMutation:
       return isMutation ? unknownError(error, what, said) : readFailure(error, what, said);
     case 'refused': {
       const { error: make = refusals[error.status] ?? invalid, meaning } = knownAnswer(error) ?? {};
-      const text = make === unsupported ? `not supported by this store (${said})` : said;
+      const text = make === unsupported ? `not supported by this server (${said})` : said;
       return make(`${what}: ${meaning ?? text}`, options);
     }
   }
@@ -155,14 +156,14 @@ function isUntrusted({ neverSent, detail }: TransportError): boolean {
 
 function unknownError(error: TransportError, what: string, said: string): ConclaveError {
   if (isSpaceExceeded(error)) {
-    const cause = new ResourceExhaustedError(`the store is over its space quota (${said})`, { cause: error });
+    const cause = new ResourceExhaustedError(`etcd is over quota (${said})`, { cause: error });
     return new OutcomeUnknownError(
-      `${what}: the store is over its space quota and may or may not have applied this; compact, defragment and disarm the alarm`,
+      `${what}: etcd is over quota (NOSPACE), and the request may or may not have been applied; compact, defragment and disarm the alarm`,
       { cause },
     );
   }
   return new OutcomeUnknownError(
-    `${what}: sent, but no answer tells whether it was applied (${said}); it may still be applied later`,
+    `${what}: the request was sent, but its outcome is unknown (${said}); it may still be applied later`,
     { cause: error },
   );
 }
@@ -170,9 +171,9 @@ function unknownError(error: TransportError, what: string, said: string): Concla
 function readFailure(error: TransportError, what: string, said: string): ConclaveError {
   const options = { cause: error };
   if (isSpaceExceeded(error))
-    return new ResourceExhaustedError(`${what}: the store is over its space quota (${said})`, options);
+    return new ResourceExhaustedError(`${what}: etcd is over quota (${said})`, options);
   if (error.status === 'resource-exhausted') return new ResourceExhaustedError(`${what}: ${said}`, options);
-  return new UnavailableError(`${what}: no answer (${said})`, options);
+  return new UnavailableError(`${what}: no response (${said})`, options);
 }
 
 /**

@@ -103,7 +103,7 @@ export class WatchHub {
    * Fails all watches after the cluster was replaced. Their revisions are invalid, so watchers must re-read.
    */
   #otherStore(revision: bigint): void {
-    const text = `watch: the store is another one, at revision ${revision}: etcd was made anew, or restored from a snapshot`;
+    const text = `watch: etcd was re-created or restored from a snapshot, and is at revision ${revision}`;
     this.#endAll(new CompactedError(text, revision));
   }
 
@@ -156,7 +156,7 @@ export class WatchHub {
 
   #silent(link: WatchLink, silentMs: number): void {
     this.#patienceMs = Math.min(2 * this.#patienceMs, maxPatienceMs);
-    const error = new TransportError('unavailable', `watch stream silent for ${silentMs} ms`);
+    const error = new TransportError('unavailable', `no response on the watch stream for ${silentMs} ms`);
     // Order matters, because the reset also ends the stream. The reset fails the calls that are waiting on
     // the same dead connection.
     this.#broken(link, error);
@@ -212,7 +212,7 @@ export class WatchHub {
     if (compactRevision !== 0n) {
       // etcd keeps the watch, and reports no progress for the stream until the watch is canceled.
       link.cancel(watch);
-      const text = `${what}: events before revision ${compactRevision} have been compacted away`;
+      const text = `${what}: events before revision ${compactRevision} have been compacted`;
       return this.#finish(watch, new CompactedError(text, compactRevision));
     }
     const status = cancelReason.includes('permission denied') ? 'permission-denied' : 'failed-precondition';
