@@ -66,15 +66,15 @@ export function socketPath(endpoint: string): string | undefined {
 /** @throws TypeError if the path is empty, ambiguous or too long */
 export function checkSocketPath(endpoint: string, path: string): void {
   const named = endpointText(endpoint);
-  if (path === '') throw new TypeError(`${named} names no file: expected unix:///path/of/the/socket`);
+  if (path === '') throw new TypeError(`${named} has no socket path: expected unix:///path/to/socket`);
   // etcd's clients treat this form as a relative path, but users usually mean an absolute one.
   if (/^unixs?:\/\/[^/]+\//.test(endpoint))
     throw new TypeError(
-      `${named} is ambiguous: write unix:///${path} for the file /${path}, or unix:${path} for one in the working directory`,
+      `${named} is ambiguous: use unix:///${path} for the absolute path /${path}, or unix:${path} for a path relative to the working directory`,
     );
   const bytes = Buffer.byteLength(path);
   if (bytes > maxPathBytes)
     throw new TypeError(
-      `${named} is too long: the path of a socket may have ${maxPathBytes} bytes, not ${bytes}`,
+      `${named} is too long: a socket path must be at most ${maxPathBytes} bytes, got ${bytes}`,
     );
 }

@@ -45,7 +45,7 @@ export class ActiveCall {
    * @throws TransportError if the call ended while its connection was being prepared
    */
   start<R extends Cancellable>(open: () => R): R {
-    if (this.#over) throw new TransportError('cancelled', 'ended before it was sent', { neverSent: true });
+    if (this.#over) throw new TransportError('cancelled', 'aborted before it was sent', { neverSent: true });
     const rpc = open();
     this.#rpc = rpc;
     return rpc;
@@ -112,7 +112,7 @@ export class ActiveCalls {
 
   /** Like `run`, but also rejects promptly when the signal aborts, regardless of what the server does. */
   runUntil<T>(signal: Signal, endpoint: string, work: (call: ActiveCall) => Promise<T>): Promise<T> {
-    const cancelled = 'cancelled by the caller';
+    const cancelled = 'canceled by the caller';
     if (signal.aborted)
       return Promise.reject(
         new TransportError('cancelled', cancelled, { neverSent: true, cause: signal.reason }),

@@ -68,7 +68,7 @@ export class Connection implements Tokens {
     const frame = toFrame(definition, request);
     const { maxRequestBytes } = this.#settings.connection;
     if (frame.length > maxRequestBytes) {
-      const text = `a request of ${frame.length} bytes: more than ${maxRequestBytes} are not sent`;
+      const text = `the request of ${frame.length} bytes exceeds the limit of ${maxRequestBytes} bytes`;
       throw new TransportError('invalid-argument', text, { neverSent: true });
     }
     const http2 = await this.#dialled();
@@ -76,13 +76,13 @@ export class Connection implements Tokens {
       let answered: Uint8Array | undefined;
       const rpc = this.#start(http2, call, definition.path, headers, {
         message: (message) => {
-          if (answered) reject(new TransportError('internal', 'the server has answered twice'));
+          if (answered) reject(new TransportError('internal', 'the server sent more than one response'));
           answered = message;
         },
         ended: (error) => {
           if (error) reject(error);
           else if (answered) resolve(answered);
-          else reject(new TransportError('internal', 'the server has not answered'));
+          else reject(new TransportError('internal', 'the server completed the call without a response'));
         },
       });
       rpc.end(frame);
@@ -110,7 +110,7 @@ export class Connection implements Tokens {
         }
         received(message);
       },
-      ended: (error) => call.fail(error ?? new TransportError('unavailable', 'the server ended the stream')),
+      ended: (error) => call.fail(error ?? new TransportError('unavailable', 'the server closed the stream')),
     });
   }
 
@@ -181,7 +181,7 @@ export class Connection implements Tokens {
       this.#isOpen = true;
       return http2;
     } catch (cause) {
-      throw new TransportError('unavailable', `no connection: ${errorText(cause)}`, {
+      throw new TransportError('unavailable', `connection failed: ${errorText(cause)}`, {
         neverSent: true,
         cause,
       });
@@ -223,7 +223,7 @@ export class Connection implements Tokens {
     const { runtime, dialTimeoutMs } = this.#settings;
     try {
       return await this.#calls.run(this.endpoint, (call) => {
-        const giveUp = (): void => call.abort('unavailable', `${what} took longer than ${dialTimeoutMs} ms`);
+        const giveUp = (): void => call.abort('unavailable', `${what} timed out after ${dialTimeoutMs} ms`);
         const timer = runtime.setTimer(dialTimeoutMs, giveUp, { isLimit: true });
         call.whenOver(() => timer.cancel());
         return work(call);

@@ -17,9 +17,10 @@ export interface Etcd3Options {
 
 /** Options that are rejected instead of ignored, because each would break a guarantee of this library. */
 const refused: Readonly<Record<string, string>> = {
-  faultHandling: 'a policy that re-sends a write can apply it twice; retries are decided in the store',
-  dialTimeout: 'etcd3 never reads it; use dialTimeoutMs',
-  defaultCallOptions: 'gRPC deadlines follow the wall clock; use timeoutMs and signal of each call',
+  faultHandling: 'a retry policy can apply a write twice; Conclave handles retries itself',
+  dialTimeout: 'etcd3 ignores it; use dialTimeoutMs',
+  defaultCallOptions:
+    'gRPC deadlines depend on the wall clock; use the timeoutMs and signal options of each call',
 };
 
 const known: readonly string[] = ['hosts', 'credentials', 'auth', 'grpcOptions'];

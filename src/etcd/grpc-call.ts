@@ -70,7 +70,7 @@ export class GrpcCall implements StreamReceiver {
       const code = Number(fields[':status']);
       this.#fail(
         statusOfHttp(code),
-        `this is not etcd: HTTP status ${code}, ${String(fields['content-type'])}`,
+        `the server is not etcd: it responded with HTTP status ${code}, ${String(fields['content-type'])}`,
       );
     }
   }
@@ -99,7 +99,7 @@ export class GrpcCall implements StreamReceiver {
     this.#stream.leave();
     if (code !== 0) this.#listener.ended(new TransportError(statuses[code] ?? 'unknown', text));
     else if (this.#messages.isWithinMessage)
-      this.#listener.ended(new TransportError('internal', 'the answer ended within a message'));
+      this.#listener.ended(new TransportError('internal', 'the response ended in the middle of a message'));
     else this.#listener.ended(undefined);
   }
 

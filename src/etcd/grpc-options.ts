@@ -32,9 +32,9 @@ export function fromGrpcOptions(options: GrpcOptions): ConnectionOptions {
     options;
   if (!(Number(everyMs) >= minKeepaliveMs))
     throw new RangeError(
-      `grpc.keepalive_time_ms must be ${minKeepaliveMs} or more: etcd closes busier connections`,
+      `grpc.keepalive_time_ms must be at least ${minKeepaliveMs}: etcd closes connections that ping more often`,
     );
-  if (!(Number(timeoutMs) > 0)) throw new RangeError('grpc.keepalive_timeout_ms must be above 0');
+  if (!(Number(timeoutMs) > 0)) throw new RangeError('grpc.keepalive_timeout_ms must be greater than 0');
   const agents = [options['grpc.primary_user_agent'], 'conclave', options['grpc.secondary_user_agent']];
   return {
     keepalive: { everyMs: Number(everyMs), timeoutMs: Number(timeoutMs) },
@@ -56,7 +56,7 @@ export function warnOfOthers(options: GrpcOptions): void {
   if (others.length === 0) return;
   for (const name of others) warnedOf.add(name);
   process.emitWarning(
-    `etcd3.grpcOptions: ${others.join(', ')} mean nothing to locks, watches and other requests, which do not go through grpc-js; they count for the administration of a cluster only`,
+    `etcd3.grpcOptions: ${others.join(', ')}: ignored for locks, watches and other requests, which do not use grpc-js; only cluster administration is affected`,
     'ConclaveWarning',
   );
 }

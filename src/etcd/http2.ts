@@ -82,7 +82,9 @@ export function openHttp2(socket: Socket, options: Http2Options): Promise<Http2C
       maxSessionMemory: Number.MAX_SAFE_INTEGER,
     });
     session.on('error', reject);
-    session.on('close', () => reject(new Error('the server hung up before it greeted')));
+    session.on('close', () =>
+      reject(new Error('the server closed the connection before the HTTP/2 handshake')),
+    );
     // After a TLS alert, such as a rejected client certificate, Node would wait for a socket that is never
     // closed.
     socket.on('error', (error) => {
@@ -125,7 +127,7 @@ class NodeHttp2 implements Http2Connection {
     session.on('goaway', (code) => {
       if (code === constants.NGHTTP2_REFUSED_STREAM) this.#hasEndedAsRefused = true;
       if (code !== constants.NGHTTP2_NO_ERROR)
-        this.#why ??= `the server closes the connection (code ${code})`;
+        this.#why ??= `the server is closing the connection (code ${code})`;
       options.onDown();
     });
     session.on('close', () => {
@@ -223,7 +225,7 @@ class NodeHttp2 implements Http2Connection {
       // Any received data shows that the peer is alive. The ping acknowledgment may be queued behind a large
       // response.
       if (this.#socket.bytesRead > bytesRead) this.#pingLater();
-      else this.destroy(`a ping was not answered within ${keepalive.timeoutMs} ms`);
+      else this.destroy(`no response to a ping within ${keepalive.timeoutMs} ms`);
     };
     this.#timer = runtime.setTimer(keepalive.timeoutMs, judge, { background: true, isLimit: true });
     this.#session.ping((error) => {

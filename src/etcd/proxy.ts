@@ -68,7 +68,7 @@ export function tunnel(proxy: Proxy, target: string, signal: AbortSignal): Promi
       'proxy-authorization': `Basic ${Buffer.from(credentials).toString('base64')}`,
     }),
   };
-  const name = `the proxy ${host}:${port}, which ${variable} names,`;
+  const name = `the proxy ${host}:${port} (set by ${variable})`;
   return new Promise((resolve, reject) => {
     request({ method: 'CONNECT', host, port, path: target, headers, agent: false, signal })
       .once('connect', ({ statusCode }, socket: Socket, head) => {
@@ -76,15 +76,15 @@ export function tunnel(proxy: Proxy, target: string, signal: AbortSignal): Promi
         addAbortSignal(signal, socket); // the signal of the request does not apply to the tunnel
         if (statusCode !== 200) {
           socket.destroy();
-          return reject(new Error(`${name} has answered with status ${statusCode ?? 'none'}`));
+          return reject(new Error(`${name} responded with status ${statusCode ?? 'none'}`));
         }
         if (head.length > 0) socket.unshift(head);
         resolve(socket);
       })
       .once('response', ({ statusCode }) =>
-        reject(new Error(`${name} has answered with status ${statusCode ?? 'none'}`)),
+        reject(new Error(`${name} responded with status ${statusCode ?? 'none'}`)),
       )
-      .once('error', ({ message }) => reject(new Error(`${name} cannot be reached: ${message}`)))
+      .once('error', ({ message }) => reject(new Error(`${name} is unreachable: ${message}`)))
       .end();
   });
 }

@@ -6,7 +6,7 @@ export async function secret<T>(option: string, read: () => T | Promise<T>): Pro
   try {
     return await read();
   } catch (cause) {
-    throw new TransportError('unavailable', `${option} cannot be had: ${errorText(cause)}`, {
+    throw new TransportError('unavailable', `failed to read the ${option} option: ${errorText(cause)}`, {
       neverSent: true,
       cause,
     });

@@ -32,10 +32,11 @@ export interface Login {
 export function toSettings(options: EtcdTransportOptions): Settings {
   const { endpoints, username, password, tls } = merged(options);
   if (endpoints.length === 0)
-    throw new TypeError('endpoints must not be empty: name at least one, such as http://127.0.0.1:2379');
+    throw new TypeError('endpoints must not be empty: specify at least one, such as http://127.0.0.1:2379');
   for (const endpoint of endpoints) checkEndpoint(endpoint, tls !== undefined);
-  if (new Set(endpoints).size < endpoints.length) throw new TypeError('endpoints must differ');
-  if (!(options.dialTimeoutMs > 0)) throw new RangeError('dialTimeoutMs must be above 0');
+  if (new Set(endpoints).size < endpoints.length)
+    throw new TypeError('endpoints must not contain duplicates');
+  if (!(options.dialTimeoutMs > 0)) throw new RangeError('dialTimeoutMs must be greater than 0');
   const grpcOptions = options.etcd3?.grpcOptions ?? {};
   const connection = fromGrpcOptions(grpcOptions);
   warnOfOthers(grpcOptions);
@@ -65,7 +66,7 @@ function merged({ endpoints, etcd3, username, password, tls }: EtcdTransportOpti
   };
   const theirs = etcd3 ? fromEtcd3(etcd3) : undefined;
   for (const name of Object.keys(theirs ?? {}))
-    if (name in own) throw new TypeError(`${name} is given twice: directly and in etcd3`);
+    if (name in own) throw new TypeError(`${name} is specified twice: directly and in the etcd3 option`);
   return { endpoints: [], ...theirs, ...own };
 }
 
@@ -76,7 +77,7 @@ export function checkEndpoint(endpoint: string, withTls: boolean): void {
   else checkHost(endpoint);
   // The user configured certificates and expects encryption, which this endpoint would not provide.
   if (withTls && !isSafe(endpoint))
-    throw new TypeError(`tls is given, but ${endpoint} is not ${path === undefined ? 'https' : 'unixs'}`);
+    throw new TypeError(`tls is set, but ${endpoint} does not use ${path === undefined ? 'https' : 'unixs'}`);
 }
 
 function checkHost(endpoint: string): void {
@@ -84,8 +85,8 @@ function checkHost(endpoint: string): void {
   const port = Number(match?.[1]);
   if (match && port >= 1 && port <= 65_535) return;
   const why = /^https?:\/\/[^\s/:@]+$/.test(endpoint)
-    ? 'has no port, which is 2379 as a rule'
-    : 'is no address';
+    ? 'has no port (usually 2379)'
+    : 'is not a valid endpoint';
   throw new TypeError(
     `${endpointText(endpoint)} ${why}: expected host:port, http(s)://host:port, unix(s):///path or memory:`,
   );
@@ -103,6 +104,6 @@ function toLogin(
 ): Login | undefined {
   if (username === undefined && password === undefined) return undefined;
   if (username === undefined || username === '' || password === undefined)
-    throw new TypeError('username and password need each other');
+    throw new TypeError('username and password must be specified together');
   return { username, password: typeof password === 'function' ? password : () => password };
 }

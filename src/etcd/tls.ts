@@ -25,7 +25,7 @@ export interface TlsOptions {
 export function checkedTls(tls: TlsOptions): TlsOptions {
   const { ca, cert, key } = tls;
   if ((cert === undefined) !== (key === undefined))
-    throw new TypeError('tls.cert and tls.key need each other');
+    throw new TypeError('tls.cert and tls.key must be specified together');
   // Node treats an invalid CA as an empty list, and then reports the server certificate as untrusted.
   if (ca !== undefined) checkPem('tls.ca', ca, 'certificate');
   if (cert !== undefined) checkPem('tls.cert', cert, 'certificate');
@@ -37,7 +37,7 @@ export function checkedTls(tls: TlsOptions): TlsOptions {
       ...(key && { key: toBuffer(key) }),
     });
   } catch (cause) {
-    throw new TypeError(`tls holds a certificate or key that cannot be read: ${errorText(cause)}`, { cause });
+    throw new TypeError(`tls contains an invalid certificate or key: ${errorText(cause)}`, { cause });
   }
   return tls;
 }
@@ -56,15 +56,15 @@ function checkPem(name: string, value: string | Uint8Array, kind: keyof typeof p
   const text = toBuffer(value).toString('latin1');
   const labels = [...text.matchAll(/-----BEGIN ([A-Z0-9 ]+)-----/g)].map(([, label = '']) => label);
   if (labels.length === 0 && text.replaceAll('\0', '').includes('-----BEGIN'))
-    throw new TypeError(`${name} is in UTF-16, as PowerShell saves texts: save it as UTF-8`);
-  if (labels.length === 0)
-    throw new TypeError(`${name} is not a ${kind} in PEM: it has no line that begins with -----BEGIN`);
-  if (!labels.some((label) => pemKinds[kind].test(label)))
-    throw new TypeError(`${name} is not a ${kind}: it calls itself ${labels.join(', ')}`);
-  if (text.includes('-----\\n'))
     throw new TypeError(
-      `${name} has a backslash and an n where its lines should end: put real line breaks there`,
+      `${name} is encoded as UTF-16, as PowerShell does when it saves text: save it as UTF-8`,
     );
+  if (labels.length === 0)
+    throw new TypeError(`${name} is not a ${kind} in PEM format: it has no -----BEGIN line`);
+  if (!labels.some((label) => pemKinds[kind].test(label)))
+    throw new TypeError(`${name} is not a ${kind}: its PEM label is ${labels.join(', ')}`);
+  if (text.includes('-----\\n'))
+    throw new TypeError(`${name} contains literal \\n sequences: replace them with real line breaks`);
 }
 
 /**

@@ -101,7 +101,7 @@ export class EtcdTransport implements Transport {
   }
 
   reset(endpoint: string): void {
-    void this.#end(endpoint, 'unavailable', 'the connection was reset from this side');
+    void this.#end(endpoint, 'unavailable', 'the connection was reset by the client');
   }
 
   redial(endpoint: string): void {

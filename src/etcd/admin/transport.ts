@@ -52,8 +52,8 @@ export class EtcdAdmin implements AdminTransport {
 function notLoaded(error: unknown): never {
   const [why] = String(error).split('\n');
   throw new UnsupportedError(
-    `administering etcd needs npm etcd3, which cannot be loaded (${why}). If this program is a bundle, leave that package ` +
-      'out of it (--external:etcd3), and install it beside the bundle',
+    `etcd administration requires the npm package etcd3, which failed to load (${why}). If this application is bundled, ` +
+      'exclude that package (--external:etcd3) and install it next to the bundle',
     { cause: error },
   );
 }

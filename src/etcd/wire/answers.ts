@@ -31,7 +31,7 @@ export function readHeaderOf(message: Uint8Array): Header {
     if (field === 1) return from.message(readHeader);
     from.skip();
   }
-  throw new MalformedMessage('an answer has no header');
+  throw new MalformedMessage('the response has no header');
 }
 
 export function readGet(from: Reader): GetResult {

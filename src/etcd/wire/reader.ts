@@ -21,12 +21,12 @@ export class Reader {
    */
   field(): number {
     if (this.#at === this.#end) return 0;
-    if (this.#at > this.#end) throw new MalformedMessage('it ends within a field');
+    if (this.#at > this.#end) throw new MalformedMessage('the message ends in the middle of a field');
     let tag = this.#bytes[this.#at] ?? 0;
     if (tag < 0x80) this.#at++;
     else tag = this.#varint(); // field numbers from 16 up have multi-byte tags
     const field = Math.floor(tag / 8);
-    if (field === 0) throw new MalformedMessage('a field has the number 0');
+    if (field === 0) throw new MalformedMessage('invalid field number 0');
     this.#type = tag % 8;
     return field;
   }
@@ -43,7 +43,7 @@ export class Reader {
     const end = this.#endOfValue();
     const values: number[] = [];
     while (this.#at < end) values.push(this.#varint());
-    if (this.#at > end) throw new MalformedMessage('a list of numbers ends within one');
+    if (this.#at > end) throw new MalformedMessage('a packed field ends in the middle of a number');
     return values;
   }
 
@@ -79,7 +79,7 @@ export class Reader {
   message<T>(read: (reader: Reader) => T): T {
     const end = this.#endOfValue();
     if (++this.#depth > maxDepth)
-      throw new MalformedMessage(`messages are nested more than ${maxDepth} deep`);
+      throw new MalformedMessage(`messages are nested more than ${maxDepth} levels deep`);
     const outerEnd = this.#end;
     this.#end = end;
     const value = read(this);
@@ -105,7 +105,7 @@ export class Reader {
         this.#at += 4;
         return;
       default:
-        throw new MalformedMessage(`a field has the type ${this.#type}`);
+        throw new MalformedMessage(`unsupported wire type ${this.#type}`);
     }
   }
 
@@ -121,24 +121,25 @@ export class Reader {
   #endOfValue(): number {
     if (this.#type !== lengthDelimited) throw this.#unexpected(lengthDelimited);
     const length = this.#varint();
-    if (length > this.#end - this.#at) throw new MalformedMessage('it ends within a field');
+    if (length > this.#end - this.#at)
+      throw new MalformedMessage('the message ends in the middle of a field');
     return this.#at + length;
   }
 
   #unexpected(type: number): MalformedMessage {
-    return new MalformedMessage(`a field has the type ${this.#type} in place of ${type}`);
+    return new MalformedMessage(`expected wire type ${type}, got ${this.#type}`);
   }
 
   /** Reads a varint. The result is exact below 2^53. */
   #varint(): number {
     let value = 0;
     for (let scale = 1; this.#at < this.#end; scale *= 0x80) {
-      if (scale > maxScale) throw new MalformedMessage('a number has more than 64 bits');
+      if (scale > maxScale) throw new MalformedMessage('a varint is longer than 64 bits');
       const byte = this.#bytes[this.#at++] ?? 0;
       value += (byte % 0x80) * scale;
       if (byte < 0x80) return value;
     }
-    throw new MalformedMessage('it ends within a field');
+    throw new MalformedMessage('the message ends in the middle of a field');
   }
 
   /** Decodes the 7-bit groups of a varint between two offsets. */

@@ -17,7 +17,8 @@ export class Splitter {
    */
   constructor(
     maxBytes: number,
-    tooLong = (bytes: number): string => `an answer of ${bytes} bytes: more than ${maxBytes} are not read`,
+    tooLong = (bytes: number): string =>
+      `the response of ${bytes} bytes exceeds the limit of ${maxBytes} bytes`,
   ) {
     this.#maxBytes = maxBytes;
     this.#tooLong = tooLong;
@@ -62,7 +63,8 @@ export class Splitter {
   }
 
   #lengthIn(prefix: Uint8Array): number {
-    if (prefix[0] !== 0) throw new MalformedMessage('a message is compressed, which nobody has asked for');
+    if (prefix[0] !== 0)
+      throw new MalformedMessage('received a compressed message, but compression was not negotiated');
     const [, a = 0, b = 0, c = 0, d = 0] = prefix;
     const length = ((a * 256 + b) * 256 + c) * 256 + d;
     if (length > this.#maxBytes) throw new TransportError('resource-exhausted', this.#tooLong(length));

@@ -25,8 +25,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'etcd: a connection that the server wants to end gets new requests',
     file: 'src/etcd/http2.ts',
-    find: '        this.#why ??= `the server closes the connection (code ${code})`;\n      options.onDown();',
-    replace: '        this.#why ??= `the server closes the connection (code ${code})`;',
+    find: '        this.#why ??= `the server is closing the connection (code ${code})`;\n      options.onDown();',
+    replace: '        this.#why ??= `the server is closing the connection (code ${code})`;',
     test: 'etcd-3',
   },
   {
@@ -137,8 +137,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'a call that is over is sent again',
     file: 'src/store/request/caller.ts',
-    find: 'signal.throwIfAborted(); // the pause',
-    replace: '// the pause',
+    find: 'signal.throwIfAborted(); // the call may',
+    replace: '// the call may',
     test: 'store-12',
   },
   {
