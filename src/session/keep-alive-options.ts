@@ -35,11 +35,11 @@ export function maxStallOf({ keepAlive = 'main', maxStallMs }: KeepAliveOptions)
   if (maxStallMs === undefined) return keepAlive === 'thread' ? defaultStallMs : undefined;
   if (keepAlive !== 'thread')
     throw new TypeError(
-      "maxStallMs needs keepAlive: 'thread'; without it nothing is renewed while the event loop is blocked",
+      "maxStallMs requires keepAlive: 'thread'; without it, leases are not renewed while the event loop is blocked",
     );
   checkNumber(maxStallMs, 'maxStallMs');
   if (maxStallMs >= shortestStallMs && maxStallMs <= longestStallMs) return maxStallMs;
   throw new RangeError(
-    `maxStallMs must be from ${shortestStallMs} to ${longestStallMs} ms; got ${maxStallMs}`,
+    `maxStallMs must be between ${shortestStallMs} and ${longestStallMs} ms, got ${maxStallMs}`,
   );
 }

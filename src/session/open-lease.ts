@@ -93,6 +93,6 @@ const passing = ['OUTCOME_UNKNOWN', 'NOT_FOUND', 'RESOURCE_EXHAUSTED'] as const;
  */
 function asUnavailable(error: unknown): unknown {
   return passing.some((code) => isConclaveError(error, code)) && error instanceof Error
-    ? new UnavailableError(`no session could be opened: ${error.message}`, { cause: error })
+    ? new UnavailableError(`failed to open a session: ${error.message}`, { cause: error })
     : error;
 }

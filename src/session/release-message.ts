@@ -29,8 +29,8 @@ export class ReleaseRequest extends Error {
 
   /** @internal */
   constructor(title: string, { by, reason, deadlineMs, at }: ReleaseMessage) {
-    const when = deadlineMs === undefined ? '' : `; wanted by ${isoTime(at + deadlineMs)}`;
-    super(`${title} is asked for by ${describeHolder(by)}: ${reason}${when}`);
+    const when = deadlineMs === undefined ? '' : `; deadline ${isoTime(at + deadlineMs)}`;
+    super(`${title}: release requested by ${describeHolder(by)}: ${reason}${when}`);
     this.by = by;
     this.reason = reason;
     this.deadlineMs = deadlineMs;
@@ -48,7 +48,7 @@ export class ForcedRelease extends Error {
 
   /** @internal */
   constructor(title: string, { by, reason }: ReleaseMessage) {
-    super(`${title} was released by force by ${describeHolder(by)}: ${reason}`);
+    super(`${title} was force-released by ${describeHolder(by)}: ${reason}`);
     this.by = by;
     this.reason = reason;
   }

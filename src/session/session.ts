@@ -25,10 +25,10 @@ import { Receipts } from './receipts.js';
 const stallMs = 250;
 
 const whyLost: Readonly<Record<SessionLostReason, string>> = {
-  expired: 'no renewal was answered in time',
-  revoked: 'the store removed its lease',
+  expired: 'its lease was not renewed in time',
+  revoked: 'etcd removed its lease',
   stalled:
-    'this process did not run past its deadline (blocked event loop, stopped process, suspended machine)',
+    'this process stalled past the deadline (blocked event loop, stopped process or suspended machine)',
   closed: 'it was closed',
 };
 
@@ -354,7 +354,7 @@ export class Session {
   #lose(reason: SessionLostReason, why: string = whyLost[reason]): void {
     if (this.signal.aborted) return;
     const error = new SessionLostError(
-      `session ${this.key} (TTL ${this.ttlMs} ms) is over: ${why}`,
+      `session ${this.key} (TTL ${this.ttlMs} ms) ended: ${why}`,
       reason,
       ...(this.#refusal ? [{ cause: this.#refusal }] : []),
     );

@@ -57,8 +57,8 @@ export class TicketMessages {
   /** Returns the error that explains why a waiter's ticket is gone. */
   whyGone(key: string): ConflictError {
     const { forced } = this;
-    if (!forced) return new ConflictError(`ticket ${key} was removed from the line by somebody else`);
-    return new ConflictError(`the place in the line is lost: ${forced.message}`, { cause: forced });
+    if (!forced) return new ConflictError(`ticket ${key} was removed from the wait queue by another client`);
+    return new ConflictError(`lost the position in the wait queue: ${forced.message}`, { cause: forced });
   }
 
   #force({ content, revision }: Message): void {
@@ -104,7 +104,7 @@ export class SessionMessages {
 
   /** @param key one of the ticket's keys */
   of(key: string): TicketMessages {
-    return this.#tickets.get(ticketNameIn(key)) ?? new TicketMessages('what this was a ticket of');
+    return this.#tickets.get(ticketNameIn(key)) ?? new TicketMessages("the ticket's resource");
   }
 
   /** Records a message read from etcd. Deleting its key later has no effect. Idempotent. */

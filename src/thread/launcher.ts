@@ -55,7 +55,7 @@ export class Launcher {
     const worker = this.#spawn({ settings, port: port2 });
     let failure: Error | undefined;
     const onExit = (status: number): void => {
-      failure ??= new Error(`it has ended with status ${status}`);
+      failure ??= new Error(`the thread exited with code ${status}`);
       this.#onStarted(failure);
       listener.ended(failure);
       port.close();
@@ -153,5 +153,5 @@ function programUrl(): string {
   const url: unknown = import.meta.url;
   const thisFile = /\/thread\/launcher\.js(\?.*)?$/;
   if (typeof url === 'string' && thisFile.test(url)) return url.replace(thisFile, '/thread/main.js');
-  throw new Error('conclave does not run from its own files');
+  throw new Error('conclave is not running from its own package files');
 }

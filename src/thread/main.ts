@@ -36,7 +36,7 @@ function ask(name: keyof Secrets): Promise<void> {
 async function read<Name extends keyof Secrets>(name: Name): Promise<Secrets[Name]> {
   await settledWithin(runtime, questions.get(name)?.answered ?? ask(name), secretPatienceMs);
   const secret = secrets[name];
-  if (secret === undefined) throw new Error('the main thread has not read it yet');
+  if (secret === undefined) throw new Error('the main thread has not provided a value yet');
   return secret;
 }
 

@@ -38,8 +38,8 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'a transaction that another store refuses counts as refused',
     file: 'src/session/commit-and-settle.ts',
-    find: 'session.assertAlive(); // in another',
-    replace: '// in another',
+    find: 'session.assertAlive(); // if the cluster',
+    replace: '// if the cluster',
     test: 'store-42',
   },
   {
