@@ -1,5 +1,5 @@
-// Delete and compact: one key or a whole prefix, with what was there if asked for. After a compaction the past before it
-// is gone, for everybody: on a store that others use, think twice.
+// Delete and Compact: delete one key or a whole prefix, and optionally return the deleted pairs. Compaction discards older
+// revisions for every client, so be careful on a shared etcd.
 import { connect, prefix } from 'conclave';
 import { kvsText, target } from './target.js';
 

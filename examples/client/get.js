@@ -1,4 +1,4 @@
-// Get: pairs, their number, and whether there are more. A key that is not there is an empty list, not an error.
+// Get: returns the key-value pairs, their count, and whether there are more. A missing key gives an empty list, not an error.
 import { connect, fromKey } from 'conclave';
 import { kvsText, target } from './target.js';
 
@@ -16,13 +16,13 @@ try {
   console.log(`absent: ${kvsText(absent.kvs)} Count: ${absent.count}`);
 
   const past = await store.get('/test/key1', { revision: header.revision - 1n });
-  console.log(`a revision before: ${kvsText(past.kvs)}`);
+  console.log(`previous revision: ${kvsText(past.kvs)}`);
 
   const page = await store.get(fromKey('/test/key1'), { limit: 1 });
   console.log(`from key, limit 1: ${kvsText(page.kvs)} More: ${page.more}`);
 
   const newest = await store.get(fromKey('/test/key1'), { sort: ['mod', 'descend'], limit: 1 });
-  console.log(`the newest: ${kvsText(newest.kvs)}`);
+  console.log(`last modified: ${kvsText(newest.kvs)}`);
 } finally {
   await conclave.close();
 }

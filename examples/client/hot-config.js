@@ -1,11 +1,11 @@
-// Hot configuration: what is stored as JSON at config_key is what the program goes by, as it is changed. What cannot be read
-// is told, and the last good value stays.
+// Hot reload: the application watches the JSON value at config_key and applies each change. It reports a value that it
+// cannot parse, and keeps the last valid one.
 import { connect, toText } from 'conclave';
 import { target } from './target.js';
 
 let appConfig = { config1: '', config2: '' };
 
-/** Goes on until `signal`; `changed` is called whenever there was something new, good or bad. */
+/** Watches until `signal` aborts. Calls `changed` when the watch is created, and after each update, valid or not. */
 async function watchConfig(store, key, { signal, changed }) {
   for await (const notice of store.watch(key, { signal })) {
     if (notice.kind === 'created') changed();
@@ -28,7 +28,7 @@ try {
   const next = () => new Promise((resolve) => (changed = resolve));
   let change = next();
   const watching = watchConfig(store, 'config_key', { signal: abort.signal, changed: () => changed() });
-  await change; // it sees everything from here on
+  await change; // The watch is established, so it sees every later write.
   const values = [
     JSON.stringify({ config1: 'one', config2: 'two' }),
     '{ "config1": ',
@@ -41,7 +41,7 @@ try {
     console.log('appConfig  ', appConfig);
   }
   abort.abort();
-  await watching.catch((error) => console.log(`watchConfig ends: ${error.name}`));
+  await watching.catch((error) => console.log(`watchConfig stopped: ${error.name}`));
 } finally {
   await conclave.close();
 }

@@ -1,11 +1,11 @@
-// Keep-alive: a lease renewed once, then again and again, past its time. The loop ends by throwing why: here the lease is
-// revoked after some renewals, which takes its key with it.
+// Keep-alive: renew a lease once, then repeatedly, so that it outlives its TTL. The loop throws when the lease can no longer
+// be renewed. Here the lease is revoked after five renewals, which also deletes its key.
 import { connect } from 'conclave';
 import { target } from './target.js';
 
 const conclave = await connect(target);
 const { store } = conclave;
-const busy = setInterval(() => {}, 1_000); // an embedded engine does not keep a process alive, as a connection does
+const busy = setInterval(() => {}, 1_000); // Unlike a connection, the embedded engine does not keep Node running.
 try {
   const { id, ttlSeconds } = await store.lease.grant({ ttlSeconds: 2 });
   await store.put('/test/kept', 'alive', { lease: id });

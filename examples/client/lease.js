@@ -1,4 +1,4 @@
-// Lease: a key that vanishes by itself after 10 seconds, or after as many as TTL_SECONDS says.
+// Lease: a key that is deleted automatically after 10 seconds. Set TTL_SECONDS to change the TTL.
 import { connect, toText } from 'conclave';
 import { target } from './target.js';
 
@@ -11,16 +11,16 @@ try {
   const { header } = await store.put('/test/vanish', `vanish in ${ttlSeconds}s`, { lease: lease.id });
 
   let lastReport;
-  const telling = setInterval(() => (lastReport = tell(lease.id)), 1_000);
+  const reporting = setInterval(() => (lastReport = reportTtl(lease.id)), 1_000);
   for await (const notice of store.watch('/test/vanish', { startRevision: header.revision + 1n })) {
-    if (notice.kind === 'created') await tell(lease.id);
+    if (notice.kind === 'created') await reportTtl(lease.id);
     if (notice.kind === 'events') break;
   }
-  clearInterval(telling);
+  clearInterval(reporting);
   await lastReport; // close() would reject a request that is still in flight
   console.log(`vanished: Count: ${(await store.get('/test/vanish')).count}`);
 
-  // A lease that has run out is an error: ask for another one, and put again.
+  // A put with an expired lease fails. To recover, grant a new lease and retry.
   await store.put('/test/vanish', 'too late', { lease: lease.id }).catch((error) => {
     console.log(`err: ${error.name}: ${error.message}`);
   });
@@ -28,7 +28,7 @@ try {
   await conclave.close();
 }
 
-async function tell(id) {
+async function reportTtl(id) {
   const { ttlSeconds: left } = await store.lease.timeToLive(id);
   const { kvs } = await store.get('/test/vanish');
   if (kvs[0]) console.log(`${toText(kvs[0].key)} = ${toText(kvs[0].value)}, ${left} s left`);

@@ -1,4 +1,4 @@
-// Op and Do: operations are values, made now and executed later; the result of each is of its kind.
+// Op and Do: operations are values that you can build first and execute later. A result has the `kind` of its operation.
 import { connect, get, put } from 'conclave';
 import { headerText, kvsText, target } from './target.js';
 

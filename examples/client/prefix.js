@@ -1,4 +1,4 @@
-// Prefix: keys are ordered, so what begins with /test/ is the range from /test/ to /test0, since 0 comes after /.
+// Prefix: keys are sorted, so the prefix /test/ is the range from /test/ to /test0 ("0" is the character after "/").
 import { connect, prefix, toText } from 'conclave';
 import { kvsText, target } from './target.js';
 

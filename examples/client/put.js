@@ -1,4 +1,4 @@
-// Put: what comes back is a header with the revision, and the value before only if it is asked for.
+// Put: the response has a header with the revision. It includes the previous value only if you pass `prevKv`.
 import { connect, toText } from 'conclave';
 import { headerText, target } from './target.js';
 
@@ -9,7 +9,7 @@ try {
   console.log(`PutResponse: ${headerText(first.header)} prev_kv:${first.prevKv}`);
 
   await store.put('/test/key2', 'Hello World!');
-  await store.put('/testspam', 'spam'); // not below /test/, though it looks like it
+  await store.put('/testspam', 'spam'); // Matches the prefix /test, but not /test/.
 
   const again = await store.put('/test/key1', 'Hello etcd!', { prevKv: true });
   console.log(`PutResponse: ${headerText(again.header)} prev_kv:"${toText(again.prevKv.value)}"`);

@@ -1,17 +1,17 @@
-// Service registration: instances of a service join a group under a lease that is renewed for them, others find them, and see
-// them go: one leaves, and one, a process of its own, is killed, which shows once its lease has run out.
+// Service registration: instances join a group under a lease that is renewed automatically, and clients watch the group.
+// One instance leaves normally. The other runs in a child process and is killed, so it is removed when its lease expires.
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { connect } from 'conclave';
 import { target } from './target.js';
 
-const sessionTtlMs = 2_000; // as short as it may be, to be watched; the default is 15 seconds
+const sessionTtlMs = 2_000; // The minimum, to keep the example short. The default is 15 seconds.
 const isOther = process.env.INSTANCE !== undefined;
 
 const conclave = await connect({ endpoints: target.split(','), sessionTtlMs });
 const service = conclave.group('service');
 if (isOther)
-  await service.join(process.env.INSTANCE, { id: 'other' }); // and serves until it is killed
+  await service.join(process.env.INSTANCE, { id: 'other' }); // Stays registered until it is killed.
 else await main();
 
 async function main() {
@@ -19,7 +19,7 @@ async function main() {
     const own = await service.join('10.0.0.1:8080', { id: 'own' });
     const { members } = await service.members();
     console.log(`members: ${members.map(textOf).join(' ')}`);
-    // Nobody else can see an engine that is in this process.
+    // A child process cannot connect to the embedded engine of this process.
     const other = target === 'memory:' ? undefined : startOther();
     if (!other) void own.leave();
     for await (const { joined, left } of service.watch()) {

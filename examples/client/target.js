@@ -1,7 +1,7 @@
-// Where the programs of this folder find their store, and how they print what it answers: as the Go client does.
+// Shared by the examples in this folder: selects the endpoint, and formats responses like the Go client.
 import { toText } from 'conclave';
 
-/** `node PROGRAM memory:` runs on an embedded engine; otherwise CONCLAVE_ENDPOINTS says where etcd is. */
+/** The embedded engine if the first argument is `memory:`, otherwise CONCLAVE_ENDPOINTS or the local etcd. */
 export const target =
   process.argv[2] === 'memory:' ? 'memory:' : (process.env.CONCLAVE_ENDPOINTS ?? 'http://127.0.0.1:2379');
 

@@ -1,5 +1,5 @@
-// Watch: first that it was created, then events; from a revision on, of a prefix, with the pair before. A watch that cannot go
-// on throws the reason: here it asks for what has been compacted.
+// Watch: yields a `created` notice, then events. This example watches a prefix from a given revision and requests the
+// previous pairs. A watch that cannot continue throws; the second watch does, because its start revision was compacted.
 import { connect, prefix } from 'conclave';
 import { kvText, target } from './target.js';
 

@@ -1,43 +1,45 @@
-// npm run demo: five workers book the payments of a file into one ledger, each payment once, and elect a foreman who adds up
-// after every ten. The foreman is killed; the next one is paused until it has lost its lock and its office, and then writes
-// all the same. When the books are closed the workers meet at a barrier and send 200 receipts, jobs of a queue; one more of
-// them is killed with some in hand. Ends with the proof, or with status 1.
+// npm run demo: five workers record payments in a shared ledger under a lock, and elect a leader that writes a subtotal
+// after every ten payments. The first leader is killed. The second is paused until it has lost both the lock and the
+// leadership, and then attempts a stale write. Finally, the workers meet at a barrier and send 200 receipts from a job
+// queue, and another worker is killed in the middle of a job. The demo verifies the results, and exits with status 1 if
+// a check fails.
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from 'conclave';
-import { readBookings, readLedger } from './booking.js';
-import { ClientCrew, ProcessCrew } from './crew.js';
 import { Etcd, findEtcd } from './etcd.js';
-import { electionName, readTallies, talliedTogether } from './foreman.js';
+import { electionName, paymentsPerSubtotal, readSubtotals } from './leader.js';
+import { readEntries, readLedger } from './ledger.js';
 import { inEuros, readPayments } from './payments.js';
-import { orderReceipts, readReceipts, receiptCount, receiptQueue } from './receipts.js';
+import { ClientPool, ProcessPool } from './pool.js';
+import { enqueueReceipts, receiptCount, receiptQueue, waitForReceipts } from './receipts.js';
 import { Timeline } from './timeline.js';
 
-const sessionTtlMs = 2_000; // The shortest: a takeover that one can wait for.
-const limitMs = 180_000;
+const sessionTtlMs = 2_000; // The minimum, so that failover is quick enough to watch.
+const timeoutMs = 180_000;
 const names = ['worker 1', 'worker 2', 'worker 3', 'worker 4', 'worker 5'];
-/** The first to stand for election; the others do when it is gone. Who comes next is up to them. */
-const victim = 'worker 2';
+/** The only worker that campaigns from the start. The others campaign once it is gone, and any of them may win. */
+const firstLeader = 'worker 2';
 
 async function main() {
-  const program = findEtcd();
-  if (!program) {
-    console.log('There is no etcd on the PATH: five clients of an embedded engine, all in this process.\n');
+  const executable = findEtcd();
+  if (!executable) {
+    console.log('Conclave demo: 5 workers in this process, on the embedded engine (no etcd on the PATH).');
+    console.log('Crashes and pauses are simulated. Install etcd to run the demo with real processes.');
     await withConclave(await connect('memory:demo'), (conclave) =>
-      perform(new ClientCrew('memory:demo', conclave.store, sessionTtlMs), conclave),
+      runScenario(new ClientPool('memory:demo', conclave.store, sessionTtlMs), conclave),
     );
     return;
   }
   const etcd = new Etcd();
   process.on('exit', () => etcd.stopNow());
-  await etcd.start(program);
-  console.log(`Five processes, and an etcd of our own (${program}).\n`);
+  await etcd.start(executable);
+  console.log(`Conclave demo: 5 worker processes and a temporary etcd (${executable}).`);
   await withConclave(await connect({ endpoints: [etcd.endpoint], dialTimeoutMs: 20_000 }), (conclave) =>
-    perform(new ProcessCrew(etcd.endpoint, sessionTtlMs), conclave),
+    runScenario(new ProcessPool(etcd.endpoint, sessionTtlMs), conclave),
   );
   await etcd.stop();
 }
 
-/** `await using` for Node 20. */
+/** Replaces `await using`, which Node 20 does not support. */
 async function withConclave(conclave, work) {
   try {
     return await work(conclave);
@@ -46,199 +48,235 @@ async function withConclave(conclave, work) {
   }
 }
 
-async function perform(crew, conclave) {
+async function runScenario(pool, conclave) {
   const { store } = conclave;
   const payments = readPayments();
+  console.log(`
+The workers record ${payments.length} payments in a shared ledger, then send ${receiptCount} receipts. Along the way,
+two workers crash and one is paused. At the end, the demo verifies the results.
+
+TOKEN is the fencing token of a lock, leadership or job. Each new holder gets a higher one.`);
+
   const timeline = new Timeline();
-  process.on('exit', () => crew.killAll());
-  const end = new AbortController();
-  const observing = observe(conclave, timeline, end.signal);
-  for (const name of names)
-    await crew.start(name, { isFirst: name === victim, hear: (event) => timeline.add(name, event) });
-  await Promise.all(names.map((name) => timeline.until(({ who, what }) => who === name && what === 'ready')));
-  for (const name of names) crew.order(name, 'begin');
-
-  await timeline.until(() => timeline.booked.length >= 8);
-  const killed = await freeze(crew, timeline, victim);
-  timeline.note(victim, crew.howToKill, killed.token);
-  await crew.kill(victim);
-  await takeover(timeline, killed.token);
-  const { foreman: zombie } = await nextForeman(timeline, [victim]);
-
-  await timeline.until(() => timeline.booked.length >= 16);
-  const paused = await freeze(crew, timeline, zombie);
-  await untilAllStand(conclave, names.length - 1);
-  timeline.note(zombie, crew.howToPause, paused.token);
-  await crew.pause(zombie);
-  const { token } = await takeover(timeline, paused.token);
-  await nextForeman(timeline, [victim, zombie]);
-  await timeline.until((event) => event.what === 'booked' && event.token === token);
-  timeline.note(zombie, crew.howToResume, paused.token);
-  await crew.resume(zombie);
-
-  await timeline.until(({ tallied }) => tallied === payments.length);
-  end.abort();
-  await observing;
-  const receipts = await sendReceipts(
-    crew,
-    conclave,
-    timeline,
-    names.filter((name) => name !== victim),
+  process.on('exit', () => pool.killAll());
+  timeline.section(
+    'Locks and leader election',
+    'The workers take turns holding the ledger lock, and record one payment per turn.',
+    `The elected leader also writes a subtotal after every ${paymentsPerSubtotal} payments.`,
   );
-  await crew.done();
+  const stopObserving = new AbortController();
+  const observing = observeElection(conclave, timeline, stopObserving.signal);
+  for (const name of names)
+    await pool.start(name, { isFirst: name === firstLeader, onEvent: (event) => timeline.add(name, event) });
+  await Promise.all(
+    names.map((name) => timeline.until(({ actor, type }) => actor === name && type === 'ready')),
+  );
+  for (const name of names) pool.send(name, 'start');
+
+  await timeline.until(() => timeline.recorded.length >= 8);
+  const secondLeader = await killLeader(pool, timeline);
+  await timeline.until(() => timeline.recorded.length >= 16);
+  await pauseLeader(pool, conclave, timeline, secondLeader);
+  await timeline.until(({ subtotalCount }) => subtotalCount === payments.length);
+  stopObserving.abort();
+  await observing;
+
+  const survivors = names.filter((name) => name !== firstLeader);
+  const receipts = await sendReceipts(pool, conclave, timeline, survivors);
+  await pool.stop();
   report(payments, timeline, {
     ledger: await readLedger(store),
-    bookings: await readBookings(store),
-    tallies: await readTallies(store),
+    entries: await readEntries(store),
+    subtotals: await readSubtotals(store),
     receipts,
   });
 }
 
-/** @returns how each receipt has ended, and what is left of the queue */
-async function sendReceipts(crew, conclave, timeline, workers) {
-  const ordered = await orderReceipts(conclave, readPayments());
-  timeline.note(
-    'the demo',
-    `puts ${ordered.length} receipts to be sent into a queue, and calls the workers together`,
+/** Kills the first leader while it holds the lock. @returns the name of the next leader */
+async function killLeader(pool, timeline) {
+  const { token } = await freeze(pool, timeline, firstLeader);
+  timeline.section(
+    'The leader crashes while holding the lock',
+    'It cannot release anything, so the others take over when it loses its lease.',
   );
-  for (const name of workers) crew.order(name, { parties: workers.length });
-  await timeline.until(() => timeline.sent.length >= receiptCount / 4);
-  const { who: unlucky } = timeline.sent.at(-1);
-  crew.order(unlucky, 'hang');
-  const hangs = await timeline.until(({ who, what }) => who === unlucky && what === 'hangs');
-  timeline.note(unlucky, `${crew.howToKill}; receipt ${hangs.id} was in its hands`, hangs.token);
-  await crew.kill(unlucky);
-  const again = timeline.until(({ what, id }) => what === 'sends' && id === hangs.id);
-  timeline.note(
-    (await again).who,
-    `sends receipt ${hangs.id}, attempt ${(await again).attempt}`,
-    (await again).token,
-  );
-  const ends = await readReceipts(
-    conclave,
-    ordered.map(({ id }) => id),
-  );
-  return { ends, hangs, state: await receiptQueue(conclave).inspect() };
+  timeline.print(firstLeader, pool.labels.kill, token);
+  await pool.kill(firstLeader);
+  await lockTakeover(timeline, token);
+  return (await nextLeader(timeline, [firstLeader])).leader;
 }
 
-/** Somebody who does not stand for election. */
-async function observe(conclave, timeline, signal) {
+/** Pauses the leader while it holds the lock, and resumes it after another worker has written to the ledger. */
+async function pauseLeader(pool, conclave, timeline, name) {
+  const paused = await freeze(pool, timeline, name);
+  await untilCandidates(conclave, names.length - 1);
+  timeline.section(
+    'The new leader is paused while holding the lock',
+    'It loses the lock without noticing, and writes when it resumes. Fencing rejects the write.',
+  );
+  timeline.print(name, pool.labels.pause, paused.token);
+  await pool.pause(name);
+  const { token } = await lockTakeover(timeline, paused.token);
+  await nextLeader(timeline, [firstLeader, name]);
+  await timeline.until((event) => event.type === 'recorded' && event.token === token);
+  timeline.print(name, pool.labels.resume, paused.token);
+  await pool.resume(name);
+}
+
+/** @returns the outcome of each receipt, the job that was interrupted, and the final state of the queue */
+async function sendReceipts(pool, conclave, timeline, workers) {
+  timeline.section(
+    'Barrier and job queue',
+    `The ${workers.length} remaining workers wait for each other at a barrier, then send the receipts.`,
+  );
+  const jobs = await enqueueReceipts(conclave, readPayments());
+  timeline.print('demo', `enqueued ${jobs.length} jobs, one per receipt`);
+  for (const name of workers) pool.send(name, { parties: workers.length });
+  await timeline.until(() => timeline.sent.length >= receiptCount / 4);
+
+  const { actor: victim } = timeline.sent.at(-1);
+  pool.send(victim, 'hang');
+  const interrupted = await timeline.until(({ actor, type }) => actor === victim && type === 'hanging');
+  timeline.section(
+    'A worker crashes in the middle of a job',
+    'When it loses its lease, its unfinished jobs are delivered to other workers.',
+  );
+  timeline.print(victim, `${pool.labels.kill} while sending receipt ${interrupted.id}`, interrupted.token);
+  await pool.kill(victim);
+  const retry = await timeline.until(({ type, id }) => type === 'sent' && id === interrupted.id);
+  timeline.print(retry.actor, `sent receipt ${retry.id} on attempt ${retry.attempt}`, retry.token);
+
+  const outcomes = await waitForReceipts(
+    conclave,
+    jobs.map(({ id }) => id),
+  );
+  return { outcomes, interrupted, state: await receiptQueue(conclave).inspect() };
+}
+
+/** Reports leader changes, as seen by a client that does not campaign. */
+async function observeElection(conclave, timeline, signal) {
   try {
     for await (const { leader } of conclave.election(electionName).observe({ signal }))
-      timeline.add('observer', { what: 'sees', foreman: leader?.value, token: leader?.fencingToken });
+      timeline.add('observer', { type: 'leaderChanged', leader: leader?.value, token: leader?.fencingToken });
   } catch (error) {
     if (!signal.aborted) throw error;
   }
 }
 
-/** Makes it stop the next time it has the lock, in the middle of a booking. */
-async function freeze(crew, timeline, name) {
-  crew.order(name, 'freeze');
-  return timeline.until(({ who, what }) => who === name && what === 'freezes');
+/** Makes a worker stop just before it writes, the next time it holds the lock. */
+async function freeze(pool, timeline, name) {
+  pool.send(name, 'freeze');
+  return timeline.until(({ actor, type }) => actor === name && type === 'frozen');
 }
 
-async function nextForeman(timeline, earlier) {
-  return timeline.until(({ foreman }) => foreman !== undefined && !earlier.includes(foreman));
+async function nextLeader(timeline, previousLeaders) {
+  return timeline.until(({ leader }) => leader !== undefined && !previousLeaders.includes(leader));
 }
 
-/** So that this time there is a next one in line. */
-async function untilAllStand(conclave, count) {
+/** Waits until `count` workers are campaigning, so that a standby can take over directly. */
+async function untilCandidates(conclave, count) {
   while ((await conclave.election(electionName).candidates()).length < count) await delay(20);
 }
 
-async function takeover(timeline, lostToken) {
+async function lockTakeover(timeline, lostToken) {
   const next = await timeline.until(
-    ({ what, token }) => what === 'holds' && BigInt(token) > BigInt(lostToken),
+    ({ type, token }) => type === 'acquired' && BigInt(token) > BigInt(lostToken),
   );
-  timeline.note(next.who, 'takes over', next.token);
+  timeline.print(next.actor, 'took over the lock', next.token);
   return next;
 }
 
-/** What the workers were told, against what is stored. */
-function report(payments, { booked, refused, foremen, met }, { ledger, bookings, tallies, receipts }) {
+/** Compares the events that the workers reported with the stored data. */
+function report(payments, timeline, { ledger, entries, subtotals, receipts }) {
+  const { recorded, rejected, leaders, passedBarrier } = timeline;
+  const { outcomes } = receipts;
   const sum = (list) => list.reduce((total, { cents }) => total + cents, 0);
-  const row = (what, count, cents) =>
-    console.log(`${what.padEnd(24)}${String(count).padStart(4)} payments ${inEuros(cents).padStart(14)}`);
-  console.log();
-  row('in the file', payments.length, sum(payments));
-  row('acknowledged to workers', booked.length, sum(booked));
-  row('in the shared ledger', ledger.booked, ledger.cents);
-  const line = (what, count) => console.log(`${what.padEnd(24)}${String(count).padStart(4)}`);
-  const { ends } = receipts;
-  const again = ends.filter(({ result }) => result?.attempt > 1);
-  line('late writes refused', refused.length);
-  line('receipts sent', ends.filter(({ state }) => state === 'completed').length);
-  line('of these, begun twice', again.length);
+  const row = (label, count, cents) => {
+    const amount = cents === undefined ? '' : inEuros(cents).padStart(15);
+    console.log(`   ${label.padEnd(30)}${String(count).padStart(4)}${amount}`);
+  };
+  console.log('\nResults\n');
+  row('Payments in the input file', payments.length, sum(payments));
+  row('Payments confirmed to workers', recorded.length, sum(recorded));
+  row('Payments in the ledger', ledger.count, ledger.cents);
+  row('Stale writes rejected', rejected.length);
+  row('Receipt jobs completed', outcomes.filter(({ state }) => state === 'completed').length);
+  row('Receipt jobs retried', outcomes.filter(({ result }) => result?.attempt > 1).length);
   console.log();
 
-  const tokens = payments.map(({ id }) => BigInt(bookings.get(id)?.token ?? 0));
-  const claims = {
-    'acknowledged = ledger = file':
-      booked.length === ledger.booked &&
-      ledger.booked === payments.length &&
-      sum(booked) === ledger.cents &&
+  const tokens = payments.map(({ id }) => BigInt(entries.get(id)?.token ?? 0));
+  const checks = Object.entries({
+    'The ledger matches the input file and the confirmed payments':
+      recorded.length === ledger.count &&
+      ledger.count === payments.length &&
+      sum(recorded) === ledger.cents &&
       ledger.cents === sum(payments),
-    'every payment booked by the one who was told so, once': payments.every(
+    'Each payment was recorded exactly once, by the worker that got the confirmation': payments.every(
       ({ id }) =>
-        booked.filter((each) => each.id === id && each.token === bookings.get(id)?.token).length === 1,
+        recorded.filter((each) => each.id === id && each.token === entries.get(id)?.token).length === 1,
     ),
-    'each booking has a higher token than the one before': tokens.every(
+    'Each payment has a higher fencing token than the previous one': tokens.every(
       (token, i) => i === 0 || token > tokens[i - 1],
     ),
-    'the late write was refused': refused.length === 1,
-    'added up after every ten payments, once, by the foreman of the time':
-      tallies.length === payments.length / talliedTogether &&
-      tallies.every(
-        ({ booked: count, cents, by, token }, i) =>
-          count === (i + 1) * talliedTogether &&
+    "The paused worker's stale write was rejected": rejected.length === 1,
+    'Each subtotal is correct and was written once, by the leader at the time':
+      subtotals.length === payments.length / paymentsPerSubtotal &&
+      subtotals.every(
+        ({ count, cents, by, token }, i) =>
+          count === (i + 1) * paymentsPerSubtotal &&
           cents === sum(payments.slice(0, count)) &&
-          foremen.some((each) => each.foreman === by && String(each.token) === token),
+          leaders.some((each) => each.leader === by && String(each.token) === token),
       ),
-    'every receipt was acknowledged once, those of the killed worker by another, and nothing is left':
-      areDone(receipts),
-    'no receipt was begun before all workers had met': ends.every(
-      ({ result }) => BigInt(result.token) > BigInt(met[0].round),
+    'Leadership failed over twice, each time with a higher token': isExpectedSuccession(leaders),
+    'No job started before all workers reached the barrier': outcomes.every(
+      ({ result }) => BigInt(result.token) > BigInt(passedBarrier[0].round),
     ),
-    'the observer saw one foreman, none, and then others, each with a higher token': isSuccession(foremen),
-  };
-  for (const [claim, holds] of Object.entries(claims)) console.log(`${holds ? 'yes' : 'NO '}  ${claim}`);
-  if (!Object.values(claims).every(Boolean)) process.exitCode = 1;
+    "Every job completed, including the crashed worker's, and the queue is empty": allCompleted(receipts),
+  });
+  for (const [check, passed] of checks) console.log(`   ${passed ? 'PASS' : 'FAIL'}  ${check}`);
+  const failures = checks.filter(([, passed]) => !passed).length;
+  if (failures === 0) {
+    console.log(`\nAll ${checks.length} checks passed. The source of this demo is in examples/demo.`);
+  } else {
+    console.log(`\n${failures} of ${checks.length} checks failed.`);
+    process.exitCode = 1;
+  }
 }
 
-function areDone({ ends, hangs, state }) {
-  const inHand = ends.filter(({ result }) => result.attempt > 1);
+function allCompleted({ outcomes, interrupted, state }) {
+  const retried = outcomes.filter(({ result }) => result.attempt > 1);
   return (
-    ends.length === receiptCount &&
-    ends.every(({ state, result }) => state === 'completed' && result.by !== undefined) &&
-    inHand.length >= 1 &&
-    inHand.every(({ result }) => BigInt(result.token) > BigInt(hangs.token)) &&
+    outcomes.length === receiptCount &&
+    outcomes.every(({ state, result }) => state === 'completed' && result.by !== undefined) &&
+    retried.length >= 1 &&
+    retried.every(({ result }) => BigInt(result.token) > BigInt(interrupted.token)) &&
     state.ready + state.delayed + state.dead + state.running.length === 0
   );
 }
 
-function isSuccession([none, first, gap, ...others]) {
+/** Expects no leader, the first leader, no leader again, and then at least two more leaders with increasing tokens. */
+function isExpectedSuccession([none, first, gap, ...others]) {
   const successors = [first, ...others];
   return (
-    none.foreman === undefined &&
-    first.foreman === victim &&
-    gap.foreman === undefined &&
+    none.leader === undefined &&
+    first.leader === firstLeader &&
+    gap.leader === undefined &&
     others.length >= 2 &&
     successors.every(
-      ({ foreman, token }, i) => foreman !== undefined && (i === 0 || token > successors[i - 1].token),
+      ({ leader, token }, i) => leader !== undefined && (i === 0 || token > successors[i - 1].token),
     )
   );
 }
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1));
-const limit = setTimeout(() => {
-  console.error(`\nnot done within ${limitMs / 1_000} s`);
+const timeout = setTimeout(() => {
+  console.error(`\nThe demo timed out after ${timeoutMs / 1_000} s.`);
   process.exit(1);
-}, limitMs);
+}, timeoutMs);
 
 try {
   await main();
-  clearTimeout(limit);
+  clearTimeout(timeout);
 } catch (error) {
   console.error(error);
-  process.exit(1); // The listeners of `exit` clear up.
+  process.exit(1); // The `exit` listeners stop the workers and etcd.
 }

@@ -1,4 +1,4 @@
-// An etcd of our own: in a temporary folder, on free loopback ports, gone when we are.
+// A temporary etcd that listens on free loopback ports. It is stopped and its data is deleted when this process exits.
 import { spawn } from 'node:child_process';
 import { accessSync, constants, mkdtempSync, rmSync } from 'node:fs';
 import { once } from 'node:events';
@@ -27,7 +27,7 @@ export class Etcd {
   #guard;
   endpoint;
 
-  /** Resolves when it has been started; it serves a little later. */
+  /** Resolves when the process has been spawned. etcd accepts requests a moment later. */
   async start(program) {
     const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
     const flags = [
@@ -40,7 +40,7 @@ export class Etcd {
     ];
     this.#server = spawn(program, flags, { stdio: 'ignore' });
     await once(this.#server, 'spawn');
-    // Should we be killed ourselves, the pipe breaks, and this shell clears up.
+    // If this process is killed, the pipe closes, and the shell kills etcd and deletes its data.
     const script = 'read -r line; kill -9 "$0"; rm -rf "$1"';
     this.#guard = spawn('/bin/sh', ['-c', script, String(this.#server.pid), this.#folder], {
       stdio: ['pipe', 'ignore', 'ignore'],
@@ -53,7 +53,7 @@ export class Etcd {
     this.stopNow();
   }
 
-  /** For the end of the process, where nothing can be awaited. Idempotent. */
+  /** Stops etcd synchronously, for use in an `exit` listener. Idempotent. */
   stopNow() {
     this.#server?.kill('SIGKILL');
     this.#guard?.kill('SIGKILL');
@@ -61,7 +61,7 @@ export class Etcd {
   }
 }
 
-/** All are held until all are known, so that they differ. */
+/** Keeps all ports open until each has been assigned, so that they are distinct. */
 async function freePorts(count) {
   const probes = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
   await Promise.all(probes.map((probe) => once(probe, 'listening')));

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 
-/** The file to be booked: id, customer, amount. Amounts are kept in cents; sums of decimal fractions drift. */
+/** Reads payments.csv (id, customer, amount). Amounts are converted to cents to avoid floating-point errors in sums. */
 export function readPayments() {
   const text = readFileSync(new URL('payments.csv', import.meta.url), 'utf8');
   const [, ...lines] = text.trim().split('\n');

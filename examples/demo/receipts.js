@@ -1,86 +1,85 @@
-// When the books are closed: all workers meet, and then send receipts, which are jobs of a queue.
+// Barrier and job queue: when the ledger is complete, the workers wait for each other, and then send one receipt per job.
 import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
-import { inEuros } from './payments.js';
 
-const meetingName = 'the books are closed';
-const sendingMs = 10;
+const barrierName = 'ledger-complete';
+const sendMs = 10;
 export const receiptCount = 200;
 
 export function receiptQueue(conclave) {
   return conclave.queue('receipts');
 }
 
-/** Five for each payment: for the customer, the archive, the tax office... The ids make it safe to repeat. */
-export async function orderReceipts(conclave, payments) {
-  const kinds = ['customer', 'archive', 'tax office', 'bank', 'warehouse'];
+/** Enqueues five receipts per payment. The job ids deduplicate the jobs, so the call is safe to retry. */
+export async function enqueueReceipts(conclave, payments) {
+  const recipients = ['customer', 'archive', 'tax-office', 'bank', 'warehouse'];
   const jobs = payments.flatMap(({ id, cents }) =>
-    kinds.map((kind) => ({ id: `${id}/${kind}`, value: { kind, of: id, cents } })),
+    recipients.map((recipient) => ({ id: `${id}/${recipient}`, value: { recipient, payment: id, cents } })),
   );
   return receiptQueue(conclave).enqueueAll(jobs);
 }
 
-/** How each receipt has ended, as the queue remembers. */
-export async function readReceipts(conclave, ids) {
+/** Waits for the jobs to finish, and returns their stored outcomes. */
+export async function waitForReceipts(conclave, ids) {
   const queue = receiptQueue(conclave);
   return Promise.all(ids.map((id) => queue.waitFor(id)));
 }
 
-/** What one worker does. Not re-usable. */
-export class Receipts {
+/** Waits at the barrier, then processes receipt jobs. An instance can run only once. */
+export class ReceiptSender {
   #conclave;
   #name;
-  #say;
-  #begin = () => {};
-  #begun = new Promise((resolve) => (this.#begin = resolve));
-  #end = new AbortController();
-  #isToHang = false;
+  #emit;
+  #start = () => {};
+  #started = new Promise((resolve) => (this.#start = resolve));
+  #stop = new AbortController();
+  #shouldHang = false;
 
-  constructor(conclave, { name, say }) {
+  constructor(conclave, { name, emit }) {
     this.#conclave = conclave;
     this.#name = name;
-    this.#say = say;
+    this.#emit = emit;
   }
 
-  /** @param parties how many workers there are */
-  begin(parties) {
-    this.#begin(parties);
+  /** @param parties the number of workers that meet at the barrier */
+  start(parties) {
+    this.#start(parties);
   }
 
-  /** With the next receipt in hand, do nothing any more. */
+  /** Makes the handler hang, starting with the next job. */
   hang() {
-    this.#isToHang = true;
+    this.#shouldHang = true;
   }
 
-  leave() {
-    this.#begin(0);
-    this.#end.abort();
+  stop() {
+    this.#start(0);
+    this.#stop.abort();
   }
 
-  /** Resolves after `leave`. */
+  /** Resolves after `stop()`. */
   async run() {
-    const parties = await this.#begun;
+    const parties = await this.#started;
     if (parties === 0) return;
-    const { signal } = this.#end;
-    const { round, index } = await this.#conclave.cyclicBarrier(meetingName, { parties }).wait();
-    this.#say({ what: 'meets', round: String(round), index, parties });
+    const { signal } = this.#stop;
+    const { round, index } = await this.#conclave.cyclicBarrier(barrierName, { parties }).wait();
+    this.#emit({ type: 'passedBarrier', round: String(round), index, parties });
     await receiptQueue(this.#conclave).work((delivery) => this.#send(delivery), {
       concurrency: 3,
       signal,
-      onError: (error) => this.#say({ what: 'failed', message: error.message }),
+      onError: (error) => this.#emit({ type: 'error', message: error.message }),
     });
   }
 
-  /** @returns what the queue is to remember */
-  async #send({ id, value, attempt, key, fencingToken, signal }) {
+  /** @returns the result of the job, which the queue stores */
+  async #send({ id, attempt, key, fencingToken, signal }) {
     const token = String(fencingToken);
-    if (this.#isToHang) {
-      this.#say({ what: 'hangs', id, key, token });
+    if (this.#shouldHang) {
+      this.#emit({ type: 'hanging', id, key, token });
       if (!signal.aborted) await once(signal, 'abort');
       throw signal.reason;
     }
-    await delay(sendingMs);
-    this.#say({ what: 'sends', id, attempt, token, text: `${value.kind}: ${inEuros(value.cents)}` });
+    await delay(sendMs); // A real handler would send the receipt here.
+    this.#emit({ type: 'sent', id, attempt, token });
     return { by: this.#name, attempt, token };
   }
 }

@@ -1,80 +1,95 @@
 import { inEuros } from './payments.js';
 
-/** What happened, in the order in which we heard of it: printed, kept, and waited for. */
+/** Collects and prints events in the order of their arrival, and lets the demo wait for an event. */
 export class Timeline {
-  #start = performance.now();
-  #waiting = [];
-  #heard = [];
-  booked = [];
-  refused = [];
-  /** The foremen as an observer sees them come and go; undefined: there is none. */
-  foremen = [];
-  /** Receipts, each time one was sent. */
-  sent = [];
-  /** Who has met whom at the barrier. */
-  met = [];
+  #startedAt = performance.now();
+  #sections = 0;
+  #waiters = [];
+  #events = [];
   #cents = 0;
+  /** Ledger writes that succeeded. */
+  recorded = [];
+  /** Ledger writes that were rejected by fencing. */
+  rejected = [];
+  /** Leader changes as seen by the observer. `leader` is undefined while there is no leader. */
+  leaders = [];
+  /** One event per sent receipt, including retries. */
+  sent = [];
+  /** One event per worker that passed the barrier. */
+  passedBarrier = [];
 
-  add(who, event) {
-    const heard = { who, ...event };
-    this.#heard.push(heard);
-    if (heard.what === 'booked') {
-      this.booked.push(heard);
-      this.#cents += heard.cents;
-      this.note(who, `books ${heard.id}, ${inEuros(heard.cents)}; sum ${inEuros(this.#cents)}`, heard.token);
-    }
-    if (heard.what === 'refused') {
-      this.refused.push(heard);
-      this.note(
-        who,
-        `writes ${heard.id} late: REFUSED by the store, somebody else has had the lock`,
-        heard.token,
-      );
-    }
-    if (heard.what === 'sees') {
-      this.note(who, this.#describeForeman(heard.foreman), heard.token);
-      this.foremen.push(heard);
-    }
-    if (heard.what === 'stands') this.note(who, 'sees that there is no foreman, and stands for election');
-    if (heard.what === 'tallied')
-      this.note(who, `adds up as foreman: ${heard.tallied} payments, ${inEuros(heard.cents)}`, heard.token);
-    if (heard.what === 'meets') {
-      this.met.push(heard);
-      this.note(
-        who,
-        `was number ${heard.index + 1} of ${heard.parties} at the barrier: now all are there`,
-        heard.round,
-      );
-    }
-    if (heard.what === 'sends') {
-      this.sent.push(heard);
-      if (this.sent.length % 25 === 0)
-        this.note(who, `sends receipt number ${this.sent.length}`, heard.token);
-    }
-    if (heard.what === 'failed') this.note(who, heard.message);
-    this.#waiting = this.#waiting.filter(({ matches, resolve }) => {
-      if (!matches(heard)) return true;
-      resolve(heard);
+  add(actor, details) {
+    const event = { actor, ...details };
+    this.#events.push(event);
+    const text = this.#track(event);
+    if (text) this.print(actor, text, event.token);
+    this.#waiters = this.#waiters.filter(({ matches, resolve }) => {
+      if (!matches(event)) return true;
+      resolve(event);
       return false;
     });
   }
 
-  /** Resolves with the first event that matches, past or future. */
+  /** Resolves with the first matching event, past or future. */
   async until(matches) {
-    const past = this.#heard.find(matches);
+    const past = this.#events.find(matches);
     if (past) return past;
-    return new Promise((resolve) => this.#waiting.push({ matches, resolve }));
+    return new Promise((resolve) => this.#waiters.push({ matches, resolve }));
   }
 
-  #describeForeman(foreman) {
-    const before = this.foremen.at(-1)?.foreman;
-    if (!foreman)
-      return before ? `sees NO FOREMAN: ${before} is gone, and nobody stood in line` : 'sees no foreman yet';
-    return `sees that the foreman is ${foreman}${before ? `, right after ${before}: it stood in line` : ''}`;
+  /** Prints a numbered heading, its explanation and the column headings. */
+  section(title, ...explanation) {
+    console.log(`\n${++this.#sections}. ${title}`);
+    for (const line of explanation) console.log(`   ${line}`);
+    console.log();
+    printRow('TIME', 'ACTOR', 'TOKEN', 'EVENT');
   }
 
-  note(who, text, token = '') {
-    const seconds = ((performance.now() - this.#start) / 1_000).toFixed(2);
-    console.log(`${seconds.padStart(6)} s  ${who}  token ${String(token).padStart(4)}  ${text}`);
+  print(actor, text, token = '') {
+    const seconds = ((performance.now() - this.#startedAt) / 1_000).toFixed(2);
+    printRow(`${seconds}s`, actor, String(token), text);
   }
+
+  /** Adds the event to the list for its type. @returns the text to print, if any */
+  #track(event) {
+    switch (event.type) {
+      case 'recorded':
+        this.recorded.push(event);
+        this.#cents += event.cents;
+        return `recorded ${event.id}: ${inEuros(event.cents).padStart(10)}, total ${inEuros(this.#cents).padStart(12)}`;
+      case 'rejected':
+        this.rejected.push(event);
+        return `stale write of ${event.id} REJECTED: this token no longer holds the lock`;
+      case 'leaderChanged': {
+        const previous = this.leaders.at(-1)?.leader;
+        this.leaders.push(event);
+        return describeLeaderChange(previous, event.leader);
+      }
+      case 'campaigning':
+        return 'noticed that there is no leader, and started to campaign';
+      case 'subtotal':
+        return `wrote a subtotal as leader: ${event.subtotalCount} payments, ${inEuros(event.cents)}`;
+      case 'passedBarrier':
+        this.passedBarrier.push(event);
+        return `passed the barrier (arrival ${event.index + 1} of ${event.parties})`;
+      case 'sent':
+        this.sent.push(event);
+        return this.sent.length % 25 === 0 ? `sent a receipt (${this.sent.length} so far)` : undefined;
+      case 'error':
+        return `error: ${event.message}`;
+      default:
+        return undefined;
+    }
+  }
+}
+
+function describeLeaderChange(previous, leader) {
+  if (!leader) return previous ? `NO LEADER: ${previous} is gone, and there was no standby` : 'no leader yet';
+  return previous
+    ? `${leader} was on standby, and replaced ${previous} as leader`
+    : `${leader} is the leader`;
+}
+
+function printRow(time, actor, token, text) {
+  console.log(`${time.padStart(9)}  ${actor.padEnd(8)}  ${token.padStart(5)}  ${text}`);
 }

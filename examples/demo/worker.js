@@ -1,19 +1,53 @@
-// A worker as a process of its own. Its parent gives orders, and is told what happens.
-import { connect } from 'conclave';
-import { Member } from './member.js';
+// A worker records payments, campaigns for leadership, and finally sends receipts.
+import { Candidate } from './leader.js';
+import { LedgerWriter } from './ledger.js';
+import { readPayments } from './payments.js';
+import { ReceiptSender } from './receipts.js';
 
-const [name, endpoint, sessionTtlMs, first] = process.argv.slice(2);
-process.on('disconnect', () => process.exit(1)); // The demo is gone.
+export class Worker {
+  #writer;
+  #candidate;
+  #sender;
+  #start = () => {};
 
-const conclave = await connect({
-  endpoints: [endpoint],
-  sessionTtlMs: Number(sessionTtlMs),
-  dialTimeoutMs: 30_000, // five processes start at once, perhaps on a slow machine
-  holder: name,
-});
-const member = new Member(conclave, { name, say: (event) => process.send(event) });
-process.on('message', (word) => member.order(word));
-await member.run({ isFirst: first === 'first' });
-await conclave.close();
-process.disconnect();
-process.exit(0);
+  /** @param emit called with each event for the timeline */
+  constructor(conclave, { name, emit }) {
+    this.#writer = new LedgerWriter(conclave, { name, payments: readPayments(), emit });
+    this.#candidate = new Candidate(conclave, { name, emit });
+    this.#sender = new ReceiptSender(conclave, { name, emit });
+  }
+
+  /** Resolves when all payments are recorded and the worker has received `stop`. */
+  async run({ isFirst }) {
+    const started = new Promise((resolve) => (this.#start = resolve));
+    await Promise.all([
+      this.#candidate.run({ isFirst }),
+      started.then(() => this.#writer.run()),
+      this.#sender.run(),
+    ]);
+  }
+
+  /**
+   * Handles a command from the demo:
+   *
+   * - `start`: start recording payments.
+   * - `freeze`: stop just before the next write, while holding the lock.
+   * - `unfreeze`: send that write.
+   * - `{ parties }`: wait at the barrier, then send receipts.
+   * - `hang`: hang in the next job.
+   * - `stop`: stop campaigning and sending receipts.
+   */
+  handle(command) {
+    if (command === 'start') this.#start();
+    else if (command === 'freeze') this.#writer.freeze();
+    else if (command === 'unfreeze') this.#writer.unfreeze();
+    else if (command === 'hang') this.#sender.hang();
+    else if (command === 'stop') this.#stop();
+    else this.#sender.start(command.parties);
+  }
+
+  #stop() {
+    this.#candidate.stop();
+    this.#sender.stop();
+  }
+}

@@ -1,9 +1,9 @@
-// An instance of a service: serves, and tells the others where. Several of them may run, on any machines.
+// An instance of a service. It serves HTTP and registers its address. You can run several instances, on any machines.
 //
 //   node examples/registry/instance.js web-1 8081
 //
-// It is in the registry until it stops (SIGINT, SIGTERM): then it leaves at once. If it crashes, it is out when its lease has
-// run out. If it was cut off from etcd for long, it registers again by itself.
+// On SIGINT or SIGTERM, it deregisters immediately. If it crashes, it is removed when its lease expires. After a long
+// disconnection from etcd, it registers again automatically.
 import { createServer } from 'node:http';
 import { once } from 'node:events';
 import { connect } from 'conclave';
@@ -12,7 +12,7 @@ import { instance } from './service.js';
 const [id = `web-${process.pid}`, port = '0'] = process.argv.slice(2);
 const conclave = await connect({
   endpoints: (process.env.CONCLAVE_ENDPOINTS ?? 'http://127.0.0.1:2379').split(','),
-  sessionTtlMs: 3_000, // how long a crashed instance may be listed, at least
+  sessionTtlMs: 3_000, // A crashed instance can stay listed for at least this long.
   holder: id,
 });
 
@@ -24,16 +24,16 @@ const web = conclave.group('web', { schema: instance });
 const membership = await web.join({ host: '127.0.0.1', port: server.address().port, zone: 'a' }, { id });
 
 membership.signal.addEventListener('abort', () => {
-  console.error(`${id} is not registered any more: ${membership.signal.reason}`);
+  console.error(`${id} is no longer registered: ${membership.signal.reason}`);
   process.exitCode = 1;
   server.close();
 });
 
 const stop = async () => {
-  await membership.leave(); // no new requests,
-  server.close(); // the ones under way are answered,
-  await conclave.close(); // and nothing is left
+  await membership.leave(); // Clients stop sending new requests.
+  server.close(); // Requests in flight still get a response.
+  await conclave.close(); // The session ends.
 };
 process.once('SIGTERM', stop);
 process.once('SIGINT', stop);
-console.log(`${id} is there, port ${server.address().port}`);
+console.log(`${id} is registered and listening on port ${server.address().port}`);

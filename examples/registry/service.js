@@ -1,4 +1,4 @@
-// What an instance tells of itself: checked when it is written, and when it is read.
+// The data that an instance registers. It is validated on both write and read.
 import { z } from 'zod';
 
 export const instance = z.object({ host: z.string(), port: z.int(), zone: z.string() });

@@ -1,9 +1,12 @@
-/**
- * Four clients count visits in one key, each reading, adding one, writing. `atomically` runs again whoever was overtaken, so none is
- * lost; without it, most are. Then the same with a counter, which sends what comes at the same time together.
- *
- * node examples/transactions/counter.js, with etcd at CONCLAVE_ENDPOINTS, or without any.
- */
+// Four clients increment one key concurrently, in three ways:
+//
+// 1. A plain read followed by a write loses most of the updates.
+// 2. `atomically` retries on a conflict, so it loses none.
+// 3. A counter loses none either, and batches concurrent increments.
+//
+//   node examples/transactions/counter.js
+//
+// Uses the etcd at CONCLAVE_ENDPOINTS, or the embedded engine if that variable is not set.
 import { atomically, connect, toText } from 'conclave';
 
 const target = process.env.CONCLAVE_ENDPOINTS ?? 'memory:visits';
@@ -12,7 +15,7 @@ const [{ store }] = clients;
 const visitsEach = 25;
 
 /** @param {(client: import('conclave').Conclave) => Promise<unknown>} visit */
-const everybody = (visit) =>
+const onAllClients = (visit) =>
   Promise.all(
     clients.map(async (client) => {
       for (let i = 0; i < visitsEach; i++) await visit(client);
@@ -24,24 +27,26 @@ const read = async (key) => {
   return kv ? toText(kv.value) : '0';
 };
 
-await everybody(async (client) => {
+await onAllClients(async (client) => {
   const [kv] = (await client.store.get('visits/naive')).kvs;
   await client.store.put('visits/naive', String(Number(kv ? toText(kv.value) : 0) + 1));
 });
 const naive = Number(await read('visits/naive'));
-console.log(`read, add, write:  ${naive < 100 ? 'some are lost' : 'all 100, by luck'}`);
+console.log(`read, then write:  ${naive < 100 ? 'some updates were lost' : '100, by luck'}`);
 
 let runs = 0;
-await everybody((client) =>
+await onAllClients((client) =>
   atomically(client.store, async (txn) => {
     runs++;
     const visits = Number((await txn.getText('visits/atomic')) ?? 0);
     txn.put('visits/atomic', String(visits + 1));
   }),
 );
-console.log(`atomically:        ${await read('visits/atomic')}${runs > 100 ? ', some in a second run' : ''}`);
+console.log(
+  `atomically:        ${await read('visits/atomic')}${runs > 100 ? ', after retrying conflicts' : ''}`,
+);
 
-await everybody((client) => client.counter('visits').add());
+await onAllClients((client) => client.counter('visits').add());
 console.log(`counter:           ${(await clients[0].counter('visits').get()).value}`);
 
 await store.remove('visits/naive');

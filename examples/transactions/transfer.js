@@ -1,11 +1,11 @@
-/**
- * Money moves between accounts, by several clients at the same time. A transfer reads two accounts and writes both, or neither; an
- * auditor reads all of them at one revision, and always finds the same sum.
- *
- * `conclave.atomically` also knows what became of a transfer whose answer got lost: it is done once, never twice.
- *
- * node examples/transactions/transfer.js, with etcd at CONCLAVE_ENDPOINTS, or without any.
- */
+// Several clients transfer money between accounts concurrently. A transfer reads two accounts and updates both or neither.
+// An audit reads all accounts at one revision, so it always finds the same total.
+//
+// If the response to a transfer is lost, `conclave.atomically` finds out whether it was applied, and never applies it twice.
+//
+//   node examples/transactions/transfer.js
+//
+// Uses the etcd at CONCLAVE_ENDPOINTS, or the embedded engine if that variable is not set.
 import { atomically, connect, prefix, toText } from 'conclave';
 
 const target = process.env.CONCLAVE_ENDPOINTS ?? 'memory:bank';
@@ -16,12 +16,12 @@ for (const account of accounts) await store.put(account, '100');
 
 async function transfer(client, from, to, amount) {
   return client.atomically(async (txn) => {
-    // Both in one round trip.
-    const [have, had] = (await Promise.all([txn.getText(from), txn.getText(to)])).map(Number);
-    if (have < amount) return 'refused';
-    txn.put(from, String(have - amount));
-    txn.put(to, String(had + amount));
-    return 'done';
+    // Concurrent reads share one round trip.
+    const [fromBalance, toBalance] = (await Promise.all([txn.getText(from), txn.getText(to)])).map(Number);
+    if (fromBalance < amount) return 'declined';
+    txn.put(from, String(fromBalance - amount));
+    txn.put(to, String(toBalance + amount));
+    return 'completed';
   });
 }
 
@@ -32,21 +32,23 @@ async function audit(client) {
   });
 }
 
-const results = { done: 0, refused: 0 };
+const results = { completed: 0, declined: 0 };
 const audits = [];
 await Promise.all(
-  clients.map(async (client, who) => {
+  clients.map(async (client, index) => {
     for (let i = 0; i < 20; i++) {
-      const [from, to] = [accounts[(who + i) % 4], accounts[i % 2]];
-      if (from !== to) results[await transfer(client, from, to, 60 + who)]++;
+      const [from, to] = [accounts[(index + i) % 4], accounts[i % 2]];
+      if (from !== to) results[await transfer(client, from, to, 60 + index)]++;
       audits.push(await audit(client));
     }
   }),
 );
 
-const isRight = audits.every(({ sum, isAnyNegative }) => sum === 400 && !isAnyNegative);
-console.log(`transfers: ${results.done} done, ${results.refused} refused`);
-console.log(`audits:    ${audits.length}, ${isRight ? 'each found 400, and no account below 0' : 'WRONG'}`);
+const isConsistent = audits.every(({ sum, isAnyNegative }) => sum === 400 && !isAnyNegative);
+console.log(`transfers: ${results.completed} completed, ${results.declined} declined`);
+console.log(
+  `audits:    ${audits.length}, ${isConsistent ? 'all with a total of 400 and no negative balance' : 'FAILED'}`,
+);
 
 await store.remove(prefix('bank/'));
 await Promise.all(clients.map((client) => client.close()));

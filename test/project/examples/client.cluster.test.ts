@@ -13,19 +13,19 @@ const kv = (key: string, value: string): string =>
 const key1 = kv('/test/key1', 'Hello etcd!');
 const key2 = kv('/test/key2', 'Hello World!');
 
-/** What each program prints, line by line. */
+/** The expected output of each example, line by line. */
 const output: Readonly<Record<string, readonly string[]>> = {
   connect: [
-    String.raw`connected to .+, one of 1`,
+    String.raw`connected to .+ \(endpoints: 1\)`,
     String.raw`err: UnavailableError: .*127\.0\.0\.1:1\b.*127\.0\.0\.1:2\b.*`,
   ],
   put: [`PutResponse: ${header} prev_kv:undefined`, `PutResponse: ${header} prev_kv:"Hello etcd!"`],
   get: [
     String.raw`Kvs: \[${key1}\] More: false Count: 1`,
     String.raw`absent: \[\] Count: 0`,
-    String.raw`a revision before: \[${kv('/test/key1', String.raw`Hello etcd\?`)}\]`,
+    String.raw`previous revision: \[${kv('/test/key1', String.raw`Hello etcd\?`)}\]`,
     String.raw`from key, limit 1: \[${key1}\] More: true`,
-    String.raw`the newest: \[${key2}\]`,
+    String.raw`last modified: \[${key2}\]`,
   ],
   prefix: [
     String.raw`range: \["/test/","/test0"\)`,
@@ -66,7 +66,7 @@ const output: Readonly<Record<string, readonly string[]>> = {
     "appConfig   { config1: 'one', config2: 'two' }",
     "watchConfig { config1: 'three', config2: 'four' }",
     "appConfig   { config1: 'three', config2: 'four' }",
-    'watchConfig ends: AbortError',
+    'watchConfig stopped: AbortError',
   ],
   register: [
     'members: own=10.0.0.1:8080',
@@ -75,36 +75,36 @@ const output: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 const programs = Object.keys(output);
-const seen = (program: string): RegExp => new RegExp(`^${output[program]!.join('\n')}\n$`);
-const play = (program: string, args: string[], env: Record<string, string> = {}): Promise<string> =>
+const expectedOutput = (program: string): RegExp => new RegExp(`^${output[program]!.join('\n')}\n$`);
+const runExample = (program: string, args: string[], env: Record<string, string> = {}): Promise<string> =>
   run(process.execPath, [join(folder, `${program}.js`), ...args], {
     cwd: folder,
     env: { TTL_SECONDS: '2', ...env },
   });
 
-describe('the client programs on etcd', () => {
+describe('the client examples on etcd', () => {
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await Cluster.start();
   });
   afterAll(() => cluster.dispose());
 
-  it.each(programs)('%s prints what it shows', async (program) => {
-    const printed = await play(program, [], { CONCLAVE_ENDPOINTS: cluster.endpoints.join(',') });
-    expect(printed).toMatch(seen(program));
+  it.each(programs)('%s prints the expected output', async (program) => {
+    const printed = await runExample(program, [], { CONCLAVE_ENDPOINTS: cluster.endpoints.join(',') });
+    expect(printed).toMatch(expectedOutput(program));
     if (program === 'register') expect(printed).toContain('left: other');
   });
 });
 
-describe.concurrent('the client programs on the embedded engine', () => {
-  it.each(programs)('%s prints what it shows', async (program) => {
-    expect(await play(program, ['memory:'])).toMatch(seen(program));
+describe.concurrent('the client examples on the embedded engine', () => {
+  it.each(programs)('%s prints the expected output', async (program) => {
+    expect(await runExample(program, ['memory:'])).toMatch(expectedOutput(program));
   });
 });
 
-it('each of the client programs is here, and in the table of their README', () => {
-  const there = readdirSync(folder).filter((file) => file.endsWith('.js') && file !== 'target.js');
-  expect(there.sort()).toEqual(programs.map((program) => `${program}.js`).sort());
+it('every client example is tested and listed in the README', () => {
+  const files = readdirSync(folder).filter((file) => file.endsWith('.js') && file !== 'target.js');
+  expect(files.sort()).toEqual(programs.map((program) => `${program}.js`).sort());
   const table = readFileSync(join(folder, 'README.md'), 'utf8');
-  for (const file of there) expect(table).toContain(`| [${file}](${file}) |`);
+  for (const file of files) expect(table).toContain(`| [${file}](${file}) |`);
 });

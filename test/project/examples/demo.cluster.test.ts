@@ -7,9 +7,9 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { root } from '../program.js';
 import { until } from '../../cli/conclave-program.js';
 
-/** Everything the demo puts aside is put here. */
+/** The working and temporary directory of the demo. */
 let folder: string;
-/** The demo is the leader of a process group: its members are it and whatever it has started. */
+/** The process group of the demo, which includes every process that it starts. */
 let group: number | undefined;
 
 beforeEach(() => {
@@ -55,31 +55,31 @@ async function expectNothingLeft(): Promise<void> {
   await until(() => readdirSync(folder).length === 0, 'no file is left');
 }
 
-/** The totals of the file, of the workers and of the ledger. */
-const proof = /(^\D+ 40 payments +18565\.25 EUR\n){3}/m;
+/** The totals of the input file, the workers and the ledger. */
+const totals = /(^\D+ 40 +18565\.25 EUR\n){3}/m;
 
-/** The demo checks eight claims itself: among them the late write, the leaders' succession, and the killed worker's receipts. */
-const claims = /^(yes {2}.+\n){8}$/m;
+/** The demo's own eight checks, which cover the stale write, leader failover and the killed worker's jobs. */
+const checks = /^( +PASS {2}.+\n){8}$/m;
 
 // guarantees.md: process-crash
 // guarantees.md: guarded-writes
-it('the demo books every payment once on an etcd of its own, through a kill and a zombie', async () => {
+it('the demo records every payment once on a temporary etcd, despite killed and paused workers', async () => {
   const run = demo();
-  expect([await run.ended, run.output]).toEqual([0, expect.stringMatching(proof)]);
+  expect([await run.ended, run.output]).toEqual([0, expect.stringMatching(totals)]);
   expect(run.output).toMatch(/SIGKILL[^]*SIGSTOP[^]*SIGCONT/);
 
-  expect(run.output).toMatch(claims);
+  expect(run.output).toMatch(checks);
   expect(run.output).toMatch(/^\D+ 200$/m); // the receipts
   await expectNothingLeft();
 });
 
-it('the demo does without etcd if there is none, and says so', async () => {
+it('the demo falls back to the embedded engine if etcd is not installed, and says so', async () => {
   const run = demo({ PATH: folder });
-  expect([await run.ended, run.output]).toEqual([0, expect.stringMatching(proof)]);
+  expect([await run.ended, run.output]).toEqual([0, expect.stringMatching(totals)]);
   expect(run.output).toMatch(/^.*PATH/);
   expect(run.output).not.toContain('SIGSTOP');
 
-  expect(run.output).toMatch(claims);
+  expect(run.output).toMatch(checks);
   expect(run.output).toMatch(/^\D+ 200$/m); // the receipts
   await expectNothingLeft();
 });
@@ -89,7 +89,7 @@ it.each([
   ['is killed', 'SIGKILL'],
 ] as const)('the demo leaves nothing behind when it %s', async (_, signal) => {
   const run = demo();
-  await until(() => run.output.includes('P003'), 'it is under way');
+  await until(() => run.output.includes('P003'), 'the demo has started');
   process.kill(run.pid, signal);
   expect(await run.ended).not.toBe(0);
   await expectNothingLeft();

@@ -22,7 +22,7 @@ const members = async (...options: readonly string[]): Promise<string> => {
   return stdout;
 };
 
-it('a registry lists instances with their address, a client asks those that are there, and one that was killed is out when its lease ends', async () => {
+it('the registry lists instances, the client sends requests to them, and a killed instance is removed when its lease expires', async () => {
   await using client = example('client.js');
   await using one = example('instance.js', 'web-1');
   await using two = example('instance.js', 'web-2');
@@ -37,7 +37,7 @@ it('a registry lists instances with their address, a client asks those that are 
   await until(
     () => /^(?![+-]|hello).*web-1/m.test(client.stdout + client.stderr),
     'a request to web-1 fails',
-  ); // listed until then
+  ); // It stays listed until its lease expires.
   await client.printed('- web-1');
 
   await using again = example('instance.js', 'web-1');
@@ -49,7 +49,7 @@ it('a registry lists instances with their address, a client asks those that are 
   expect(await client.ended).toMatchObject({ status: 0, stderr: '' });
 });
 
-it('conclave members --watch prints who joins and leaves until it is interrupted', async () => {
+it('conclave members --watch prints joins and leaves until it is interrupted', async () => {
   const env = { CONCLAVE_ENDPOINTS: cluster.endpoints.join(',') };
   await using watching = new ConclaveProgram(['members', 'web', '--watch'], env);
   await using instance = example('instance.js', 'web-9');

@@ -4,14 +4,14 @@ import { root, run } from '../program.js';
 const example = (name: string): Promise<string> =>
   run(process.execPath, [`examples/transactions/${name}.js`], { cwd: root });
 
-it('the example with a counter loses visits only where it says so', async () => {
+it('the counter example loses updates only without a transaction', async () => {
   expect(await example('counter')).toBe(
-    'read, add, write:  some are lost\natomically:        100, some in a second run\ncounter:           100\n',
+    'read, then write:  some updates were lost\natomically:        100, after retrying conflicts\ncounter:           100\n',
   );
 });
 
-it('the example with transfers keeps the sum in every look at the accounts', async () => {
+it('the transfer example finds the same total in every audit', async () => {
   expect(await example('transfer')).toMatch(
-    /^transfers: [1-9]\d* done, [1-9]\d* refused\naudits: {4}60, each found 400, and no account below 0\n$/,
+    /^transfers: [1-9]\d* completed, [1-9]\d* declined\naudits: {4}60, all with a total of 400 and no negative balance\n$/,
   );
 });
