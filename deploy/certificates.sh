@@ -1,12 +1,16 @@
 #!/bin/sh
-# Makes what three members and their clients need for TLS:
-#   ca.key                                 the key of the authority: keep it where no member can read it
-#   certificates/ca.crt                    the authority, which members and clients trust
-#   certificates/member.crt, member.key    for the members, towards clients and each other
-#   certificates/client.crt, client.key    for your programs
-# The argument is the namespace of Kubernetes in which etcd is to run.
+# Generates the TLS certificates for three etcd members and their clients.
 #
-# Certificates last a year. Run it again before that: the authority stays, and members take new files without a restart.
+# Usage: ./certificates.sh [NAMESPACE]
+# NAMESPACE is the Kubernetes namespace in which etcd will run.
+#
+#   ca.key                                 private key of the CA; store it where no member can read it
+#   certificates/ca.crt                    CA certificate, trusted by members and clients
+#   certificates/member.crt, member.key    used by the members, for both client and peer connections
+#   certificates/client.crt, client.key    used by your applications
+#
+# The member and client certificates are valid for one year. To renew them, run this script again before they expire.
+# It reuses the CA, and members load the new files without a restart.
 set -eu
 umask 077
 namespace=${1:-default}

@@ -1,24 +1,24 @@
-# Three members of etcd on one machine. It serves on while one of them is down, is upgraded or defragments; for the loss
-# of a machine see kubernetes/. README.md says how to start, save and restore.
+# A three-member etcd cluster on one machine. It stays available while one member is down, being upgraded or being
+# defragmented. To survive the loss of a machine, use kubernetes/. See README.md for startup, snapshots and restore.
 
 x-member: &member
   image: quay.io/coreos/etcd:v3.6.16
   restart: unless-stopped
-  healthcheck: # `docker compose ps` shows it; nothing is restarted for it
+  healthcheck: # Shown by `docker compose ps`. A failing check does not restart the container.
     test: [CMD, etcdctl, endpoint, health]
     interval: 10s
     timeout: 10s
 
-x-settings: &settings # Forget the past after an hour: Conclave needs none.
+x-settings: &settings # Compact history after one hour. Conclave does not need old revisions.
   ETCD_AUTO_COMPACTION_MODE: periodic
   ETCD_AUTO_COMPACTION_RETENTION: 1h
-  # 4 GiB: a full etcd takes no more writes.
+  # 4 GiB. etcd rejects writes when it is over quota.
   ETCD_QUOTA_BACKEND_BYTES: '4294967296'
   ETCD_DATA_DIR: /var/lib/etcd/data
   ETCD_INITIAL_CLUSTER: etcd-0=https://etcd-0:2380,etcd-1=https://etcd-1:2380,etcd-2=https://etcd-2:2380
   ETCD_LISTEN_PEER_URLS: https://0.0.0.0:2380
   ETCD_LISTEN_CLIENT_URLS: https://0.0.0.0:2379
-  # Whoever has no certificate of our authority is refused.
+  # Reject clients and peers that have no certificate signed by the CA.
   ETCD_CLIENT_CERT_AUTH: 'true'
   ETCD_TRUSTED_CA_FILE: /certificates/ca.crt
   ETCD_CERT_FILE: /certificates/member.crt
@@ -27,7 +27,7 @@ x-settings: &settings # Forget the past after an hour: Conclave needs none.
   ETCD_PEER_TRUSTED_CA_FILE: /certificates/ca.crt
   ETCD_PEER_CERT_FILE: /certificates/member.crt
   ETCD_PEER_KEY_FILE: /certificates/member.key
-  # For `etcdctl` inside the containers.
+  # Defaults for `etcdctl` inside the containers.
   ETCDCTL_ENDPOINTS: https://localhost:2379
   ETCDCTL_CACERT: /certificates/ca.crt
   ETCDCTL_CERT: /certificates/client.crt

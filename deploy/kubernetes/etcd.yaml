@@ -1,4 +1,5 @@
-# Three members of etcd, each on a node and a disk of its own. ../README.md says how to start, save and restore.
+# A three-member etcd cluster, with a separate node and disk for each member.
+# See ../README.md for startup, snapshots and restore.
 apiVersion: v1
 kind: Service
 metadata:
@@ -6,13 +7,13 @@ metadata:
   labels: { app: etcd }
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true # members have to find each other before they are ready
+  publishNotReadyAddresses: true # Members must resolve each other before they are ready.
   selector: { app: etcd }
   ports:
     - { name: client, port: 2379 }
     - { name: peer, port: 2380 }
 ---
-# Nodes are drained one member at a time.
+# Evict at most one member at a time when nodes are drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -30,7 +31,7 @@ metadata:
 spec:
   serviceName: etcd
   replicas: 3
-  podManagementPolicy: Parallel # the first member is ready only when a second one runs
+  podManagementPolicy: Parallel # The first member cannot become ready until a second one is running.
   selector:
     matchLabels: { app: etcd }
   template:
@@ -66,12 +67,12 @@ spec:
             - --listen-peer-urls=https://0.0.0.0:2380
             - --listen-client-urls=https://0.0.0.0:2379
             - --listen-metrics-urls=http://0.0.0.0:2381
-            # Forget the past after an hour: Conclave needs none.
+            # Compact history after one hour. Conclave does not need old revisions.
             - --auto-compaction-mode=periodic
             - --auto-compaction-retention=1h
-            # 4 GiB: a full etcd takes no more writes. The disk holds this twice, and the log.
+            # 4 GiB. etcd rejects writes when it is over quota. The disk must hold twice this size, plus the WAL.
             - --quota-backend-bytes=4294967296
-            # Whoever has no certificate of our authority is refused.
+            # Reject clients and peers that have no certificate signed by the CA.
             - --client-cert-auth
             - --trusted-ca-file=/certificates/ca.crt
             - --cert-file=/certificates/member.crt
@@ -83,7 +84,7 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            # For `kubectl exec etcd-0 -- etcdctl ...`
+            # Defaults for `kubectl exec etcd-0 -- etcdctl ...`
             - { name: ETCDCTL_ENDPOINTS, value: 'https://localhost:2379' }
             - { name: ETCDCTL_CACERT, value: /certificates/ca.crt }
             - { name: ETCDCTL_CERT, value: /certificates/member.crt }
@@ -92,8 +93,9 @@ spec:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
             - { name: metrics, containerPort: 2381 }
-          # Port 2379 does not answer before a restarted member has found a majority, and /health fails without one. Both
-          # would have members restarted that wait for the others. /livez of port 2381 asks only this member.
+          # A restarted member does not respond on port 2379 until it has a quorum, and /health fails without a quorum.
+          # Probing either would restart members that are waiting for their peers. /livez on port 2381 checks only
+          # this member.
           startupProbe:
             httpGet: { path: /livez, port: metrics }
             periodSeconds: 5
@@ -102,11 +104,11 @@ spec:
             httpGet: { path: /livez, port: metrics }
             periodSeconds: 10
             timeoutSeconds: 10
-            failureThreshold: 30 # a member that defragments answers nothing for seconds per GiB
+            failureThreshold: 30 # Defragmentation blocks a member for seconds per GiB.
           readinessProbe:
             httpGet: { path: /readyz, port: metrics }
             timeoutSeconds: 5
-          resources: # no limit of the CPU: a member that is throttled loses elections
+          resources: # No CPU limit, because a throttled member loses elections.
             requests: { cpu: '1', memory: 2Gi }
             limits: { memory: 8Gi }
           securityContext:
@@ -124,6 +126,6 @@ spec:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        # storageClassName: a fast one, on SSDs
+        # storageClassName: choose a class backed by fast SSDs
         resources:
           requests: { storage: 16Gi }

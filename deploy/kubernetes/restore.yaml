@@ -1,4 +1,4 @@
-# A patch for the StatefulSet: members that have no data begin with a snapshot. Write its name below.
+# A StatefulSet patch that restores members with empty disks from a snapshot. Replace NAME.db with its file name.
 spec:
   replicas: 3
   template:
@@ -15,7 +15,7 @@ spec:
             - --name=$(POD_NAME)
             - --initial-cluster=etcd-0=https://etcd-0.etcd:2380,etcd-1=https://etcd-1.etcd:2380,etcd-2=https://etcd-2.etcd:2380
             - --initial-advertise-peer-urls=https://$(POD_NAME).etcd:2380
-            # Fencing tokens go on above all that were ever given.
+            # Keep new fencing tokens higher than every token issued before the restore.
             - --bump-revision=1000000000
             - --mark-compacted
           env:

@@ -1,12 +1,12 @@
-# A snapshot each hour; those of the last two days are kept.
+# Saves a snapshot every hour, and keeps each snapshot for two days.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: etcd-snapshots
 spec:
-  # All members read it when they are restored: NFS, EFS, Filestore, Azure Files, CephFS.
+  # All members mount this volume during a restore. Use NFS, EFS, Filestore, Azure Files or CephFS, for example.
   accessModes: [ReadWriteMany]
-  # storageClassName: one that has ReadWriteMany
+  # storageClassName: choose a class that supports ReadWriteMany
   resources:
     requests: { storage: 100Gi }
 ---
@@ -36,7 +36,7 @@ spec:
               image: quay.io/coreos/etcd:v3.6.16
               command: [etcdctl, snapshot, save, /snapshots/$(JOB_NAME).db]
               env:
-                - name: JOB_NAME # ends in the minute for which it was planned, so that names are in order
+                - name: JOB_NAME # Ends with the scheduled time in minutes, so file names sort chronologically.
                   valueFrom: { fieldRef: { fieldPath: "metadata.labels['batch.kubernetes.io/job-name']" } }
                 - { name: ETCDCTL_ENDPOINTS, value: 'https://etcd:2379' }
                 - { name: ETCDCTL_CACERT, value: /certificates/ca.crt }

@@ -1,5 +1,5 @@
-# The page of `conclave ui`, and its metrics for Prometheus. It only shows: nobody can change anything there.
-# ../README.md says how to make its token, and how to open it.
+# Runs `conclave ui`, which serves a read-only dashboard and Prometheus metrics.
+# See ../README.md for how to create the access token and open the dashboard.
 apiVersion: v1
 kind: Service
 metadata:
@@ -16,7 +16,7 @@ metadata:
   name: conclave-ui
   labels: { app: conclave-ui }
 spec:
-  replicas: 1 # each one gives all metrics
+  replicas: 1 # Every replica would export the same metrics.
   selector:
     matchLabels: { app: conclave-ui }
   template:
@@ -31,7 +31,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: ui
-          image: shop # one of yours, with conclave in the node_modules of its working directory
+          image: shop # Your image, with conclave in the node_modules of its working directory.
           command: [node, node_modules/conclave/dist/cli/main.js, ui, --listen, 0.0.0.0]
           env:
             - name: CONCLAVE_ENDPOINTS
@@ -42,7 +42,8 @@ spec:
             - { name: CONCLAVE_UI_TOKEN_FILE, value: /token/token }
           ports:
             - { name: http, containerPort: 8379 }
-          # The page itself has no data, needs no token and asks no etcd: while that is away, the page has to say so.
+          # `/` is a static page that needs neither the token nor etcd. The dashboard must stay up during an etcd outage
+          # so that it can report the outage.
           livenessProbe:
             httpGet: { path: /, port: http }
             timeoutSeconds: 5

@@ -1,7 +1,8 @@
-# Alerts for Prometheus. README.md in the folder above says how to load them. Change the thresholds to what your programs do.
+# Prometheus alert rules. See ../README.md for how to load them, and adjust the thresholds to your workload.
 #
-# conclave_* without more come from `GET /metrics` of `conclave ui`, etcd_* from etcd. The last group is about your programs, if they use
-# conclave/otel; some exporters write `_seconds` at the end of its names, some do not.
+# In the first group, conclave_* metrics come from `GET /metrics` of `conclave ui`, and etcd_* metrics come from etcd.
+# The second group uses the metrics that your applications export through conclave/otel. Some exporters append `_seconds`
+# to the names of those metrics and others do not, so the rules accept both.
 groups:
   - name: conclave
     rules:
@@ -10,39 +11,41 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: etcd does not answer
+          summary: etcd is unreachable
           description: >-
-            No lock is granted and no job is taken, and after their TTL processes lose what they hold. Look at the members of etcd:
-            `etcdctl endpoint status`, their logs, their disks. Programs go on by themselves once it is back.
+            No locks can be acquired and no jobs can be claimed. Processes lose everything they hold when their session
+            TTL elapses. Check the etcd members: run `etcdctl endpoint status`, and inspect their logs and disks.
+            Applications resume automatically when etcd recovers.
 
       - alert: ConclaveNotWatched
         expr: absent(conclave_up)
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: '`conclave ui` gives no metrics'
+          summary: 'No metrics from `conclave ui`'
           description: >-
-            The other alerts about locks and queues cannot be raised. See whether it runs, and whether Prometheus has its token.
+            The other alerts for locks and queues cannot fire. Check that `conclave ui` is running and that Prometheus
+            has its token.
 
       - alert: ConclaveEtcdFull
         expr: conclave_etcd_alarms > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: etcd has raised an alarm
+          summary: etcd has an active alarm
           description: >-
-            Mostly it is over its quota: it refuses new locks and jobs. `conclave doctor` says which alarm it is. Compact, defragment, then
-            disarm the alarm.
+            This usually means that etcd is over quota (NOSPACE) and rejects new locks and jobs. Run `conclave doctor`
+            to identify the alarm. For NOSPACE, compact, defragment, and then disarm the alarm.
 
       - alert: ConclaveEtcdNearlyFull
         expr: etcd_mvcc_db_total_size_in_bytes > 0.8 * etcd_server_quota_backend_bytes
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: 'The database of {{ $labels.instance }} takes more than four fifths of its quota'
+          summary: 'The etcd database on {{ $labels.instance }} exceeds 80% of its quota'
           description: >-
-            At the quota etcd refuses new locks and jobs. Let it compact by itself, and defragment one member after the other. If that does
-            not help, look for a queue whose jobs nobody takes, or raise the quota.
+            etcd rejects new locks and jobs when it reaches its quota. Enable auto-compaction, and defragment the
+            members one at a time. If that does not help, look for a queue that no worker consumes, or raise the quota.
 
       - alert: ConclaveQueueWithoutWorkers
         expr: >-
@@ -53,57 +56,61 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: 'Nobody works on {{ $labels.queue }} ({{ $labels.namespace }}): {{ $value }} jobs wait'
+          summary: 'Queue {{ $labels.queue }} ({{ $labels.namespace }}) has {{ $value }} waiting jobs and no workers'
           description: >-
-            No process takes jobs of this queue. Start its workers, or see why they do not reach etcd.
+            No process is claiming jobs from this queue. Start its workers, or find out why they cannot reach etcd.
 
       - alert: ConclaveQueueStuck
         expr: conclave_queue_oldest_job_age_seconds > 1800
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'A job of {{ $labels.queue }} ({{ $labels.namespace }}) has waited for {{ $value | humanizeDuration }}'
+          summary: 'The oldest job in queue {{ $labels.queue }} ({{ $labels.namespace }}) has been waiting for {{ $value | humanizeDuration }}'
           description: >-
-            The queue is paused, or its workers hang or are too few. `conclave queue stat {{ $labels.queue }}` says which.
+            The queue is paused, its workers are hung, or there are too few workers. Run `conclave queue stat
+            {{ $labels.queue }}` to find the cause.
 
       - alert: ConclaveDeadLetters
         expr: conclave_jobs{state="dead"} > min_over_time(conclave_jobs{state="dead"}[1h])
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Jobs of {{ $labels.queue }} ({{ $labels.namespace }}) have failed for good: there are {{ $value }} dead letters'
+          summary: 'Queue {{ $labels.queue }} ({{ $labels.namespace }}) has new dead-letter jobs ({{ $value }} in total)'
           description: >-
-            Within the last hour the last attempt of a job has failed. `conclave queue dead {{ $labels.queue }}` says why. Mend it, then retry or
-            drop them: they stay in etcd until then.
+            A job failed its final attempt within the last hour. Run `conclave queue dead {{ $labels.queue }}` to see
+            the errors. Fix the cause, then retry or drop the jobs. They remain in etcd until you do.
 
       - alert: ConclaveLockWait
         expr: conclave_lock_longest_wait_seconds > 1800
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Somebody has waited for a {{ $labels.kind }} in {{ $labels.namespace }} for {{ $value | humanizeDuration }}'
+          summary: 'A process has been waiting for a {{ $labels.kind }} in {{ $labels.namespace }} for {{ $value | humanizeDuration }}'
           description: >-
-            `conclave status` says which lock it is, and who holds it. If that process hangs, ask for the lock, or end the process. If your
-            programs wait for this long on purpose, raise the threshold; for a standby an election is better than a lock.
+            Run `conclave status` to identify the lock and its holder. If the holder is hung, request a release with
+            `conclave release`, or stop the process. If such long waits are intentional, raise the threshold. For a
+            standby process, use an election instead of a lock.
 
       - alert: ConclaveWaitCircle
         expr: conclave_wait_circles > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Processes wait for locks of each other
+          summary: Processes are waiting for each other in a cycle (possible deadlock)
           description: >-
-            Each holds what another one wants, so perhaps none of them goes on. `conclave ui` shows who. End one of them, or take away one of its
-            locks. Take locks in the same order everywhere, or all at once with a multi-lock.
+            Each process holds a lock that another one is waiting for, so they may all be blocked. `conclave ui` shows
+            the processes involved. Stop one of them, or force-release one of its locks. To prevent deadlocks, acquire
+            locks in the same order everywhere, or atomically with a multi-lock.
 
       - alert: ConclaveOrphanShards
         expr: conclave_group_orphan_shards > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'Nobody owns {{ $value }} shards in {{ $labels.namespace }}'
+          summary: '{{ $value }} shards in {{ $labels.namespace }} have no owner'
           description: >-
-            Their work lies still. `conclave ui` shows of which group they are: start its members, or see what they wait for.
+            No process is working on these shards. `conclave ui` shows which group they belong to. Start the members of
+            that group, or find out what they are waiting for.
 
   - name: conclave-programs
     rules:
@@ -113,10 +120,12 @@ groups:
           (increase(conclave_session_losses_total{conclave_session_reason!="closed"}[15m])) > 2
         labels: { severity: warning }
         annotations:
-          summary: 'Processes of {{ $labels.job }} have lost their sessions ({{ $labels.conclave_session_reason }})'
+          summary: 'Processes of {{ $labels.job }} lost their sessions ({{ $labels.conclave_session_reason }})'
           description: >-
-            All that they held is lost, and others may have it. `expired`: etcd or the network was away for longer than the TTL. `stalled`: the
-            processes stood still. `revoked`: somebody, or a restored etcd, has ended their leases. Nothing needs to be restarted.
+            The processes lost everything they held, and other processes may have acquired it. `expired` means that etcd
+            or the network was unavailable for longer than the TTL. `stalled` means that the processes were paused.
+            `revoked` means that their leases were revoked, or that etcd was restored from a snapshot. No restart is
+            needed.
 
       - alert: ConclaveRenewalsSlow
         expr: >-
@@ -125,7 +134,8 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'etcd takes {{ $value | humanizeDuration }} to renew leases of {{ $labels.job }}'
+          summary: 'Lease renewals for {{ $labels.job }} take {{ $value | humanizeDuration }} (p90)'
           description: >-
-            That is a tenth of a TTL of 15 s: the next pause costs sessions. Look at the disks of etcd
-            (`etcd_disk_wal_fsync_duration_seconds`), its CPU and the network. A longer TTL gains time.
+            Renewals take more than one tenth of a 15 s TTL, so a further delay can cause session losses. Check the disk
+            latency of etcd (`etcd_disk_wal_fsync_duration_seconds`), its CPU and the network. A longer TTL gives more
+            headroom.

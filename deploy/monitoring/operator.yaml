@@ -1,4 +1,4 @@
-# The same as prometheus.yml, for the Prometheus Operator. ../README.md says how the alerts get there.
+# The equivalent of prometheus.yml for the Prometheus Operator. See ../README.md for how to load the alert rules.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:

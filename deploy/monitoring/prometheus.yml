@@ -1,8 +1,8 @@
-# What a Prometheus needs that runs beside the programs of deploy/kubernetes, without its Operator.
+# Configuration for a Prometheus that runs alongside the workloads in deploy/kubernetes, without the Operator.
 rule_files: [alerts.yml]
 scrape_configs:
   - job_name: conclave-ui
-    authorization: { credentials_file: token } # that of CONCLAVE_UI_TOKEN_FILE
+    authorization: { credentials_file: token } # The same token as in CONCLAVE_UI_TOKEN_FILE.
     static_configs:
       - targets: ['conclave-ui:8379']
   - job_name: etcd
