@@ -1,4 +1,4 @@
-// Installs Debian packages as root, without starting what they bring. Used by the other scripts whose names begin with ensure.
+// Installs Debian packages as root, without starting their services. Used by the ensure-*.js scripts.
 import { spawnSync } from 'node:child_process';
 import { accessSync, constants, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
@@ -20,7 +20,7 @@ function isExecutable(path) {
   }
 }
 
-/** Whether `install` can work: root, on Debian or Ubuntu. */
+/** Returns whether `install` can work, which requires root on Debian or Ubuntu. */
 export function canInstall() {
   return process.getuid?.() === 0 && isDebian();
 }
@@ -55,14 +55,15 @@ function aptGet(...args) {
 }
 
 /**
- * Debian starts a service when its package is installed, unless this file says no. Ours goes, and one that was there
- * comes back, however the installation ends.
+ * Runs `install` with a temporary policy-rc.d that stops Debian from starting the installed services. The
+ * previous policy is restored whether or not the installation succeeds.
+ *
  * @param {() => boolean} install
  */
 function withoutStartingServices(install) {
   const policy = '/usr/sbin/policy-rc.d';
   const aside = `${policy}.before-conclave`;
-  const finishFirst = () => {}; // an interrupt ends apt-get, which ends us, through the `finally`
+  const finishFirst = () => {}; // An interrupt stops only apt-get, so that the `finally` block still runs.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, finishFirst);
   if (existsSync(policy)) renameSync(policy, aside);
   try {

@@ -1,6 +1,6 @@
-// Builds the versions of etcd that are not installed, from the Go module proxy, into a cache of the user's: minutes the
-// first time, nothing after that. Says one line per version. Without Go it says so, and succeeds: tests of such a
-// version are skipped.
+// Builds the additional etcd versions from the Go module proxy into the user's cache directory, and prints
+// one line per version. The first run takes minutes; later runs reuse the cache. Without Go, the script
+// reports that and succeeds, and the tests for those versions are skipped.
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,7 +12,7 @@ const commandLimitMs = 10 * 60_000;
 /**
  * @param {string} folder
  * @param {string[]} args
- * @throws {Error} with the last of what it said, if it fails
+ * @throws {Error} with the last lines of stderr, if the command fails
  */
 function go(folder, ...args) {
   const { status, error, stderr } = spawnSync('go', args, {
@@ -21,7 +21,7 @@ function go(folder, ...args) {
     stdio: ['ignore', 'ignore', 'pipe'],
     timeout: commandLimitMs,
     maxBuffer: 64 * 1024 * 1024,
-    // Whatever is set for the user's own modules is not meant for this one.
+    // Override the user's Go settings, which are meant for other modules.
     env: { ...process.env, CGO_ENABLED: '0', GOFLAGS: '-mod=mod -buildvcs=false', GOWORK: 'off' },
   });
   if (error) throw error;
@@ -29,8 +29,9 @@ function go(folder, ...args) {
 }
 
 /**
- * Programs cannot be installed by `go install`, since their modules replace others: a module of our own requires them.
- * What that resolves to is checked against Go's checksum database.
+ * Builds the etcd binaries from a scratch module that requires them. `go install` does not work, because
+ * etcd's modules contain `replace` directives. Downloads are verified against Go's checksum database.
+ *
  * @param {string} version
  */
 function build(version) {
@@ -56,7 +57,8 @@ function moduleOf(program) {
 }
 
 /**
- * Each program in one step, so that nobody ever finds half of one.
+ * Moves the binaries into the cache. Each rename is atomic, so no other process sees a partial file.
+ *
  * @param {string} folder
  * @param {string} place
  */
@@ -65,7 +67,7 @@ function keep(folder, place) {
   for (const program of programs) renameSync(join(folder, program), join(place, program));
 }
 
-/** @param {import('./etcd-versions.js').Line} line @returns {string} what came of it */
+/** @param {import('./etcd-versions.js').Line} line @returns {string} the outcome to print */
 function make(line) {
   if (isBuilt(line)) return `found in ${cache}`;
   if (spawnSync('go', ['version'], { stdio: 'ignore' }).status !== 0) return 'not built: needs Go';

@@ -1,4 +1,5 @@
-// Bundles what the process of a queue's handler runs into dist/queue/processes/programs.js, as source text.
+// Bundles the code that runs in queue handler processes, and writes it as strings to
+// dist/queue/processes/programs.js.
 import { build } from 'esbuild';
 import { rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -15,7 +16,7 @@ async function bundle(name) {
     platform: 'node',
     format: 'cjs',
     target: 'node20.19',
-    // So it declares nothing global, and runs whether Node takes it for CommonJS or for an ES module.
+    // The wrapper avoids global declarations, and lets the code run as either CommonJS or an ES module.
     banner: { js: '((require) => {' },
     footer: { js: '})(process.getBuiltinModule);' },
     logLevel: 'warning',
@@ -28,4 +29,4 @@ writeFileSync(
   'dist/queue/processes/programs.js',
   `export const programs = ${JSON.stringify(programs, null, 2)};\n`,
 );
-rmSync('dist/queue/processes/child', { recursive: true, force: true }); // what tsc has made of them is never loaded
+rmSync('dist/queue/processes/child', { recursive: true, force: true }); // The tsc output for these sources is never loaded.

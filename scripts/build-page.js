@@ -1,10 +1,10 @@
-// Bundles the page of `conclave ui` into dist/ui/page-files.js: what a browser loads, and nothing else.
+// Bundles the browser assets of the `conclave ui` dashboard into dist/ui/page-files.js.
 import { build } from 'esbuild';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** @param {string} path below the root of the project */
+/** @param {string} path relative to the project root */
 const at = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url));
 
 const { outputFiles } = await build({
@@ -16,7 +16,7 @@ const { outputFiles } = await build({
   format: 'iife',
   target: ['chrome118', 'firefox118', 'safari17.4'],
   tsconfig: at('src/ui/page/tsconfig.json'),
-  // Its license asks for that where it is copied.
+  // Preact's license must be included in every copy.
   banner: { js: `/* With preact:\n${readFileSync(at('node_modules/preact/LICENSE'), 'utf8')}*/` },
   logLevel: 'warning',
 });

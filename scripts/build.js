@@ -1,4 +1,4 @@
-// Builds `dist`. Does nothing if it is up to date, and otherwise compiles only what has changed.
+// Builds `dist` incrementally. Does nothing if it is up to date.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

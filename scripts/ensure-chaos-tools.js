@@ -1,9 +1,10 @@
-// Makes sure that the programs are here with which networks, disks and processes are disturbed. Installs them as root on
-// Debian and Ubuntu; elsewhere says how to get them. Without them, and without root, the runs on loopback still work.
+// Ensures that the tools for injecting network, disk and process faults are installed. Installs them when run
+// as root on Debian or Ubuntu; otherwise prints instructions. Chaos runs on loopback need neither these tools
+// nor root.
 import { existsSync } from 'node:fs';
 import { canInstall, install, isOnPath } from './apt.js';
 
-/** What is missing, and the Debian package that brings it. */
+/** Maps each required program or file to the Debian package that provides it. */
 const packageOf = {
   ip: 'iproute2',
   nft: 'nftables',
@@ -26,6 +27,6 @@ if (missing().length > 0 && canInstall()) {
 if (missing().length > 0) {
   const programs = missing().map(([program]) => program);
   console.error(
-    `Faults of networks and disks need root and ${programs.join(', ')}: apt-get install ${packages().join(' ')} as root`,
+    `Network and disk faults need root and ${programs.join(', ')}. As root, run: apt-get install ${packages().join(' ')}`,
   );
 }

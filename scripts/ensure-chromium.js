@@ -1,5 +1,5 @@
-// Makes sure that there is a Chromium for the tests of the page that `conclave ui` shows. Installs it as root on Debian and
-// Ubuntu; elsewhere says how to get it. CHROMIUM names one that is not on the PATH.
+// Ensures that Chromium is available for the browser tests. Installs it when run as root on Debian or Ubuntu;
+// otherwise prints instructions. Set CHROMIUM to use an executable that is not on the PATH.
 import { canInstall, install, isOnPath } from './apt.js';
 
 const isThere = () => Boolean(process.env['CHROMIUM']) || isOnPath('chromium');
@@ -7,7 +7,7 @@ const isThere = () => Boolean(process.env['CHROMIUM']) || isOnPath('chromium');
 if (!isThere() && canInstall()) install(['chromium']);
 if (!isThere()) {
   console.error(
-    'The tests of the page need Chromium: install it, and name it in CHROMIUM if it is not on the PATH',
+    'The browser tests need Chromium. Install it, and set CHROMIUM to its path if it is not on the PATH.',
   );
   process.exitCode = 1;
 }

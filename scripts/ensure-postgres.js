@@ -1,5 +1,5 @@
-// Makes sure that there is a PostgreSQL for the recipe that keeps its fence there. Installs it as root on Debian and Ubuntu,
-// without starting it; elsewhere that recipe is not run.
+// Ensures that PostgreSQL is installed for the recipe that uses it for fencing. Installs it, without starting
+// it, when run as root on Debian or Ubuntu. Without PostgreSQL, that recipe is skipped.
 import { existsSync } from 'node:fs';
 import { canInstall, install, isOnPath } from './apt.js';
 
@@ -7,4 +7,6 @@ const isThere = () => isOnPath('postgres') || existsSync('/usr/lib/postgresql');
 
 if (!isThere() && canInstall()) install(['postgresql']);
 if (!isThere())
-  console.error('The recipe with PostgreSQL is not run: it needs that installed, or root on Debian');
+  console.error(
+    'Skipping the PostgreSQL recipe. Install PostgreSQL, or run this script as root on Debian or Ubuntu.',
+  );

@@ -1,6 +1,6 @@
-// For the tests, which are TypeScript: what etcd-versions.js has.
+// Type declarations for etcd-versions.js, which the TypeScript tests import.
 
-/** A line of releases; Go's module proxy has them all. */
+/** An etcd release series that can be built from the Go module proxy. */
 export type Line = '3.5' | '3.6';
 
 export type Program = 'etcd' | 'etcdctl' | 'etcdutl';

@@ -1,10 +1,12 @@
-// The releases of etcd that the tests run against besides the installed one, and where they are kept.
+// The etcd releases that the tests run against in addition to the installed one, and their cache location.
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 
 /**
- * The last of each line: what is known to be lost, stale or open in older ones is mended in these.
+ * The latest release of each series. These releases fix the known data loss, stale read and security bugs of
+ * earlier ones.
+ *
  * @type {Readonly<Record<import('./etcd-versions.js').Line, string>>}
  */
 export const releases = Object.freeze({ 3.5: '3.5.35', 3.6: '3.6.16' });

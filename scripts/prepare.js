@@ -1,5 +1,6 @@
-// npm runs this for a clone, and before it packs a git dependency: neither has a `dist`, which git does not keep.
-// One that is there is left alone: whatever uses it builds it first.
+// npm runs this script when installing in a clone, and before packing a git dependency. Neither has `dist`,
+// which is not checked in. An existing `dist` is left alone, because the scripts that use it rebuild it
+// first.
 import { execSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -8,7 +9,9 @@ process.chdir(fileURLToPath(new URL('..', import.meta.url)));
 if (!existsSync('dist/index.js')) {
   if (isInstalled('typescript')) execSync('npm run --silent build', { stdio: 'inherit' });
   else
-    console.log('conclave is not built: that takes its devDependencies. `npm ci --include=dev` brings them.');
+    console.log(
+      'conclave was not built because its devDependencies are missing. Run `npm ci --include=dev`.',
+    );
 }
 
 /** @param {string} name */

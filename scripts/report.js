@@ -1,4 +1,4 @@
-// Reads vitest's JSON reports: what ran, what was skipped and why. Used by test.js and summary.js.
+// Reads vitest's JSON reports to count results and collect skip reasons. Used by test.js and summary.js.
 import { readFileSync } from 'node:fs';
 
 /** @typedef {{ passed: number, failed: number, skipped: number }} Tally */
@@ -7,12 +7,12 @@ import { readFileSync } from 'node:fs';
 /** @typedef {{ testResults: FileResult[] }} Report */
 /** @typedef {{ name: string, reason: string | undefined }} Skip */
 
-/** A run that left no report has failed once. */
+/** A run that wrote no report counts as one failure. */
 export const failedRun = Object.freeze({ passed: 0, failed: 1, skipped: 0 });
 
 /**
  * @param {string} path
- * @returns {Report | undefined} nothing if the run ended before it could write its report
+ * @returns {Report | undefined} undefined if the run exited before writing its report
  */
 export function readReport(path) {
   try {
@@ -23,7 +23,9 @@ export function readReport(path) {
 }
 
 /**
- * A file that failed outside its tests (an import, a hook) counts as one failure: it must not hide in the sum.
+ * Counts the results in a report. A file that failed outside its tests, such as in an import or a hook,
+ * counts as one failure.
+ *
  * @param {Report | undefined} report
  * @returns {Tally}
  */
@@ -48,14 +50,15 @@ export function add(a, b) {
 }
 
 /**
- * Why a run is not a success although no test says so, or undefined.
+ * Returns the reason why a run failed even though no test failed, or undefined if there is none.
+ *
  * @param {Tally} sum
  * @param {boolean} exitedWell
  */
 export function objection(sum, exitedWell) {
   if (sum.failed > 0) return undefined;
-  if (!exitedWell) return 'the run failed outside its tests (see above)';
-  if (sum.passed === 0) return 'no test ran';
+  if (!exitedWell) return 'an error occurred outside the tests (see above)';
+  if (sum.passed === 0) return 'no tests ran';
   return undefined;
 }
 
@@ -68,14 +71,15 @@ export function skips(report) {
 }
 
 /**
- * What a CI machine may lack. Anything else that is skipped there would stay unnoticed for ever.
+ * Returns whether CI accepts this skip. A CI machine may lack root or Go; any other skip would go unnoticed.
+ *
  * @param {Skip} skip
  */
 export function isExcused(skip) {
   return /\bneeds (root|Go)\b/.test(skip.reason ?? '');
 }
 
-/** @param {Tally} sum the last line of every run */
+/** Formats the summary line that ends every run. @param {Tally} sum */
 export function lastLine({ passed, failed, skipped }) {
   return `${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`;
 }

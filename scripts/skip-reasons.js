@@ -1,4 +1,4 @@
-// A vitest reporter: keeps the reason given to `context.skip(reason)`, which the JSON report would drop.
+// A vitest reporter that preserves the reason passed to `context.skip(reason)`, which the JSON report omits.
 
 /** @typedef {import('vitest/reporters').Reporter} Reporter */
 

@@ -1,5 +1,7 @@
-// node scripts/summary.js [--status N] REPORT.json...: one last line for several runs.
-// N is the exit status of what ran: a failure that no report shows counts as one.
+// Usage: node scripts/summary.js [--status N] REPORT.json...
+//
+// Prints one summary line for several test runs. N is their exit status. If it is nonzero and no report
+// contains a failure, it counts as one failure.
 import { parseArgs } from 'node:util';
 import { add, lastLine, objection, readReport, tally } from './report.js';
 
