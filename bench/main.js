@@ -1,5 +1,5 @@
-// `npm run bench` compares the locks of Conclave with others, `npm run bench -- queue` its queues; `npm run bench -- transport`
-// measures the cost of a request.
+// `npm run bench` compares Conclave's locks with other libraries, and `npm run bench -- queue` compares its
+// job queues. `npm run bench -- transport` measures the cost of a request.
 import { existsSync } from 'node:fs';
 import { main as compare } from './comparison/main.js';
 
@@ -11,10 +11,10 @@ if (name === '' || name.startsWith('--')) {
 } else if (name === 'queue') {
   await compare(args.slice(1), (await import('./queue/queues.js')).queues);
 } else if (name === 'transport') {
-  // The disk is not what is measured: etcd keeps its data in memory where that is possible.
+  // Keep etcd's data in memory where possible, so that disk speed does not affect the results.
   if (existsSync('/dev/shm')) process.env.TMPDIR = '/dev/shm';
   await import('./transport.js');
 } else {
-  console.error(`there is no measurement ${JSON.stringify(name)}, only ${names.join(', ')}`);
+  console.error(`unknown benchmark ${JSON.stringify(name)}; expected one of: ${names.join(', ')}`);
   process.exitCode = 64;
 }

@@ -1,4 +1,7 @@
-// One side of bench/transport.js: FOLDER of a built Conclave, ADDRESS of etcd. Measures what it is told to.
+// Usage: node transport-worker.js FOLDER ADDRESS
+//
+// A worker process of bench/transport.js. It loads the Conclave build in FOLDER, connects to the etcd at
+// ADDRESS, and runs the measurements that its parent requests.
 import { setTimeout as delay } from 'node:timers/promises';
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';

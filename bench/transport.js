@@ -1,5 +1,6 @@
-// What a request costs over Conclave's own HTTP/2 connection, and over grpc-js, which the released version uses: a process for
-// each, measured in turns on one etcd, so that whatever else the machine does hits both alike. Prints the medians.
+// Compares the cost of a request over Conclave's HTTP/2 transport with grpc-js, which release 493d73e uses,
+// and prints the medians. Each transport runs in its own process. They alternate on one etcd, so that
+// background load affects them equally.
 import { execFileSync, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -13,10 +14,10 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 
 const program = findEtcd();
 if (!program) {
-  console.error('needs etcd on the PATH');
+  console.error('This benchmark needs etcd on the PATH.');
   process.exit(1);
 }
-// Within the project, where the released package finds what it depends on.
+// Unpack inside the project, so that the released package can resolve its dependencies.
 mkdirSync(join(root, '.cache'), { recursive: true });
 const released = mkdtempSync(join(root, '.cache/bench-'));
 execFileSync('tar', [
@@ -43,7 +44,7 @@ async function measure(side, what, inFlight, forMs = roundMs) {
   return result;
 }
 
-/** With how far the least and the most are from it, in per cent. */
+/** Returns the median, and a text that adds the largest deviation from it in percent. */
 function median(values) {
   const sorted = values.toSorted((a, b) => a - b);
   const middle = sorted[Math.floor(sorted.length / 2)];
@@ -51,12 +52,14 @@ function median(values) {
   return { middle, text: `${middle.toPrecision(3)} ± ${Math.round(100 * spread)} %` };
 }
 
-console.log('| | in flight | grpc-js: a second | ms of CPU | HTTP/2: a second | ms of CPU | rate | CPU |');
+console.log(
+  '| Operation | In flight | grpc-js: per second | CPU ms | HTTP/2: per second | CPU ms | Throughput ratio | CPU ratio |',
+);
 console.log('|---|---|---|---|---|---|---|---|');
 for (const what of ['a transaction', 'put and remove']) {
   for (const inFlight of [1, 64]) {
     const results = sides.map(() => []);
-    for (const side of sides) await measure(side, what, inFlight, 500); // compiled, and connected
+    for (const side of sides) await measure(side, what, inFlight, 500); // Warms up the JIT and the connection.
     for (let round = 0; round < rounds; round++)
       for (const [i, side] of sides.entries()) results[i].push(await measure(side, what, inFlight));
     const [old, own] = results.map((all) => ({

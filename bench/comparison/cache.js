@@ -1,4 +1,4 @@
-// What the comparison needs besides the project's dependencies, kept from run to run.
+// Installs and caches the benchmark's extra dependencies, so that later runs can reuse them.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 
 const cache = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'conclave', 'bench');
 const goSource = fileURLToPath(new URL('../peers/go', import.meta.url));
-/** With what they need, by the names of those who are compared. */
+/** The npm packages that each peer needs. */
 const packages = {
   'redis-semaphore': ['redis-semaphore@5.8.0', 'ioredis@6.2.0'],
   bullmq: ['bullmq@6.7.12', 'ioredis@6.2.0'],
@@ -17,10 +17,10 @@ const packages = {
 };
 const folderOf = (peer) => join(cache, packages[peer].join('+'));
 
-/** Why something cannot be compared on this machine. */
+/** Thrown when a peer cannot run on this machine. The message gives the reason. */
 export class Missing extends Error {}
 
-/** @returns {string} its path */
+/** @returns {string} the path of the executable */
 export function find(program) {
   const folders = (process.env.PATH ?? '').split(delimiter).filter(Boolean);
   const path = folders.map((folder) => join(folder, program)).find(existsSync);
@@ -28,7 +28,7 @@ export function find(program) {
   return path;
 }
 
-/** @returns {string} the program of bench/peers/go */
+/** Builds bench/peers/go. @returns {string} the path of the executable */
 export function buildGoPeer() {
   const program = join(cache, 'go-peer');
   run(goSource, find('go'), 'build', '-mod=readonly', '-o', program, '.');
@@ -42,13 +42,13 @@ export function install(peer) {
   const scratch = mkdtempSync(join(cache, '.installing-'));
   try {
     run(scratch, find('npm'), 'install', '--prefix', scratch, '--ignore-scripts', ...packages[peer]);
-    renameSync(scratch, folderOf(peer)); // in one step, so that nobody finds half of it
+    renameSync(scratch, folderOf(peer)); // Atomic, so that no other run sees a partial installation.
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
 }
 
-/** @param {keyof typeof packages} peer which is installed @param {string} name of one of its packages */
+/** @param {keyof typeof packages} peer an installed peer @param {string} name one of its packages */
 export function load(peer, name = peer) {
   return createRequire(join(folderOf(peer), 'package.json'))(name);
 }

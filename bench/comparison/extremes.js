@@ -1,4 +1,5 @@
-// What is no rate: a lock that has been used for a long time, a great many who wait, and one who does not wait long.
+// Scenarios that do not measure throughput: a heavily used lock, very many waiters, and a waiter with a short
+// timeout.
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -25,14 +26,14 @@ export function extremes({ uses, waiters, idleMs }) {
         const args = ['--expose-gc', waiting, etcd.address, waiters, locks, idleMs].map(String);
         const { stdout } = await promisify(execFile)(process.execPath, args);
         const { granted, blockMs, bytesEach, idleCpu } = JSON.parse(stdout);
-        if (granted > 0) throw new Error(`${granted} were let into a lock that another session holds`);
+        if (granted > 0) throw new Error(`${granted} tasks acquired a lock that another session holds`);
         return {
           what,
           figures: `${inShort(bytesEach / 1_000)} kB per task; event loop blocked for at most ${inShort(blockMs)} ms; ${inShort(100 * idleCpu)} % of a core while idle`,
           goals: [
-            { what: `${what}: bytes each`, value: bytesEach, atMost: 3_000 },
-            { what: `${what}: ms that the event loop is blocked`, value: blockMs, atMost: 50 },
-            { what: `${what}: share of a core`, value: idleCpu, atMost: 0.05 },
+            { what: `${what}: bytes per task`, value: bytesEach, atMost: 3_000 },
+            { what: `${what}: longest event loop block in ms`, value: blockMs, atMost: 50 },
+            { what: `${what}: fraction of a core`, value: idleCpu, atMost: 0.05 },
           ],
         };
       },

@@ -1,4 +1,4 @@
-// All who can be compared on this machine, and their servers.
+// The peers that can run on this machine, and their servers.
 import { Missing } from './cache.js';
 import { servers } from './servers.js';
 
@@ -6,8 +6,9 @@ import { servers } from './servers.js';
  * @typedef {object} Peer
  * @property {string} title
  * @property {keyof typeof servers} [server]
- * @property {() => string[]} [command] starts a process of it, if the address of its server is added, and what its side adds
- * @property {string} [variantOf] another peer, whose processes it shares
+ * @property {() => string[]} [command] the command that starts a worker; its `Side` appends the server
+ *   address and any other arguments
+ * @property {string} [variantOf] another peer whose worker processes this peer shares
  */
 
 export class Field {
@@ -15,7 +16,7 @@ export class Field {
   #servers = {};
   /** @type {Record<string, import('./side.js').Side>} */
   sides = {};
-  /** Who is left out, and why. @type {string[]} */
+  /** The skipped peers, each with the reason. @type {string[]} */
   missing = [];
 
   /** @param {import('./main.js').Subject} subject @param {string[]} wanted names of peers */
@@ -29,7 +30,7 @@ export class Field {
     return this.#servers.etcd;
   }
 
-  /** Of the servers. @returns {string[]} such as `etcd 3.4.23` */
+  /** The server versions. @returns {string[]} such as `etcd 3.4.23` */
   get versions() {
     return Object.entries(this.#servers).map(([name, { version }]) => `${name} ${version}`);
   }

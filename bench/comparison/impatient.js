@@ -1,12 +1,13 @@
-// A service whose requests do not wait long, beside others that want the same lock all the time. In virtual time: it is the order
-// that counts here, and no machine is slow.
+// Measures fairness for a service with a short wait timeout that competes with clients that always want the
+// lock. It runs in virtual time, because the result depends on the order of grants and not on the speed of
+// the machine.
 import { World } from 'conclave/testing';
 
 const others = 3;
 const workMs = 300;
 const minuteMs = 60_000;
 
-/** @returns {Promise<number>} what the service got of a fair share: 1 is all of it */
+/** @returns {Promise<number>} the fraction of its fair share that the service received */
 export async function shareOfTheImpatient({ everyMs = 500, timeoutMs = 1_500 } = {}) {
   const world = await World.open({ trace: false });
   let isOver = false;
@@ -29,7 +30,7 @@ export async function shareOfTheImpatient({ everyMs = 500, timeoutMs = 1_500 } =
           () => own++,
           () => {},
         ),
-      ); // too late
+      ); // Timeouts are expected.
       await world.sleep(client, everyMs);
     }
     isOver = true;

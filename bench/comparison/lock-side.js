@@ -1,5 +1,5 @@
-// One whose locks are compared. Under some of them its processes add to a number in a file: if two had the lock at a time, it is
-// too small.
+// Measures the locks of one peer. In some scenarios, the workers increment a counter in a file while holding
+// the lock. If mutual exclusion is violated, the final count is too low.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Side } from './side.js';
@@ -16,7 +16,7 @@ export class LockSide extends Side {
   /**
    * @param {import('../peers/worker.js').Task} task
    * @returns {Promise<import('./side.js').Figures>}
-   * @throws if two have had the lock at a time
+   * @throws if mutual exclusion was violated
    */
   async measure(task, processes = 1) {
     writeFileSync(this.#counter, new Uint8Array(8));
@@ -40,6 +40,6 @@ export class LockSide extends Side {
   #expectAllUpdates(made) {
     const kept = Number(readFileSync(this.#counter).readBigUInt64LE());
     if (kept !== made)
-      throw new Error(`two had a lock at a time: of ${made} updates under it ${made - kept} are lost`);
+      throw new Error(`mutual exclusion was violated: ${made - kept} of ${made} updates were lost`);
   }
 }

@@ -1,4 +1,4 @@
-// What a use of a lock costs etcd when the lock has been used often and nobody has compacted the history, beside the first uses.
+// Measures how etcd's CPU time per acquisition grows when a lock is used many times without compaction.
 import { median } from './median.js';
 
 const sessions = 8;
@@ -7,8 +7,9 @@ const hour = 3_600_000;
 
 /**
  * @param {import('./side.js').Side} side
- * @param {number} uses in all
- * @returns {Promise<number | undefined>} the factor; unless the system tells no processor times
+ * @param {number} uses the total number of acquisitions
+ * @returns {Promise<number | undefined>} the growth factor, or undefined if the system does not report CPU
+ *   time
  */
 export async function growth(side, uses) {
   const use = (changes) => side.measure({ use: 'lock', name: 'old', tasks: 1, forMs: hour, ...changes });
@@ -21,7 +22,7 @@ export async function growth(side, uses) {
   };
   const first = await cost();
   const between = uses - 2 * batches * perBatch;
-  // Tasks of one session are quicker, and leave as much behind.
+  // Tasks that share a session are faster, and create the same amount of history.
   if (between > 0) await use({ sessions: 1, tasks: sessions, times: between / sessions });
   const factor = (await cost()) / first;
   return Number.isFinite(factor) ? factor : undefined;

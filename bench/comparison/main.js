@@ -1,5 +1,6 @@
-// Conclave beside the fastest there is. Says what it has measured as it goes, then all of it as Markdown, then which goals were
-// reached. Ends with a failure only if something went wrong that no figure may come of, such as a lock that two had at a time.
+// Compares Conclave with the fastest alternatives. Prints each result as it is measured, then a Markdown
+// report, then which goals were met. A missed goal does not fail the run; an error that invalidates the
+// results, such as a violation of mutual exclusion, does.
 import { parseArgs } from 'node:util';
 import { Field } from './field.js';
 import { goalsOf, judge } from './goals.js';
@@ -9,15 +10,17 @@ import { report } from './report.js';
 import { compare } from './rounds.js';
 
 /**
- * What is compared.
+ * A benchmark suite.
+ *
  * @typedef {object} Subject
- * @property {string} marks what the marks of its figures in the manual begin with
+ * @property {string} marks the prefix of the suite's markers in the manual
  * @property {Record<string, import('./field.js').Peer>} peers
  * @property {new (command: string[], server: import('./server.js').Server) => import('./side.js').Side} Side
- * @property {Record<'tiny' | 'short' | 'full', { rounds: number }>} sizes how much: for tests of the bench, for a look, for the manual
+ * @property {Record<'tiny' | 'short' | 'full', { rounds: number }>} sizes workload sizes for tests, quick
+ *   runs and the manual
  * @property {(size: object) => import('./scenarios.js').Scenario[]} scenarios
  * @property {(size: object) => import('./extremes.js').Extreme[]} extremes
- * @property {string} [plot] the picture of its rates in the manual
+ * @property {string} [plot] the file name of the throughput chart in the manual
  */
 
 /** @param {string[]} args @param {Subject} subject */
@@ -25,7 +28,7 @@ export async function main(args, subject) {
   const { size, only, taking, write } = choose(args, subject);
   const { peers } = subject;
   const field = await Field.open(subject, taking);
-  for (const each of field.missing) console.log(`left out: ${each}`);
+  for (const each of field.missing) console.log(`skipped: ${each}`);
   if (!('conclave' in field.sides)) {
     await field.close();
     process.exitCode = 1;
@@ -38,7 +41,7 @@ export async function main(args, subject) {
     const results = await compare(scenario, field.sides, size.rounds);
     compared.push({ scenario, results });
     const rates = Object.entries(results).map(([name, { rate }]) => `${name} ${Math.round(rate.value)}`);
-    console.log(`${scenario.name}: ${rates.join(', ')} a second`);
+    console.log(`${scenario.name}: ${rates.join(', ')} per second`);
   }
   const measured = [];
   for (const extreme of subject.extremes(size).filter(isChosen)) {
@@ -63,21 +66,26 @@ function choose(args, { peers, sizes, scenarios, extremes }) {
   const { values } = parseArgs({
     args,
     options: {
-      full: { type: 'boolean', default: false }, // as in the manual: ten minutes
-      tiny: { type: 'boolean', default: false }, // for a test of the bench itself
-      only: { type: 'string' }, // one scenario
+      full: { type: 'boolean', default: false }, // The size used in the manual; takes ten minutes.
+      tiny: { type: 'boolean', default: false }, // For testing the benchmark itself.
+      only: { type: 'string' }, // Runs a single scenario.
       peers: { type: 'string', default: Object.keys(peers).join(',') },
-      write: { type: 'boolean', default: false }, // into the manual
+      write: { type: 'boolean', default: false }, // Writes the results to the manual.
     },
   });
   const { full, tiny, only, write } = values;
   const size = full ? sizes.full : tiny ? sizes.tiny : sizes.short;
   const names = [...scenarios(size), ...extremes(size)].map(({ name }) => name);
-  if (only !== undefined && !names.includes(only)) throw new Error(`--only takes one of ${names.join(', ')}`);
+  if (only !== undefined && !names.includes(only))
+    throw new Error(`--only must be one of: ${names.join(', ')}`);
   const taking = values.peers.split(',');
   if (!taking.every((name) => name in peers) || !taking.includes('conclave'))
-    throw new Error(`--peers takes conclave, and with commas any of ${Object.keys(peers).join(', ')}`);
+    throw new Error(
+      `--peers must include conclave, and be a comma-separated subset of: ${Object.keys(peers).join(', ')}`,
+    );
   if (only !== undefined && write)
-    throw new Error('--write takes everything, so that one run has all figures');
+    throw new Error(
+      '--write cannot be combined with --only, because all published figures must come from one run',
+    );
   return { size, only, taking, write };
 }

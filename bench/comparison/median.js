@@ -1,5 +1,6 @@
 /**
- * The median of several rounds, and how far the least and the most are from it, in per cent.
+ * The median of several rounds, and the largest deviation from it in percent.
+ *
  * @typedef {{ value: number, spread: number }} Median
  */
 
@@ -10,7 +11,7 @@ export function median(values) {
   return { value, spread: Math.round((100 * Math.max(value - sorted[0], sorted.at(-1) - value)) / value) };
 }
 
-/** Two digits, or three from 100 on: more would be noise. */
+/** Formats a number with two significant digits, or three from 100 upward. Further digits would be noise. */
 export function inShort(number) {
   return Number(number.toPrecision(number >= 100 ? 3 : 2)).toLocaleString('en');
 }

@@ -1,4 +1,4 @@
-// Whose locks are compared, and on which server.
+// The lock implementations to compare, and the server that each one uses.
 import { fileURLToPath } from 'node:url';
 import { buildGoPeer, install } from './cache.js';
 

@@ -1,4 +1,4 @@
-// The rates as a picture: a group of bars for each scenario, each with a scale of its own.
+// Draws the throughput chart: one group of bars per scenario, each with its own scale.
 import { inShort } from './median.js';
 
 const width = 760;

@@ -1,4 +1,4 @@
-// The results as Markdown: a part for each place of the page.
+// Formats the results as Markdown, with one part per marker on the performance page.
 import { cpus, release } from 'node:os';
 import { inShort } from './median.js';
 
@@ -8,7 +8,7 @@ import { inShort } from './median.js';
  * @param {import('./field.js').Field} measured.field
  * @param {{ scenario: import('./scenarios.js').Scenario, results: object }[]} measured.compared
  * @param {{ what: string, figures: string }[]} measured.extremes
- * @returns {Record<string, string>} by the names in the marks of the page
+ * @returns {Record<string, string>} the parts, by marker name
  */
 export function report({
   subject: { marks, peers },
@@ -43,7 +43,7 @@ export function report({
   };
 }
 
-/** Processor time of client and server, then what etcd had to do. */
+/** Formats the client and server CPU time, followed by the number of etcd writes or requests. */
 function costs({ cpuMs, serverCpuMs, commits, requests }) {
   const counted = { write: commits, request: requests };
   return [
@@ -54,7 +54,7 @@ function costs({ cpuMs, serverCpuMs, commits, requests }) {
   ].join(', ');
 }
 
-/** @returns {string} nothing if there are no rows */
+/** @returns {string} an empty string if there are no rows */
 function table([heading, ...rows]) {
   if (rows.length === 0) return '';
   const line = (cells) => `| ${cells.join(' | ')} |`;

@@ -1,20 +1,22 @@
-// One scenario, by all who can do it, in turns: whatever else the machine does hits all alike.
+// Runs one scenario on every peer that supports it. The peers alternate, so that background load affects them
+// equally.
 import { median } from './median.js';
 
 /**
  * @param {import('./scenarios.js').Scenario} scenario
  * @param {Record<string, import('./side.js').Side>} sides
  * @param {number} rounds
- * @returns {Promise<Record<string, Record<keyof import('./side.js').Figures, import('./median.js').Median>>>} by the names of the sides
+ * @returns {Promise<Record<string, Record<keyof import('./side.js').Figures, import('./median.js').Median>>>}
+ *   the medians, by peer name
  */
 export async function compare({ task, peers, processes }, sides, rounds) {
   const taking = Object.keys(peers).filter((name) => name in sides);
   const results = Object.fromEntries(taking.map((name) => [name, []]));
   for (let round = 0; round <= rounds; round++) {
-    // Who comes first takes turns, too.
+    // Reverse the order in every other round.
     for (const name of round % 2 === 0 ? taking : taking.toReversed()) {
       const figures = await sides[name].measure({ ...task, ...peers[name] }, processes);
-      if (round > 0) results[name].push(figures); // in the first one programs are compiled, and connections made
+      if (round > 0) results[name].push(figures); // Round 0 warms up the JIT and the connections.
     }
   }
   const medians = (all) =>

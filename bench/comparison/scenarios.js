@@ -1,6 +1,6 @@
-// What is measured, and what Conclave should reach. A task says what bench/peers/worker.js does.
+// The lock scenarios and Conclave's goals for them. Each `task` is run by bench/peers/worker.js.
 
-/** How much of it: for tests of the bench, for a look, for the manual. */
+/** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for the manual. */
 export const sizes = {
   tiny: { rounds: 1, processes: 2, forMs: 100, tasks: 20, uses: 160, waiters: 30, idleMs: 100 },
   short: { rounds: 5, processes: 8, forMs: 300, tasks: 300, uses: 12_000, waiters: 1_000, idleMs: 3_000 },
@@ -18,8 +18,9 @@ export const sizes = {
 const minute = 60_000;
 
 /**
- * Rates, of each peer that can do it, measured in turns. Goals are ratios to the rate of another peer, or a `rate`, a
- * `cpuMs` or a number of `commits` for each time.
+ * Returns the throughput scenarios. A goal is a minimum ratio to the throughput of another peer, a minimum
+ * `rate`, or a maximum of `cpuMs` or `commits` per operation.
+ *
  * @param {typeof sizes.full} size
  * @returns {Scenario[]}
  *
@@ -27,8 +28,8 @@ const minute = 60_000;
  * @property {string} name for `--only`
  * @property {string} title
  * @property {Partial<import('../peers/worker.js').Task>} task
- * @property {number} [processes] of each peer; one by default
- * @property {Record<string, object>} peers with what is different in their task
+ * @property {number} [processes] worker processes per peer; 1 by default
+ * @property {Record<string, object>} peers the participating peers, each with its overrides of `task`
  * @property {Record<string, number>} goals
  */
 export function scenarios({ forMs, tasks, processes }) {

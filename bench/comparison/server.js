@@ -1,5 +1,5 @@
-// A server of the comparison: on a free loopback port, with its data in memory where that is possible, so that the disk is not
-// what is measured. Gone when we are, however we end.
+// Runs a server for the benchmark on a free loopback port. Its data is kept in memory where possible, so that
+// disk speed does not affect the results. The server is stopped when this process exits for any reason.
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, existsSync, mkdtempSync, readFileSync } from 'node:fs';
@@ -10,27 +10,29 @@ import { setTimeout as delay } from 'node:timers/promises';
 
 const startLimitMs = 30_000;
 /**
- * Runs the server, once a line says that its folder is ready, until our end of the pipe is closed. As its parent it can kill
- * nobody else by a number that was given anew.
+ * Returns a shell script that waits for a line on stdin, which signals that the data folder is ready, and
+ * then runs the server until stdin closes. The shell is the server's parent, so it cannot kill another
+ * process through a reused pid.
  */
 const untilClosed = (signal) =>
   `read -r line && { "$@" <&- >/dev/null 2>&1 & echo $!; read -r line; kill -s ${signal} $!; wait; }; rm -rf "$0"`;
 
 /**
  * @typedef {object} Program
- * @property {string} scheme of its address
+ * @property {string} scheme the URL scheme of the server's address
  * @property {(folder: string, port: number, spare: number) => string[]} flags
  * @property {(folder: string) => void} [prepare]
- * @property {{ uid?: number, gid?: number }} [account] that runs it; ours by default
- * @property {string} [endsBy] the signal that ends it at once
- * @property {(port: number) => boolean} [isReady] asked once it listens
+ * @property {{ uid?: number, gid?: number }} [account] the account that runs the server; the current one by
+ *   default
+ * @property {string} [endsBy] the signal that stops the server immediately
+ * @property {(port: number) => boolean} [isReady] polled once the server is listening
  */
 
 export class Server {
   #program;
   #shell;
   #pid;
-  /** Gone with the server. */
+  /** The data folder, which is deleted when the server stops. */
   folder;
   address;
 
@@ -48,7 +50,7 @@ export class Server {
       ...account,
       cwd: server.folder,
       stdio: ['pipe', 'pipe', 'ignore'],
-      detached: true, // it clears up after a signal to our whole group, too
+      detached: true, // Lets the shell clean up even if our whole process group is signaled.
     });
     prepare?.(server.folder);
     server.#shell.stdin.write('ready\n');
@@ -62,7 +64,11 @@ export class Server {
     return /\d+(\.\d+)+/.exec(execFileSync(this.#program, ['--version'], { encoding: 'utf8' }))[0];
   }
 
-  /** The processor time that it and its processes have used, to 10 ms. @returns {number | undefined} unless the system does not tell */
+  /**
+   * Returns the CPU time of the server and its children, with a resolution of 10 ms.
+   *
+   * @returns {number | undefined} undefined if the system does not report it
+   */
   cpuMs() {
     const file = `/proc/${this.#pid}/task/${this.#pid}/children`;
     if (!existsSync(file)) return undefined;
@@ -71,17 +77,25 @@ export class Server {
     return 10 * children.reduce((sum, pid) => sum + ticks(pid)[0], own + ofThoseGone);
   }
 
-  /** How many writes have gone through Raft. @returns {Promise<number | undefined>} unless it is no etcd */
+  /**
+   * Returns the number of writes committed through Raft.
+   *
+   * @returns {Promise<number | undefined>} undefined if the server is not etcd
+   */
   async commits() {
     return this.#metric(/^etcd_server_proposals_committed_total (\S+)$/gm);
   }
 
-  /** How many requests it has answered. @returns {Promise<number | undefined>} unless it is no etcd */
+  /**
+   * Returns the number of unary requests handled.
+   *
+   * @returns {Promise<number | undefined>} undefined if the server is not etcd
+   */
   async requests() {
     return this.#metric(/^grpc_server_handled_total\{.*grpc_type="unary"\} (\S+)$/gm);
   }
 
-  /** The sum of all lines. */
+  /** Sums all samples that match the pattern. */
   async #metric(pattern) {
     if (!this.address.startsWith('http')) return undefined;
     const metrics = await (await fetch(`${this.address}/metrics`)).text();
@@ -94,17 +108,19 @@ export class Server {
   }
 }
 
-/** @returns {[number, number]} hundredths of a second, of a process and of those of its children that have ended */
+/**
+ * @returns {[number, number]} the CPU time of a process and of its exited children, in hundredths of a second
+ */
 function ticks(pid) {
   try {
     const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ').map(Number);
     return [fields[11] + fields[12], fields[13] + fields[14]];
   } catch {
-    return [0, 0]; // it has just ended
+    return [0, 0]; // The process has just exited.
   }
 }
 
-/** All are held until all are known, so that they differ. */
+/** Keeps all ports open until each has been assigned, so that they are distinct. */
 async function freePorts(count) {
   const probes = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
   await Promise.all(probes.map((probe) => once(probe, 'listening')));

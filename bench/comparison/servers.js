@@ -1,11 +1,11 @@
-// The servers of those who are compared. Each answers a write when that is in its file.
+// The servers that the peers use. Each one acknowledges a write only after writing it to its file.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { find, Missing } from './cache.js';
 import { Server } from './server.js';
 
-/** Where Debian has the programs of PostgreSQL, which it does not put on the PATH. */
+/** The folder in which Debian installs the PostgreSQL binaries. It is not on the PATH. */
 const debianPostgres = '/usr/lib/postgresql';
 
 /** @type {Record<string, () => Promise<Server>>} */
@@ -30,7 +30,8 @@ export const servers = {
         ...['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''],
       ],
     }),
-  // With its defaults, but for the number of connections. Killed at once it would leave shared memory behind.
+  // Uses the default settings, except for max_connections. SIGKILL would leak shared memory, so it is stopped
+  // with SIGQUIT.
   PostgreSQL() {
     const programs = findPostgres();
     const account = postgresAccount();
@@ -53,7 +54,7 @@ export const servers = {
   },
 };
 
-/** @returns {string} a folder */
+/** @returns {string} the folder that contains the PostgreSQL binaries */
 function findPostgres() {
   const versions = existsSync(debianPostgres) ? readdirSync(debianPostgres) : [];
   const newest = versions.sort((a, b) => Number(b) - Number(a))[0];
@@ -70,7 +71,8 @@ function postgresAccount() {
   if (process.getuid?.() !== 0) return {};
   const number = (flag) => {
     const { status, stdout } = spawnSync('id', [flag, 'postgres'], { encoding: 'utf8' });
-    if (status !== 0) throw new Missing('needs a user postgres, since PostgreSQL refuses to run as root');
+    if (status !== 0)
+      throw new Missing('needs a user named postgres, because PostgreSQL does not run as root');
     return Number(stdout);
   };
   return { uid: number('-u'), gid: number('-g') };

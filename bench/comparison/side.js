@@ -1,25 +1,28 @@
-// One who is compared: processes that all do the same at the same time, and what that costs them and their server.
+// One peer in a comparison: a set of worker processes that run the same task concurrently.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 
 /**
  * @typedef {object} Figures
- * @property {number} rate how often a second it was done
- * @property {number} cpuMs of its processes, for each time
+ * @property {number} rate operations per second
+ * @property {number} cpuMs client CPU time per operation
  * @property {number} [serverCpuMs]
- * @property {number} [commits] of etcd, for each time
- * @property {number} [requests] to etcd, for each time
+ * @property {number} [commits] etcd commits per operation
+ * @property {number} [requests] etcd requests per operation
  */
 
-/** A subclass has `measure(task, processes)`, which resolves to figures, or rejects if they would mean nothing. */
+/**
+ * Subclasses implement `measure(task, processes)`, which resolves to `Figures`, or rejects if the run was
+ * invalid.
+ */
 export class Side {
   #command;
   #workers = [];
   server;
 
   /**
-   * @param {string[]} command starts a process of it
+   * @param {string[]} command the command that starts a worker process
    * @param {import('./server.js').Server} server
    */
   constructor(command, server) {
@@ -27,7 +30,9 @@ export class Side {
     this.server = server;
   }
 
-  /** Has as many processes do the same. @returns {Promise<any[]>} their answers */
+  /**
+   * Sends the same request to the given number of worker processes. @returns {Promise<any[]>} their responses
+   */
   askAll(processes, order) {
     while (this.#workers.length < processes) this.#workers.push(new Worker(this.#command));
     return Promise.all(this.#workers.slice(0, processes).map((worker) => worker.ask(order)));
@@ -52,7 +57,7 @@ class Worker {
   async ask(order) {
     this.#process.stdin.write(`${JSON.stringify(order)}\n`);
     const { done, value } = await this.#answers.next();
-    if (done) throw new Error(`${this.#process.spawnargs.join(' ')} has ended`);
+    if (done) throw new Error(`${this.#process.spawnargs.join(' ')} exited without responding`);
     return JSON.parse(value);
   }
 

@@ -1,5 +1,7 @@
-// What it costs to wait: ADDRESS of etcd, how many TASKS, for how many LOCKS, and how long (MS) to look on while nothing happens.
-// Prints a line of JSON. Needs --expose-gc.
+// Usage: node --expose-gc waiting.js ADDRESS TASKS LOCKS IDLE_MS
+//
+// Measures the cost of TASKS tasks that wait for LOCKS locks on the etcd at ADDRESS, including an idle period
+// of IDLE_MS. Prints one line of JSON.
 import { setImmediate as letOthersRun, setTimeout as delay } from 'node:timers/promises';
 import { connect } from 'conclave';
 
@@ -7,7 +9,7 @@ const [address, ...numbers] = process.argv.slice(2);
 const [tasks, locks, idleMs] = numbers.map(Number);
 const atATime = 100;
 const tickMs = 5;
-/** After which all have their watches. */
+/** The time allowed for all waiters to establish their watches. */
 const restMs = Math.min(3_000, idleMs);
 
 const [holder, conclave] = [await connect(address), await connect(address)];
@@ -16,7 +18,7 @@ for (let i = 0; i < locks; i += atATime)
   await Promise.all(
     Array.from({ length: Math.min(atATime, locks - i) }, (_, k) => holder.mutex(name(i + k)).acquire()),
   );
-await (await conclave.mutex('free').acquire()).release(); // it has a session
+await (await conclave.mutex('free').acquire()).release(); // Creates the session before the measurement starts.
 
 const heapBefore = heapUsed();
 const waiting = watchForBlocks();
@@ -38,7 +40,7 @@ const idleMsInFact = performance.now() - startedAt;
 const blockMs = waiting.stop();
 const bytesEach = (heapUsed() - heapBefore) / tasks;
 console.log(JSON.stringify({ granted, blockMs, bytesEach, idleCpu: (user + system) / 1_000 / idleMsInFact }));
-process.exit(); // the leases end by themselves, and etcd with the bench
+process.exit(); // The leases expire automatically, and etcd stops with the benchmark.
 
 async function inLine(lock) {
   while ((await holder.mutex(lock).inspect()).waiters.length === 0) await delay(10);
@@ -50,7 +52,10 @@ function heapUsed() {
   return process.memoryUsage().heapUsed;
 }
 
-/** The longest time in which no timer ran, as far as this process was at work: others use the machine, too. */
+/**
+ * Measures the longest event loop block. It is capped at this process's CPU time, to exclude delays caused by
+ * other processes.
+ */
 function watchForBlocks() {
   let longestMs = 0;
   let last = { at: performance.now(), cpu: process.cpuUsage() };

@@ -1,4 +1,4 @@
-// Conclave's own side.
+// The lock benchmark adapter for Conclave.
 import { connect } from 'conclave';
 
 async function within(acquiring, work) {

@@ -1,4 +1,5 @@
-// The lock of the npm package etcd3, which rejects instead of waiting: for locks that nobody else wants.
+// The adapter for the etcd3 npm package. Its lock rejects instead of waiting, so it runs only the uncontended
+// scenarios.
 import { Etcd3 } from 'etcd3';
 
 export function open(address) {

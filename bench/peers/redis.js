@@ -1,4 +1,4 @@
-// redis-semaphore, with its defaults but for the time after which it gives up.
+// The adapter for redis-semaphore. It uses the default settings, except for the acquire timeout.
 import { load } from '../comparison/cache.js';
 
 const { Mutex, Semaphore } = load('redis-semaphore');

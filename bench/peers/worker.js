@@ -1,5 +1,8 @@
-// A side of `npm run bench`: PEER (a file beside this one), ADDRESS of its server, COUNTER (a file of eight bytes).
-// Each line of stdin is a task, answered by a line with how often it was done, and in what time. Ends with stdin.
+// Usage: node worker.js PEER ADDRESS COUNTER
+//
+// A worker process of the lock benchmark. PEER is an adapter in this folder, ADDRESS is its server, and
+// COUNTER is an eight-byte file. The worker reads one task per line from stdin, and responds with a line that
+// gives the operation count and the elapsed time. It exits when stdin closes.
 import { openSync, readSync, writeSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setImmediate as letOthersRun, setTimeout as delay } from 'node:timers/promises';
@@ -14,14 +17,14 @@ let updates = 0;
 
 /**
  * @typedef {object} Task
- * @property {string} use a method of the peer's sessions: lock, election, semaphore, ...
- * @property {string} [name] of the one that all want; without it each time another, which nobody else wants
+ * @property {string} use the session method to call, such as lock, election or semaphore
+ * @property {string} [name] the contended resource; if omitted, each operation uses a new, uncontended name
  * @property {number} sessions
- * @property {number} tasks of each session
- * @property {number} [times] that each task does it, unless the time is over first
+ * @property {number} tasks concurrent tasks per session
+ * @property {number} [times] operations per task, unless `forMs` elapses first
  * @property {number} forMs
- * @property {number} [permits] of a semaphore
- * @property {number} [workMs] how long each works meanwhile
+ * @property {number} [permits] the semaphore limit
+ * @property {number} [workMs] how long each operation holds the resource
  */
 
 /** @param {Task} task */
@@ -48,7 +51,7 @@ function cycle(session, { use, name, permits, workMs }) {
   return session[use](`${process.pid}-${++names}`, () => {});
 }
 
-/** Reads, lets others run, and writes: without the lock, updates would be lost. */
+/** Increments the counter, yielding between the read and the write, so that a broken lock loses updates. */
 async function add() {
   const number = new BigUint64Array(1);
   readSync(counter, number, 0, 8, 0);

@@ -1,4 +1,4 @@
-// What nobody can do without: writing to etcd, over Conclave's connection and without any lock.
+// The baseline: plain writes to etcd over Conclave's connection, without a lock.
 import { connect } from 'conclave';
 
 export async function open(address) {

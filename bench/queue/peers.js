@@ -1,4 +1,4 @@
-// Whose queues are compared, and on which server.
+// The job queues to compare, and the server that each one uses.
 import { fileURLToPath } from 'node:url';
 import { install } from '../comparison/cache.js';
 

@@ -1,4 +1,4 @@
-// One whose queue is compared. Knows of each job whether it has been done, and that none was done twice or is missing.
+// Measures the job queue of one peer. It tracks every job, to detect jobs that were lost or processed twice.
 import { setTimeout as delay } from 'node:timers/promises';
 import { Side } from '../comparison/side.js';
 
@@ -8,7 +8,7 @@ const settleLimitMs = 10_000;
 export class QueueSide extends Side {
   #peer;
   #put = 0;
-  /** The names of the jobs that were done. */
+  /** The names of the processed jobs. */
   #done = new Set();
   #doneTwice = 0;
 
@@ -18,12 +18,13 @@ export class QueueSide extends Side {
   }
 
   /**
-   * @param {import('./worker.js').Task & { waiting: number, forMs: number }} task `waiting`: how many jobs wait at least meanwhile
+   * @param {import('./worker.js').Task & { waiting: number, forMs: number }} task `waiting` is the minimum
+   *   backlog during the run
    * @returns {Promise<import('../comparison/side.js').Figures>}
-   * @throws if a job is missing, or Conclave has done one twice
+   * @throws if a job was lost, or if Conclave processed a job twice
    */
   async measure({ waiting, forMs, ...task }, processes = 1) {
-    // Each process has some in hand, and puts new ones a little later.
+    // Add headroom for the jobs that each process has claimed but not yet replaced.
     const jobs = waiting + processes * (task.atATime + task.perCall);
     await this.askAll(1, { fill: Math.max(0, jobs - this.#left) });
     await this.askAll(processes, { start: task });
@@ -44,7 +45,7 @@ export class QueueSide extends Side {
     };
   }
 
-  /** What the page has to say of it. @returns {string[]} */
+  /** Notes about this peer for the performance page. @returns {string[]} */
   get faults() {
     return this.#doneTwice > 0 ? [`${this.#peer} processed ${this.#doneTwice} jobs twice.`] : [];
   }
@@ -62,14 +63,14 @@ export class QueueSide extends Side {
       }
     }
     if (this.#doneTwice > 0 && this.#peer === 'conclave')
-      throw new Error(`conclave: ${this.#doneTwice} jobs were done twice`);
+      throw new Error(`conclave: ${this.#doneTwice} jobs were processed twice`);
     const count = async () => (await this.askAll(1, { unfinished: null }))[0];
     let unfinished = await count();
     const end = performance.now() + settleLimitMs;
     for (; unfinished > this.#left && performance.now() < end; unfinished = await count()) await delay(50);
     if (unfinished !== this.#left)
       throw new Error(
-        `${this.#peer}: of ${this.#put} jobs ${this.#done.size} were done, and ${unfinished} are left`,
+        `${this.#peer}: ${this.#put} jobs were enqueued and ${this.#done.size} were processed, but ${unfinished} remain`,
       );
   }
 }

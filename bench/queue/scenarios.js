@@ -1,19 +1,21 @@
-// What is measured of queues, and what Conclave should reach. A task says what bench/queue/worker.js does.
+// The queue scenarios and Conclave's goals for them. Each `task` is run by bench/queue/worker.js.
 
-/** How much of it: for tests of the bench, for a look, for the manual. */
+/** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for the manual. */
 export const sizes = {
   tiny: { rounds: 1, forMs: 100, processes: 2, backlogs: [20], warmUp: 0 },
   short: { rounds: 3, forMs: 300, processes: 4, backlogs: [100, 10_000, 100_000], warmUp: 500 },
   full: { rounds: 5, forMs: 700, processes: 4, backlogs: [100, 10_000, 100_000], warmUp: 1_000 },
 };
 
-/** How many jobs a process puts, or works on, if it does many at a time. */
+/** The concurrency or batch size in the scenarios that handle many jobs at a time. */
 const many = 50;
 const unbatched = { conclave: {}, bullmq: {}, 'pg-boss': {}, 'graphile-worker': {} };
 const batched = { 'pg-boss-batched': { isBatched: true }, 'graphile-worker-batched': { isBatched: true } };
 
 /**
- * From the shortest backlog to the longest, since a queue is only ever filled up. Jobs are put last, when the most are waiting.
+ * Returns the scenarios in order of increasing backlog, because the queue is never drained. The enqueue
+ * scenarios run last, with the largest backlog.
+ *
  * @param {typeof sizes.full} size
  * @returns {import('../comparison/scenarios.js').Scenario[]}
  */
@@ -39,7 +41,8 @@ export function scenarios({ forMs, processes, backlogs, warmUp }) {
         task: { ...task, atATime: 1, perCall: 1 },
         processes: workers,
         peers: unbatched,
-        // Four, and a second look for the next jobs now and then. A long backlog costs 30 % at most.
+        // Four requests per job, plus an occasional second read for the next jobs. A large backlog may add at
+        // most 30% to the time per job.
         goals: isOne
           ? { requests: 4.2, ...(waiting > backlogs[0] && { [shortest]: 1 / 1.3 }) }
           : besideOthers,

@@ -1,5 +1,8 @@
-// A side of `npm run bench -- queue`: PEER (a file in `peers`), and ADDRESS of its server. Each line of stdin is an order, answered by
-// a line. Ends with stdin.
+// Usage: node worker.js PEER ADDRESS
+//
+// A worker process of the queue benchmark. PEER is an adapter in `peers`, and ADDRESS is its server. The
+// worker reads one command per line from stdin, and responds to each with one line. It exits when stdin
+// closes.
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 
@@ -8,27 +11,29 @@ const { open } = await import(`./peers/${peer}.js`);
 const queue = await open(address);
 const fillBy = 1_000;
 let names = 0;
-/** How many jobs this process has put, and which it has done, since it told so. */
+/** The number of jobs enqueued, and the names of the jobs processed, since the last report. */
 let news = { put: 0, done: [] };
-/** How often it has put a job, or worked on one, whatever was measured. */
+/** The total number of operations of the measured kind: jobs enqueued or jobs processed. */
 let count = 0;
 let stop = async () => {};
 
 /**
  * @typedef {object} Task
  * @property {'put' | 'work'} use
- * @property {number} atATime jobs that a process puts, or works on
- * @property {number} perCall how many jobs it puts with one call
- * @property {boolean} [isBatched] whether it takes and acknowledges several at once, if the peer leaves the choice
- * @property {number} warmUp how often it has to have done something before it is measured: V8 compiles what runs often
+ * @property {number} atATime the concurrency per process
+ * @property {number} perCall the number of jobs per enqueue call
+ * @property {boolean} [isBatched] whether to claim and acknowledge jobs in batches, if the peer has that
+ *   option
+ * @property {number} warmUp the number of operations before the measurement starts, so that V8 has optimized
+ *   the hot code
  */
 
 const orders = {
-  /** Puts so many, to wait. */
+  /** Enqueues a backlog of the given size. */
   async fill(jobs) {
     for (let left = jobs; left > 0; left -= fillBy) await put(Math.min(left, fillBy));
   },
-  /** @param {Task} task which goes on until `stop` */
+  /** @param {Task} task the task to run until `stop` */
   async start({ warmUp, ...task }) {
     const enough = Math.max(warmUp, count + task.atATime);
     stop = await (task.use === 'put' ? startToPut(task) : startToWork(task));
@@ -71,7 +76,7 @@ function startToPut({ atATime, perCall }) {
   };
 }
 
-/** Puts a job for each that is done, so that as many wait as before. */
+/** Starts processing jobs, and enqueues a replacement for each one to keep the backlog constant. */
 function startToWork({ atATime, perCall, isBatched }) {
   let owed = 0;
   const handle = async (job) => {

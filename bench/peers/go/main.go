@@ -1,8 +1,8 @@
-// A side of `npm run bench`: locks and elections of etcd's own Go client.
+// Benchmark worker for the locks and elections of etcd's official Go client.
 //
 //	peer ENDPOINT COUNTER
 //
-// Takes what bench/peers/worker.js takes, and answers as it does.
+// It uses the same line protocol as bench/peers/worker.js.
 package main
 
 import (
@@ -25,21 +25,21 @@ import (
 
 type task struct {
 	Use      string // lock or election
-	Name     string // of the one that all want; without it each time another, which nobody else wants
+	Name     string // the contended resource; if empty, each operation uses a new, uncontended name
 	Sessions int
-	Tasks    int // of each session
-	Times    int // that each task does it, unless the time is over first; 0 is without end
+	Tasks    int // per session
+	Times    int // operations per task, unless ForMs elapses first; 0 means no limit
 	ForMs    int
 }
 
 type result struct {
 	Count   int64   `json:"count"`
-	Updates int64   `json:"updates"` // of the counter
+	Updates int64   `json:"updates"` // counter increments
 	TookMs  float64 `json:"tookMs"`
 	CpuMs   float64 `json:"cpuMs"`
 }
 
-// Goroutines of one session would all be let into a lock of Go's client: they take turns here first.
+// The Go client's mutex admits all goroutines of one session, so they are serialized locally first.
 type session struct {
 	*concurrency.Session
 	turn sync.Mutex
@@ -124,11 +124,11 @@ func (p *peer) cycle(s *session, t task) {
 		check(election.Campaign(ctx, "leader"))
 		check(election.Resign(ctx))
 	default:
-		log.Fatalf("there is no %q", t.Use)
+		log.Fatalf("unknown operation %q", t.Use)
 	}
 }
 
-// Reads, lets others run, and writes: without the lock, updates would be lost.
+// Increments the counter, yielding between the read and the write, so that a broken lock loses updates.
 func (p *peer) add() {
 	var number [8]byte
 	_, err := p.counter.ReadAt(number[:], 0)

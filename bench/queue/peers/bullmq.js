@@ -1,4 +1,5 @@
-// BullMQ, which keeps the last 1,000 jobs that are done, as its documentation advises for production.
+// The adapter for BullMQ. It keeps the last 1,000 completed jobs, as its documentation recommends for
+// production.
 import { load } from '../../comparison/cache.js';
 
 const { Queue, Worker } = load('bullmq');

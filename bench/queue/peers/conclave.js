@@ -1,8 +1,9 @@
-// Conclave's own side. What many calls ask for at a time goes to etcd together, so there is nothing to be batched.
+// The queue benchmark adapter for Conclave. Concurrent calls are batched automatically, so there is no
+// batched variant.
 import { connect } from 'conclave';
 
 export async function open(address) {
-  // Like the others it gives the jobs of a process that is only held up to nobody else.
+  // With a long TTL, a briefly stalled process keeps its jobs, as it does with the other libraries.
   const patience = { dialTimeoutMs: 20_000, sessionTtlMs: 60_000 };
   const conclave = await connect({ endpoints: [address], ...patience });
   const queue = conclave.queue('jobs');

@@ -1,4 +1,5 @@
-// graphile-worker. Batched it has the options with which its documentation measures it.
+// The adapter for graphile-worker. The batched variant uses the options of the benchmark in its
+// documentation.
 import { EventEmitter, once } from 'node:events';
 import { load } from '../../comparison/cache.js';
 
@@ -9,7 +10,7 @@ const batching = { localQueue: { size: 500 }, completeJobBatchDelay: 0, failJobB
 
 export async function open(address) {
   const connectionString = `${address.replace('//', '//postgres@')}/postgres`;
-  // Its own pool would be closed before the last jobs are acknowledged.
+  // The library would close its own pool before the last jobs are acknowledged.
   const pgPool = new Pool({ connectionString });
   pgPool.on('error', console.error).on('connect', (client) => client.on('error', console.error));
   const utils = await makeWorkerUtils({ pgPool, logger });
@@ -32,7 +33,7 @@ export async function open(address) {
       const [{ workerPool }] = await created;
       return async () => {
         await runner.stop().catch(() => {});
-        // It rejects, and leaves the jobs of its local queue locked, if there are any.
+        // If jobs remain in the local queue, stop() rejects and leaves them locked.
         await utils.forceUnlockWorkers([workerPool.id]);
       };
     },

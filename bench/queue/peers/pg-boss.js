@@ -1,5 +1,5 @@
-// pg-boss. A worker of it looks for jobs every half a second at the most often, unless it knows that there are more: after a full
-// batch, or, if it takes one at a time, by the statistics of the queue.
+// The adapter for pg-boss. Its workers poll at most every 500 ms, unless they know that more jobs are
+// waiting. They infer that from a full batch or, when they fetch single jobs, from the queue statistics.
 import { load } from '../../comparison/cache.js';
 
 const { PgBoss } = load('pg-boss');
@@ -23,7 +23,7 @@ export async function open(address) {
       ),
     async work(handle, { atATime, isBatched }) {
       await boss.supervise('jobs');
-      const worker = await start(address); // it reads the statistics
+      const worker = await start(address); // A new instance reads the current statistics.
       const options = isBatched
         ? { batchSize: atATime, burstWhenBatchFull: true }
         : { localConcurrency: atATime, burstWhenReadyExceeds: 1 };
