@@ -280,7 +280,7 @@ function threadFor(
   if (maxStallMs === undefined) return undefined;
   if (!startThread)
     throw new TypeError(
-      "keepAlive: 'thread' is for connect() and world.client(): a transport cannot be handed to a thread",
+      "keepAlive: 'thread' requires connect() or world.client(), because a transport cannot be passed to a thread",
     );
   return new KeepAliveThread(store, { startThread, maxStallMs, watchHeartbeatMs });
 }
@@ -292,7 +292,7 @@ const maxTtlMs = 31_536_000_000;
 export function checkTtl(ttlMs: number, what: string): number {
   checkNumber(ttlMs, what);
   if (!Number.isInteger(ttlMs) || ttlMs % 1_000 !== 0 || ttlMs < 2_000 || ttlMs > maxTtlMs) {
-    throw new RangeError(`${what} must be whole seconds, from 2000 to ${maxTtlMs} ms; got ${ttlMs}`);
+    throw new RangeError(`${what} must be a multiple of 1000 from 2000 to ${maxTtlMs} ms, got ${ttlMs}`);
   }
   return ttlMs;
 }

@@ -61,25 +61,25 @@ export async function connect(target: string | ConnectOptions, ...ignored: unkno
   warnOfIgnored(ignored[0]);
   const options = (typeof target === 'string' ? { endpoints: target } : target) as ConnectOptions | null;
   if (typeof options !== 'object' || options === null)
-    throw new TypeError('connect needs a target: a string, or options');
+    throw new TypeError('connect requires an endpoint string or an options object');
   checkOptions(options, knownOptions, 'connect');
   checkFirstAnswerOptions(options);
   const runtime = options.runtime ?? systemRuntime;
   const hasThread = maxStallOf(options) !== undefined;
   if (hasThread && runtime !== systemRuntime)
     throw new TypeError(
-      "keepAlive: 'thread' cannot be combined with runtime: the thread goes by the clocks of the system",
+      "keepAlive: 'thread' cannot be combined with runtime, because the thread uses the system clocks",
     );
   const endpoints: readonly unknown[] = [options.endpoints ?? []].flat();
   if (!endpoints.every((each) => typeof each === 'string'))
-    throw new TypeError('endpoints must be a string, or an array of strings');
+    throw new TypeError('endpoints must be a string or an array of strings');
   const [first, ...others] = readAddresses(endpoints);
   if (first?.startsWith(memoryScheme)) {
     if (others.length > 0) throw new TypeError(`"${first}" cannot be combined with other endpoints`);
     if (hasThread)
       throw new UnsupportedError(
-        `keepAlive: 'thread' cannot work on "${first}": that store stands still with the main thread. ` +
-          'Leave the option out, or connect to an etcd or to `conclave dev`',
+        `keepAlive: 'thread' is not supported on "${first}", because the embedded engine stalls with the main thread. ` +
+          'Omit the option, or connect to etcd or to `conclave dev`.',
       );
     return connectMemory(first, runtime, options);
   }
@@ -94,7 +94,7 @@ function warnOfIgnored(second: unknown): void {
   const names = typeof second === 'object' && second !== null ? Object.keys(second).join(', ') : '';
   if (names === '') return;
   process.emitWarning(
-    `connect takes one argument, and ignores ${names} in its second: write connect({ endpoints, ${names} })`,
+    `connect takes one argument and ignores ${names} in the second. Use connect({ endpoints, ${names} }) instead.`,
     'ConclaveWarning',
   );
 }
@@ -117,8 +117,8 @@ async function untilStarted({ started }: Launcher, signal: AbortSignal | undefin
 function refuseThread(cause: unknown): never {
   throw new UnsupportedError(
     `keepAlive: 'thread' cannot start its thread: ${cause instanceof Error ? cause.message : String(cause)}. ` +
-      'It needs worker threads, and the files of the package as they are installed: leave conclave out of a bundle ' +
-      '(esbuild: --external:conclave), and the option out under Jest. What node --require preloads runs in the thread, too',
+      'It requires worker threads and the installed package files. Exclude conclave from your bundle ' +
+      '(esbuild: --external:conclave), and omit the option under Jest. Modules preloaded with node --require also run in the thread.',
     { cause },
   );
 }

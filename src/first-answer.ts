@@ -88,9 +88,9 @@ function explained(error: unknown, where: string): unknown {
 /** Returns a hint for errors that suggest a wrong address, such as when only one side uses TLS. */
 function schemeAdvice(why: string): string {
   if (why.includes('before secure TLS connection was established') || why.includes('wrong version number'))
-    return ' Perhaps it speaks no TLS: then the address begins with http://.';
-  if (why.includes('hung up before it greeted'))
-    return ' Perhaps it speaks TLS: then the address begins with https://.';
-  if (why.includes('connect ENOENT')) return ' There is no such file.';
+    return ' If the server does not use TLS, start the address with http://.';
+  if (why.includes('closed the connection before the HTTP/2 handshake'))
+    return ' If the server uses TLS, start the address with https://.';
+  if (why.includes('connect ENOENT')) return ' The socket file does not exist.';
   return '';
 }
