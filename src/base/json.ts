@@ -34,10 +34,10 @@ const maxJsonBytes = 900_000;
  */
 export function checkJson(value: unknown): unknown {
   const text = asJson(value);
-  if (text === undefined) throw new TypeError(`JSON cannot carry this value: ${typeof value}`);
+  if (text === undefined) throw new TypeError(`cannot serialize this value as JSON: ${typeof value}`);
   const bytes = Buffer.byteLength(text);
   if (bytes > maxJsonBytes)
-    throw new RangeError(`${bytes} bytes of JSON are too many (at most ${maxJsonBytes})`);
+    throw new RangeError(`the value is ${bytes} bytes of JSON, which exceeds the limit of ${maxJsonBytes}`);
   return value;
 }
 
@@ -46,7 +46,7 @@ function asJson(value: unknown): string | undefined {
     return JSON.stringify(value);
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    throw new TypeError(`JSON cannot carry this value: ${why}`, { cause: error });
+    throw new TypeError(`cannot serialize this value as JSON: ${why}`, { cause: error });
   }
 }
 
@@ -60,8 +60,8 @@ function asJson(value: unknown): string | undefined {
  */
 export function checkFormat(key: Uint8Array, format: number, known: number): void {
   if (format <= known) return;
-  const formats = `format ${format}; this one reads ${known}`;
+  const formats = `format ${format}; this version reads up to ${known}`;
   throw new ConflictError(
-    `${toText(key)} was written by a newer version of Conclave (${formats}): update this program`,
+    `${toText(key)} was written by a newer version of Conclave (${formats}). Upgrade this client.`,
   );
 }

@@ -31,7 +31,7 @@ export function checkNamespace(namespace: string): string {
   if (typeof namespace !== 'string' || namespace === '')
     throw new TypeError('namespace must be a non-empty string');
   if (namespace.startsWith('/') || namespace.endsWith('/')) {
-    throw new TypeError(`namespace must not begin or end with "/": ${JSON.stringify(namespace)}`);
+    throw new TypeError(`namespace must not start or end with "/", got ${JSON.stringify(namespace)}`);
   }
   if (!namespace.isWellFormed()) throw new TypeError('namespace contains a lone surrogate');
   return namespace;
@@ -147,7 +147,7 @@ export function encodeName(name: string): string {
   if (!name.isWellFormed()) throw new TypeError('name contains a lone surrogate');
   const encoded = encodeURIComponent(name);
   if (encoded.length > maxNameBytes)
-    throw new RangeError(`name is longer than ${maxNameBytes} bytes (escaped)`);
+    throw new RangeError(`name is longer than ${maxNameBytes} bytes after escaping`);
   return encoded;
 }
 

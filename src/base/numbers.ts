@@ -13,8 +13,8 @@ export interface Bounds {
 export function checkNumber(value: number, what: string): number {
   if (typeof value === 'number') return value;
   const given: unknown = value;
-  const found = typeof given === 'string' ? `the text ${JSON.stringify(given)}` : String(given);
-  throw new TypeError(`${what} must be a number, not ${found}`);
+  const found = typeof given === 'string' ? `the string ${JSON.stringify(given)}` : String(given);
+  throw new TypeError(`${what} must be a number, got ${found}`);
 }
 
 /**
@@ -25,7 +25,7 @@ export function checkNumber(value: number, what: string): number {
  */
 export function checkDuration(ms: number, what: string): number {
   if (checkNumber(ms, what) >= 0) return ms;
-  throw new RangeError(`${what} must be 0 or more; got ${ms}`);
+  throw new RangeError(`${what} must be 0 or more, got ${ms}`);
 }
 
 /**
@@ -40,8 +40,8 @@ export function checkWholeNumber(
 ): number {
   checkNumber(value, what);
   if (Number.isSafeInteger(value) && value >= min && value <= max) return value;
-  const bounds = max === Number.MAX_SAFE_INTEGER ? `, ${min} or more` : ` from ${min} to ${max}`;
-  throw new RangeError(`${what} must be a whole number${bounds}; got ${value}`);
+  const bounds = max === Number.MAX_SAFE_INTEGER ? ` of at least ${min}` : ` from ${min} to ${max}`;
+  throw new RangeError(`${what} must be an integer${bounds}, got ${value}`);
 }
 
 /** etcd uses signed 64-bit integers. A larger value would be silently truncated when it is encoded. */
@@ -55,6 +55,6 @@ const maxInt64 = 2n ** 63n - 1n;
 export function checkInt64(value: bigint, what: string): bigint {
   if (typeof value !== 'bigint') throw new TypeError(`${what} must be a bigint`);
   if (value > maxInt64 || value < -maxInt64 - 1n)
-    throw new RangeError(`${what} does not fit into 64 bits: ${value}`);
+    throw new RangeError(`${what} must fit in a signed 64-bit integer, got ${value}`);
   return value;
 }

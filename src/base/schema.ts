@@ -58,11 +58,12 @@ const namedIssues = 3;
 export function checkSchema<Schema extends StandardSchema>(schema: Schema, what: string): Schema {
   const standard = standardOf(schema);
   if (!isObject(standard) || !('validate' in standard)) {
-    throw new TypeError(`${what} must be a Standard Schema (of zod, valibot, arktype...)`);
+    throw new TypeError(`${what} must be a Standard Schema (for example from zod, valibot or arktype)`);
   }
   const { version, validate } = standard as { readonly version?: unknown; readonly validate: unknown };
-  if (version !== 1) throw new TypeError(`${what}: Standard Schema version ${String(version)} is not known`);
-  if (typeof validate !== 'function') throw new TypeError(`${what}: its validate is no function`);
+  if (version !== 1)
+    throw new TypeError(`${what}: Standard Schema version ${String(version)} is not supported`);
+  if (typeof validate !== 'function') throw new TypeError(`${what}: validate must be a function`);
   return schema;
 }
 
@@ -90,7 +91,9 @@ export function validateAtOnce<Schema extends StandardSchema>(
 ): InferOutput<Schema> | Promise<InferOutput<Schema>> {
   const failed = (error: unknown): never => {
     const issue = { message: error instanceof Error ? error.message : String(error) };
-    throw new InvalidValueError(`${what} cannot be checked: ${describe([issue])}`, [issue], { cause: error });
+    throw new InvalidValueError(`${what} could not be validated: ${describe([issue])}`, [issue], {
+      cause: error,
+    });
   };
   let result: ReturnType<StandardSchema['~standard']['validate']>;
   try {
@@ -99,7 +102,7 @@ export function validateAtOnce<Schema extends StandardSchema>(
     return failed(error);
   }
   const taken = (answer: SchemaResult<unknown>): InferOutput<Schema> => {
-    if (!isObject(answer)) return failed(new TypeError('the schema has answered nothing'));
+    if (!isObject(answer)) return failed(new TypeError('the schema returned no result'));
     return outputOf(answer, what);
   };
   return isObject(result) && 'then' in result

@@ -35,12 +35,14 @@ export function checkTimeout(timeoutMs: number, what = 'timeoutMs'): number {
  */
 export function checkOptions(options: unknown, known: readonly string[], what: string): void {
   if (typeof options !== 'object' || options === null) {
-    const found = `options must be an object, not ${String(options)}`;
-    throw new TypeError(`${what}: ${found}; known are ${known.join(', ')}`);
+    const found = `options must be an object, got ${String(options)}`;
+    throw new TypeError(`${what}: ${found}; valid options are ${known.join(', ')}`);
   }
   for (const name of Object.keys(options)) {
     if (!known.includes(name)) {
-      throw new TypeError(`${what}: unknown option ${JSON.stringify(name)}; known are ${known.join(', ')}`);
+      throw new TypeError(
+        `${what}: unknown option ${JSON.stringify(name)}; valid options are ${known.join(', ')}`,
+      );
     }
   }
 }
@@ -114,7 +116,7 @@ export class Wait {
   timeout(): WaitTimeoutError {
     const waitedMs = Math.round(this.waitedMs());
     this.#timeout = new WaitTimeoutError(
-      `${this.#what}: not done within ${waitedMs} ms${this.obstacle}`,
+      `${this.#what}: timed out after ${waitedMs} ms${this.obstacle}`,
       waitedMs,
     );
     return this.#timeout;
