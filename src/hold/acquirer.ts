@@ -145,7 +145,7 @@ export class Acquirer {
       return undefined;
     } catch (error) {
       if (signal?.aborted || !(error instanceof WaitTimeoutError)) throw error;
-      throw new UnavailableError(`${error.message}: the store does not answer`, { cause: error });
+      throw new UnavailableError(`${error.message}: etcd is not responding`, { cause: error });
     } finally {
       wait.end();
     }
@@ -153,7 +153,7 @@ export class Acquirer {
 
   /** Acquires, runs `work` under the hold, and always releases afterward. */
   async run<H extends Hold, T>(acquire: () => Promise<H>, work: (hold: H) => T | Promise<T>): Promise<T> {
-    if (typeof work !== 'function') throw new TypeError('run needs a function');
+    if (typeof work !== 'function') throw new TypeError('run requires a function');
     const hold = await acquire();
     return this.connection.runCallback(() => hold.during(work));
   }
@@ -174,7 +174,7 @@ export class Acquirer {
   #turn(session: Session, spec: TicketSpec, wait: Wait): LocalTurn | Promise<LocalTurn> {
     const queue = this.#queue(session);
     if (!queue) return alone;
-    wait.obstacle = '; another task of this process holds it, or waits for it, too';
+    wait.obstacle = '; another task in this process holds it or is waiting for it';
     return queue.enter(wait.over, (ticket) => ticket.serves(spec, this.#options.lines));
   }
 
@@ -289,7 +289,10 @@ export class Acquirer {
     const key = shared?.key ?? '';
     const facts = { key, fencingToken: createRevision };
     const hint = hintFor({ mayBeReentrant: isReentrant !== undefined, isAsAsked });
-    return new AlreadyHeldError(`${title}: the callback that asks holds ${key} already (${hint})`, facts);
+    return new AlreadyHeldError(
+      `${title} is already held by the enclosing callback (key ${key}), so acquiring it again could deadlock. ${hint}`,
+      facts,
+    );
   }
 
   /** Reads all wait queues at one revision, with a single linearizable read. */

@@ -217,5 +217,7 @@ async function settleWithoutSpace(
 
 function stillUnknown(error: OutcomeUnknownError, why: unknown): OutcomeUnknownError {
   const reason = why instanceof Error ? why.message : String(why);
-  return new OutcomeUnknownError(`${error.message}; finding out was given up: ${reason}`, { cause: error });
+  return new OutcomeUnknownError(`${error.message}; could not determine the outcome: ${reason}`, {
+    cause: error,
+  });
 }

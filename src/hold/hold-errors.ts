@@ -2,7 +2,7 @@ import { FencedOutError, type HoldFacts, OutcomeUnknownError } from '../base/err
 
 /** Explains why a hold is unreliable while its session is suspect. */
 export const suspicion =
-  'the wall clock has jumped, the machine may have been suspended; a renewal will tell';
+  'the wall clock jumped, so the machine may have been suspended; the next lease renewal will show whether the session survived';
 
 /**
  * Refines an `OutcomeUnknownError` for a guarded write, whose outcome becomes final when the ticket is
@@ -10,10 +10,10 @@ export const suspicion =
  */
 export function unknownCommit(error: unknown, title: string): unknown {
   if (!(error instanceof OutcomeUnknownError)) return error;
-  const text = `commit under the ${title}: sent, but not answered; it may be applied as long as the ticket stands, not after`;
+  const text = `commit under the ${title}: the request was sent but got no response; it may still be applied as long as the ticket exists`;
   return new OutcomeUnknownError(text, { cause: error });
 }
 
 export function refusedCommit(title: string, hold: HoldFacts): FencedOutError {
-  return new FencedOutError(`${title} has been lost: the store refused the write, nothing was written`, hold);
+  return new FencedOutError(`${title} was lost: etcd rejected the write, and nothing was written`, hold);
 }

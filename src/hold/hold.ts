@@ -263,7 +263,7 @@ export class Hold implements AsyncDisposable {
   }
 
   protected keyGone(key: string): void {
-    this.#lose(this.#messages.forced ?? new Error(`ticket ${key} was removed by somebody else`));
+    this.#lose(this.#messages.forced ?? new Error(`ticket ${key} was removed by another client`));
   }
 
   /** Returns the grant that code inside the callback holds. */
@@ -330,7 +330,7 @@ export class Hold implements AsyncDisposable {
         report('conclave:released', () => this.#facts());
         return;
       }
-      const text = `${this.#title()} had been lost before it was released: its ticket was gone`;
+      const text = `${this.#title()} was lost before it was released: its ticket no longer existed`;
       throw new HoldLostError(text, this);
     } catch (error) {
       this.#activity?.fail(error);
@@ -363,7 +363,7 @@ export class Hold implements AsyncDisposable {
   #lose(cause: Error): void {
     if (this.#state !== 'held') return;
     this.#state = 'lost';
-    this.#loss = new HoldLostError(`${this.#title()} is lost: ${cause.message}`, this, { cause });
+    this.#loss = new HoldLostError(`${this.#title()} was lost: ${cause.message}`, this, { cause });
     this.#forget();
     this.#stopped.abort(this.#loss);
     report('conclave:lost', () => ({ ...this.#facts(), error: cause }));
@@ -374,7 +374,7 @@ export class Hold implements AsyncDisposable {
 
   #notHeld(): HoldLostError {
     const why = this.#state === 'released' ? 'it has been released' : suspicion;
-    return new HoldLostError(`${this.#title()} cannot be relied on: ${why}`, this);
+    return new HoldLostError(`${this.#title()} is not safe to use: ${why}`, this);
   }
 
   #facts(): { readonly key: string; readonly fencingToken: bigint; readonly heldMs: number } {

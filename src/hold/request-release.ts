@@ -180,18 +180,20 @@ export function messageOf(
 export function checkReason(reason: string | undefined, what: string): string {
   if (reason === undefined) return 'no reason given';
   if (typeof reason === 'string' && reason.trim() !== '') return reason;
-  throw new TypeError(`${what}: the reason must be a text; leave it out if there is none`);
+  throw new TypeError(`${what}: reason must be a non-empty string, or be omitted`);
 }
 
 /** @throws TypeError unless the key could be a ticket in this wait queue */
 function checkTicket(ticket: string, line: Line, what: string): void {
   const start = line.keyOf('');
   if (typeof ticket === 'string' && ticket.startsWith(start) && ticket.length > start.length) return;
-  throw new TypeError(`${what}: a ticket of this line begins with ${start}; got ${JSON.stringify(ticket)}`);
+  throw new TypeError(
+    `${what}: ticket must be a key that starts with ${start}, got ${JSON.stringify(ticket)}`,
+  );
 }
 
 function cannotBeAsked({ key }: KeyValue, line: Line): UnsupportedError {
   return new UnsupportedError(
-    `${line.title}: ticket ${toText(key)} is of another program, which cannot be asked; forceRelease takes it away`,
+    `${line.title}: ticket ${toText(key)} belongs to another program, which cannot receive release requests. Use forceRelease to remove it.`,
   );
 }

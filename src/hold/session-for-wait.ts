@@ -17,7 +17,7 @@ export async function sessionForWait(connection: Connection, wait: Wait): Promis
   const session = await retry(connection.runtime, () => wait.race(connection.session()), {
     signal: wait.over,
     again: (error) => {
-      wait.obstacle = `; no session: ${String(error)}`;
+      wait.obstacle = `; cannot open a session: ${String(error)}`;
       if (wait.over.aborted) return false;
       return isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN');
     },

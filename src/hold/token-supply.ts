@@ -31,7 +31,7 @@ export function checkRate(rate: Rate, what: string): Rate {
   checkWholeNumber(max, `${what}: max`);
   checkTimeout(perMs, `${what}: perMs`);
   if (perMs < 1 || perMs > maxPerMs)
-    throw new RangeError(`${what}: perMs must be from 1 to ${maxPerMs}, which is a week; got ${perMs}`);
+    throw new RangeError(`${what}: perMs must be from 1 to ${maxPerMs} (one week), got ${perMs}`);
   return { max, perMs };
 }
 
@@ -114,7 +114,7 @@ export class TokenSupply {
     this.#connection = connection;
     this.#rate = rate;
     this.#share = Math.ceil(rate.max / parts);
-    this.#usedUp = `; the rate of ${rate.max} in ${rate.perMs} ms is used up`;
+    this.#usedUp = `; the rate limit of ${rate.max} per ${rate.perMs} ms is exhausted`;
     this.#line = new Line({ prefix, title, reusesNames: true });
   }
 
@@ -331,4 +331,4 @@ function ageMs(runtime: Runtime, { now, wall }: Moment): number {
   return Math.max(runtime.now() - now, Math.abs(runtime.wallNow() - wall));
 }
 
-const notWanted = new Error('nobody wants this block of tokens any more');
+const notWanted = new Error('this block of tokens is no longer needed');

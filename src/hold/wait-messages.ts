@@ -4,15 +4,15 @@ import { describeTicket } from '../line/ticket-value.js';
 
 /** The wait reason while a request is in flight. Wait reasons are appended to timeout messages. */
 
-export const noAnswer = '; the store has not answered yet';
+export const noAnswer = '; etcd has not responded yet';
 
 /** Describes the tickets ahead of a waiter. @param start the prefix, such as `; mutex "a" is` */
 export function describeOlder({ oldest, others }: Older, start: string, wallNow: number): string {
   const held = `${start} held by ${describeTicket(oldest)}`;
   if (others === 0) return held;
   // Waiters are not notified of changes further ahead, so this information may be stale.
-  if (others === undefined) return `${held} (seen at ${isoTime(wallNow)}), and others before us`;
-  return `${held}, and ${others} more before us`;
+  if (others === undefined) return `${held} (seen at ${isoTime(wallNow)}), with other waiters ahead`;
+  return `${held}, with ${others} more ahead`;
 }
 
 /**
@@ -20,7 +20,7 @@ export function describeOlder({ oldest, others }: Older, start: string, wallNow:
  * same.
  */
 export function hintFor(asked: { readonly mayBeReentrant: boolean; readonly isAsAsked: boolean }): string {
-  if (!asked.mayBeReentrant) return 'pass the hold on';
-  if (asked.isAsAsked) return 'pass the hold on, or use `reentrant`';
-  return 'what it holds was asked for in another way: other names, or another mode';
+  if (!asked.mayBeReentrant) return 'Reuse that hold.';
+  if (asked.isAsAsked) return 'Reuse that hold, or create the lock with { reentrant: true }.';
+  return 'That hold was acquired with different names or in a different mode.';
 }

@@ -46,7 +46,7 @@ export function checkWheneverHeld(work: unknown, options: WheneverHeldOptions, w
   const { drainTimeoutMs, pauseMs, onError } = options;
   if (drainTimeoutMs !== undefined) checkTimeout(drainTimeoutMs, 'drainTimeoutMs');
   if (pauseMs !== undefined) checkTimeout(pauseMs, 'pauseMs');
-  if (typeof work !== 'function') throw new TypeError(`${what} needs a function`);
+  if (typeof work !== 'function') throw new TypeError(`${what} requires a function`);
   if (onError !== undefined && typeof onError !== 'function')
     throw new TypeError('onError must be a function');
 }

@@ -21,7 +21,7 @@ export async function withStoreTimeout<T>(
     return await work(wait);
   } catch (error) {
     if (!wait.isOwnTimeout(error)) throw error;
-    const why = wait.obstacle === '' ? ': the store does not answer' : '';
+    const why = wait.obstacle === '' ? ': etcd is not responding' : '';
     throw new UnavailableError(`${error.message}${why}`, { cause: error });
   } finally {
     wait.end();

@@ -57,7 +57,7 @@ describe('the message of a timeout names what is waited for, and no error that h
     await world.advance(1_000);
     const second = queue.enqueue('z', 1).catch(String);
     await world.run(first);
-    expect(await world.run(second)).toMatch(/the store does not answer$/);
+    expect(await world.run(second)).toMatch(/etcd is not responding$/);
     world.heal(client);
   });
 });

@@ -18,8 +18,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a loop of refused attempts stops all timers',
     file: 'src/hold/acquirer.ts',
-    find: 'const turning = this.connection.runtime.untilLoopTurns?.(); // what',
-    replace: 'const turning = undefined; // what',
+    find: 'const turning = this.connection.runtime.untilLoopTurns?.(); // a local',
+    replace: 'const turning = undefined; // a local',
     test: 'memory-3',
   },
   {
@@ -184,7 +184,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'every first call opens a session',
     file: 'src/hold/client-context.ts',
-    find: '// Those who have called while another attempt was under way share its session.\n      if (this.#session?.isAlive()) return this.#session;',
+    find: '// Calls made while another attempt was in flight share the session from that attempt.\n      if (this.#session?.isAlive()) return this.#session;',
     replace: '',
     test: 'lock-46',
   },
@@ -379,14 +379,14 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'close does not wait for a callback whose hold has changed at once',
     file: 'src/hold/hold.ts',
-    find: 'this.#runs(body); // it may have become another hold already',
+    find: 'this.#runs(body); // the callback may already have upgraded or downgraded the hold',
     replace: 'this.#body = body;',
     test: 'lock-111',
   },
   {
     name: 'the error of the release masks that of the body',
     file: 'src/hold/hold.ts',
-    find: "await this.#runs(undefined)[Symbol.asyncDispose](); // The body's error is the one to report.",
+    find: "await this.#runs(undefined)[Symbol.asyncDispose](); // Report the callback's error, not a release error.",
     replace: 'await this.#runs(undefined).release();',
     test: 'lock-52',
   },
