@@ -42,7 +42,7 @@ async function untilLineAdmits(
   const { request, session, spots } = ticket;
   const [spot, ...others] = spots;
   if (!spot || others.length > 0)
-    throw new TypeError('only who follows a predecessor stands in several lines');
+    throw new TypeError('a ticket in several wait queues must watch its predecessors');
   let verdict = judge(ticket, spot.taken, onBlocked);
   if (verdict === 'blocked') {
     session.options.runtime.probe('ticket.waiting');

@@ -183,7 +183,9 @@ export class LineView implements Watcher {
       if (!(error instanceof CompactedError)) throw error;
       const state = await this.#read();
       if (state.revision >= revision) return state;
-      throw new UnavailableError(`a member answered from revision ${state.revision}, before ${revision}`);
+      throw new UnavailableError(
+        `stale read: a member responded at revision ${state.revision}, expected at least ${revision}`,
+      );
     }
   }
 

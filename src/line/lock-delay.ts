@@ -94,7 +94,9 @@ export class LockDelay {
     while (!isMarkerOf(ticket, marker)) {
       const crashed = marker ? toText(marker.value) : 'unknown';
       this.#runtime.probe('delay.waiting');
-      onWaiting(`; the last holder (${crashed}) has not given it back, its lock delay is ${this.delayMs} ms`);
+      onWaiting(
+        `; the previous holder (${crashed}) did not release it, and the lock delay is ${this.delayMs} ms`,
+      );
       const modRevision = marker?.modRevision ?? 0n;
       const now = this.#runtime.now();
       const waitedMs = now - this.#seen.since(this.key, modRevision, now);
@@ -148,4 +150,4 @@ function isMarkerOf({ key }: Passing, marker: KeyValue | undefined): boolean {
   return marker !== undefined && toText(marker.value) === key;
 }
 
-const fullText = 'the store is over its space quota: the lock delay cannot be marked';
+const fullText = 'etcd is over its space quota: cannot write the lock-delay marker';

@@ -65,12 +65,12 @@ export const withinLimit: RuleBySettings = {
   given: (settings) => {
     const limit = limitIn(settings);
     if (limit === undefined)
-      throw new ConflictError('the semaphore has no limit: it was never set, or somebody deleted it');
+      throw new ConflictError('the semaphore has no limit: it was never set or has been deleted');
     return (older, mine) => {
       const wanted = weightOf(mine);
       if (wanted > limit) {
         throw new ConflictError(
-          `${wanted} permits are wanted, the semaphore's limit is ${limit}: they would never be free`,
+          `cannot acquire ${wanted} permits, because the semaphore's limit is ${limit}`,
         );
       }
       return fits(older, mine, limit);

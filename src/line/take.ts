@@ -35,7 +35,7 @@ export interface ConditionalTake extends TakeOptions {
 export async function takeTicket(request: TicketRequest, options: TakeOptions): Promise<Ticket> {
   const taken = await takeTicketIf(request, { ...options, if: [] });
   // Without conditions, only the wait queue itself can reject the ticket, and that throws.
-  if (!(taken instanceof Ticket)) throw new TypeError('no ticket was taken');
+  if (!(taken instanceof Ticket)) throw new TypeError('no ticket was created');
   return taken;
 }
 
@@ -137,7 +137,10 @@ async function tryToTake(
       const seen = { revision, results: responses.slice(-reads.length) };
       const mine = sight.asPut(seen, request, keys);
       if (mine) return mine;
-      throw refusalIn(statesOf(lines, seen)) ?? new TypeError('the lines did not put the ticket');
+      throw (
+        refusalIn(statesOf(lines, seen)) ??
+        new TypeError('the transaction succeeded without creating the ticket')
+      );
     },
     doneBefore: ({ revision, responses }) => sight.found({ revision, results: responses }, request, keys),
     refused: ({ revision, responses }) =>
@@ -165,7 +168,7 @@ async function settle(
     // The fence would need a put. However, etcd did respond, so no duplicate is in flight, and removing any
     // created keys is enough.
     await removeKeys(request, keys).catch(() => {});
-    throw new ResourceExhaustedError('the store is over its space quota: no ticket can be taken', {
+    throw new ResourceExhaustedError('etcd is over its space quota: cannot create a ticket', {
       cause: error,
     });
   }

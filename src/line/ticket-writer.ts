@@ -81,8 +81,8 @@ export class TicketWriter {
     const { title, key, createRevision } = this.#ticket;
     const facts = { key, fencingToken: createRevision };
     const why = cause ? `: ${cause.message}` : '';
-    return new HoldLostError(`the ticket of ${title} (${key}) is gone${why}`, facts, { cause });
+    return new HoldLostError(`the ticket of ${title} (${key}) no longer exists${why}`, facts, { cause });
   }
 }
 
-const fullText = 'the store is over its space quota: what was to be written may be there, or not';
+const fullText = 'etcd is over its space quota: the write may or may not have been applied';

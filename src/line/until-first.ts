@@ -109,7 +109,9 @@ async function look(
     const { revision, results } = await raceSignal(request.views.reads.read(reads), signal);
     // Some etcd versions serve stale reads (3.4.20 to 3.4.41).
     if (revision < atLeast)
-      throw new UnavailableError(`answered from revision ${revision}, after ${atLeast}`);
+      throw new UnavailableError(
+        `stale read: etcd responded at revision ${revision}, expected at least ${atLeast}`,
+      );
     return { revision, found: results.map(({ kvs }) => kvs[0]) };
   };
   return retry(session.options.runtime, attempt, {

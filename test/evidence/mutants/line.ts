@@ -255,7 +255,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'asked: a hold whose ticket is gone leaves the request behind',
     file: 'src/line/remove-ticket.ts',
-    find: '// It was gone: what was said about it is left.\n  if (!answer.succeeded)',
+    find: '// The ticket was already gone, but messages about it may remain.\n  if (!answer.succeeded)',
     replace: 'if (Number.isNaN(timeoutMs))',
     test: 'hold-19',
   },
