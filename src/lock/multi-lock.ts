@@ -38,7 +38,7 @@ export class MultiLock extends Lock<MultiHold> {
   /** @internal Performs no I/O. @throws TypeError, RangeError for invalid names or options */
   constructor(connection: Connection, places: readonly Place[], options: LockOptions = {}) {
     if (!Array.isArray(places) || places.length === 0)
-      throw new TypeError('a multi-lock needs a list of names');
+      throw new TypeError('a multi-lock requires a non-empty array of names');
     const byPrefix = new Map(
       places.map((place: Place) => {
         const line = lockLine(connection, place, options);
@@ -49,12 +49,12 @@ export class MultiLock extends Lock<MultiHold> {
     const limit = options.lockDelayMs === undefined ? maxNames : maxNamesWithDelay;
     if (prefixes.length > limit) {
       throw new RangeError(
-        `${prefixes.length} names are too many for one transaction of the store: ${limit} at most`,
+        `a multi-lock accepts at most ${limit} names (the limit of one etcd transaction), got ${prefixes.length}`,
       );
     }
     const nested = prefixes.find((prefix, i) => i > 0 && prefix.startsWith(prefixes[i - 1] ?? prefix));
     if (nested !== undefined)
-      throw new TypeError(`${nested} lies within another line of the same multi-lock`);
+      throw new TypeError(`${nested} is nested inside another key prefix of the same multi-lock`);
     const lines = [...byPrefix.values()];
     const names = lines.map(({ name }) => name);
     const acquirer = new Acquirer(connection, {

@@ -75,7 +75,7 @@ export class RwLock {
    */
   async inspect(): Promise<RwLockState> {
     const [state] = await this.#acquirer.read();
-    if (!state) throw new TypeError('there is no line');
+    if (!state) throw new TypeError('the read returned no wait queue');
     const { holders, waiters } = divide(readersShare, state);
     return { revision: state.revision, holders: holders.map(readTicket), waiters: waiters.map(readTicket) };
   }
@@ -199,7 +199,7 @@ export class WriteHold extends Hold {
     this.assertHeld();
     if (this.grant.isShared) {
       throw new AlreadyHeldError(
-        `${this.key} is held more than once here: somebody else counts on writing`,
+        `cannot downgrade ${this.key}: it is held more than once (reentrant), and the other holds still need the write lock`,
         this,
       );
     }

@@ -162,7 +162,7 @@ export class Semaphore {
    */
   async inspect(): Promise<SemaphoreState> {
     const [state] = await this.#acquirer.read();
-    if (!state) throw new TypeError('there is no line');
+    if (!state) throw new TypeError('the read returned no wait queue');
     const limit = limitIn(state.settings);
     const { holders, waiters } = dividePermits(state);
     const used = totalWeight(holders);
@@ -212,10 +212,11 @@ export class Semaphore {
   #refusal({ settings }: LineState): ConflictError | undefined {
     const { title } = this.#line;
     const stored = limitIn(settings);
-    if (stored === undefined) return new ConflictError(`${title} has no limit yet: name one, or resize it`);
+    if (stored === undefined)
+      return new ConflictError(`${title} has no limit yet. Pass the limit option, or call resize().`);
     if (this.#limit === undefined || this.#limit === stored) return undefined;
     return new ConflictError(
-      `${title}: the stored limit is ${stored}, this program names ${this.#limit}. Programs have to agree on it; those that resize name none`,
+      `${title}: limit ${this.#limit} does not match the stored limit ${stored}. Use the same limit in every client, or omit it and call resize().`,
     );
   }
 
@@ -231,7 +232,7 @@ export class Semaphore {
     checkWholeNumber(permits, 'permits');
     if (this.#limit !== undefined && permits > this.#limit) {
       throw new RangeError(
-        `${permits} permits are more than the limit of ${this.#limit}: they would never be free`,
+        `cannot acquire ${permits} permits, because the semaphore's limit is ${this.#limit}`,
       );
     }
     return { ...options, permits };

@@ -53,7 +53,7 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'an upgrade survives its release',
     file: 'src/lock/rw-lock.ts',
-    find: 'this.assertStanding(); // released or lost meanwhile: then that gives back what was taken',
+    find: 'this.assertStanding(); // if released or lost in the meantime, that path releases the new ticket',
     replace: '',
     test: 'lock-110',
   },
