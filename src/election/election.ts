@@ -200,7 +200,8 @@ export class Election {
   }
 
   #checkPriority(priority: number): number {
-    if (this.#format !== namedFormat) throw new TypeError(`${this.#line.title}: no priority with { path }`);
+    if (this.#format !== namedFormat)
+      throw new TypeError(`${this.#line.title}: priority is not supported with { path }`);
     checkNumber(priority, 'priority');
     if (!Number.isFinite(priority)) throw new RangeError('priority must be finite');
     return priority;

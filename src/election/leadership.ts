@@ -74,7 +74,9 @@ export class Leadership extends Hold {
     if (typeof key !== 'string' || key === this.key)
       throw new TypeError('expected the key of another candidate');
     if (this.#format !== namedFormat)
-      throw new UnsupportedError(`${title} is shared by path: nobody would give way`);
+      throw new UnsupportedError(
+        `${title}: transferTo is not supported with { path }, because other etcd clients would not yield`,
+      );
     const { runtime } = session.options;
     const wait = Wait.start(runtime, options, `${title}: transfer to ${key}`, session.store.timeoutMs);
     try {
@@ -84,7 +86,7 @@ export class Leadership extends Hold {
     } finally {
       wait.end();
     }
-    if (this.hasBody) this.tellToStop(new Error(`the leadership of ${title} is handed over to ${key}`));
+    if (this.hasBody) this.tellToStop(new Error(`the leadership of ${title} is being transferred to ${key}`));
     else await this.release();
   }
 
@@ -114,7 +116,7 @@ export class Leadership extends Hold {
       this.keyGone(this.key); // no effect if the leadership was released in the meantime
       this.assertHeld();
     }
-    if (seen.place < 0) throw new NotFoundError(`no candidate ${key} waits in ${line.title}`);
+    if (seen.place < 0) throw new NotFoundError(`candidate ${key} is not waiting in ${line.title}`);
   }
 
   async #write(fields: CandidateFields): Promise<void> {
@@ -130,7 +132,7 @@ export class Leadership extends Hold {
 
   get #spot(): Spot {
     const [spot] = this.grant.ticket.spots;
-    if (!spot) throw new TypeError('a ticket without a line');
+    if (!spot) throw new TypeError('the ticket has no wait queue');
     return spot;
   }
 }

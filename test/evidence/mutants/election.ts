@@ -67,8 +67,8 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'a priority on a path is accepted',
     file: 'src/election/election.ts',
-    find: 'if (this.#format !== namedFormat) throw new TypeError',
-    replace: 'if (this.#format === undefined) throw new TypeError',
+    find: 'if (this.#format !== namedFormat)\n      throw new TypeError',
+    replace: 'if (this.#format === undefined)\n      throw new TypeError',
     test: 'election-2',
   },
   {
