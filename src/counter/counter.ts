@@ -147,8 +147,7 @@ export class Counter {
     additions.forEach(({ amount, resolve, reject }, i) => {
       const sum = sums[i];
       if (sum !== undefined) resolve(sum);
-      else
-        reject(new ConflictError(`${title}: adding ${amount} would not fit into 64 bits; nothing was added`));
+      else reject(new ConflictError(`${title}: adding ${amount} would overflow 64 bits; nothing was added`));
     });
   }
 }

@@ -128,7 +128,7 @@ export class Ids {
     const after = (value: bigint): bigint => {
       first = value < 1n ? 1n : value;
       if (first + size <= largest) return first + size;
-      throw new ConflictError(`${this.#number.title}: all 64-bit numbers are used up`);
+      throw new ConflictError(`${this.#number.title}: the 64-bit ID range is exhausted`);
     };
     const { title } = this.#number;
     try {

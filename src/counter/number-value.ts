@@ -24,7 +24,7 @@ export function readNumber(kv: KeyValue | undefined, title: string): bigint {
   const value = /^(0|-?[1-9]\d{0,18})$/.test(text) ? BigInt(text) : undefined;
   if (value !== undefined && isInRange(value)) return value;
   throw new ConflictError(
-    `${title}: its value ${JSON.stringify(text.slice(0, 40))} is not a 64-bit whole number in decimal digits; a newer version or another program wrote it`,
+    `${title}: the stored value ${JSON.stringify(text.slice(0, 40))} is not a decimal 64-bit integer; it was written by a newer version of Conclave or by another client`,
   );
 }
 
@@ -34,10 +34,11 @@ export function readNumber(kv: KeyValue | undefined, title: string): bigint {
  */
 export function checkInteger(value: bigint | number, what: string): bigint {
   if (typeof value === 'number' && !Number.isSafeInteger(value))
-    throw new RangeError(`${what} must be a whole number, and a bigint if it is large; got ${value}`);
+    throw new RangeError(`${what} must be a safe integer or a bigint, got ${value}`);
   if (typeof value !== 'number' && typeof value !== 'bigint')
     throw new TypeError(`${what} must be a bigint or a number`);
   const integer = BigInt(value);
-  if (!isInRange(integer)) throw new RangeError(`${what} does not fit into 64 bits: ${integer}`);
+  if (!isInRange(integer))
+    throw new RangeError(`${what} must fit in a signed 64-bit integer, got ${integer}`);
   return integer;
 }

@@ -58,7 +58,7 @@ export class StoredNumber {
       ...{ signal: wait.signal, minDelayMs: 4, maxDelayMs: 200 },
       again: (error) => {
         if (error !== refused) return false;
-        wait.obstacle = `; ${++refusals} times somebody else was faster`;
+        wait.obstacle = `; conflicts with concurrent updates: ${++refusals}`;
         return !wait.signal.aborted;
       },
     });
@@ -124,4 +124,4 @@ export class StoredNumber {
 }
 
 /** Thrown to retry with the current value. */
-const refused = new Error('somebody else was faster');
+const refused = new Error('the value was changed concurrently');

@@ -61,7 +61,7 @@ export class RateLimiter {
       return withWait(this.#connection, wait, this.#title, (over) => this.#supply.take(tokens, over));
     return withWait(this.#connection, wait, this.#title, async (over) => {
       if (await this.#supply.tryToTake(tokens, over)) return;
-      over.obstacle = '; the rate is used up';
+      over.obstacle = '; the rate limit is exhausted';
       throw over.timeout();
     });
   }
@@ -85,9 +85,7 @@ export class RateLimiter {
     const { tokens = 1 } = options;
     checkWholeNumber(tokens, `${this.#title}: tokens`);
     if (tokens > this.#max)
-      throw new RangeError(
-        `${this.#title}: ${tokens} tokens are more than the ${this.#max} that there are at a time`,
-      );
+      throw new RangeError(`${this.#title}: cannot take ${tokens} tokens, because max is ${this.#max}`);
     return { ...options, tokens };
   }
 }
