@@ -12,13 +12,13 @@ const rawTimeAndChance = [
   'FinalizationRegistry',
   'crypto',
 ];
-const useRuntime = 'Use the Runtime: simulation replaces it, and nothing else.';
+const useRuntime = 'Use the Runtime for time and randomness, so that the simulation can control them.';
 
 export default defineConfig(
   {
     ignores: [
       'dist/',
-      'api/',
+      'site/{dist,pages,.vitepress/cache}/',
       'node_modules/',
       '.cache/',
       'test-results/',
@@ -46,7 +46,7 @@ export default defineConfig(
         'error',
         { ignoreArrowShorthand: true, ignoreVoidReturningFunctions: true },
       ],
-      // Signals carry the caller's own reason, whatever it is.
+      // An abort reason is chosen by the caller, and need not be an Error.
       '@typescript-eslint/prefer-promise-reject-errors': 'off',
       '@typescript-eslint/only-throw-error': 'off',
       '@typescript-eslint/no-unnecessary-condition': ['error', { allowConstantLoopConditions: true }],
@@ -71,7 +71,7 @@ export default defineConfig(
         {
           paths: [
             'crypto',
-            { name: 'node:crypto', allowImportNames: ['createHash'] }, // nothing of it is chance
+            { name: 'node:crypto', allowImportNames: ['createHash'] }, // Hashing is deterministic.
             'timers',
             'node:timers',
             'timers/promises',
@@ -91,7 +91,7 @@ export default defineConfig(
     },
   },
   {
-    // Where former names are kept.
+    // These files export or test deprecated names.
     files: ['src/index.ts', 'src/testing/index.ts', 'test/project/deprecated.test.ts'],
     rules: { '@typescript-eslint/no-deprecated': 'off' },
   },

@@ -16,6 +16,7 @@ const smoke = 'test/**/*.smoke.cluster.test.ts';
 const cluster = 'test/**/*.cluster.test.ts';
 const realtime = 'test/**/*.realtime.test.ts';
 const isolated = 'test/**/*.isolated.test.ts';
+const site = 'test/site/*.test.ts';
 const forbidRealTime = 'test/support/setup/forbid-real-time.ts';
 
 /** Resolves an import of `src` to its output in `dist`, which Node loads and runs much faster than vitest's module runner. */
@@ -59,7 +60,7 @@ const config: ViteUserConfig = {
     projects: [
       project('unit', 0, {
         include: ['test/**/*.test.ts'],
-        exclude: [cluster, realtime, isolated],
+        exclude: [cluster, realtime, isolated, site],
         setupFiles: forbidRealTime,
         isolate: false,
       }),
@@ -74,6 +75,7 @@ const config: ViteUserConfig = {
         maxWorkers: 2,
       }),
       project('serial', 4, { include: serial, testTimeout: 120 * seconds, fileParallelism: false }),
+      project('site', 5, { include: [site] }),
     ],
   },
 };

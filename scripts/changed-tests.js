@@ -34,8 +34,8 @@ function foldersOf(file) {
   if (file === 'vitest.config.ts') return ['support'];
   const [top, folder = '', ...rest] = file.split('/');
   if (top === 'src') return rest.length > 0 ? (testedIn[folder] ?? [folder]) : ['session', 'project'];
-  // Every test of the recipes needs etcd.
-  if (top === 'test' && rest.length > 0 && folder !== 'recipes') return [folder];
+  // Every test of the recipes needs etcd, and those of the site need its build.
+  if (top === 'test' && rest.length > 0 && !['recipes', 'site'].includes(folder)) return [folder];
   return top === 'deploy' ? ['deploy'] : ['project'];
 }
 

@@ -16,6 +16,7 @@ const suites = {
   unit: { projects: withoutEtcd, limitMinutes: 10 },
   test: { projects: [...withoutEtcd, 'smoke'], limitMinutes: 12 },
   cluster: { projects: ['etcd', 'serial'], limitMinutes: 50 },
+  site: { projects: ['site'], limitMinutes: 10 },
 };
 
 /** @typedef {{ exitedWell: boolean, hung: boolean }} Ending */

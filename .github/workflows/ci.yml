@@ -16,6 +16,6 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 20.19 # the oldest one that is supported
-      # As root, because it installs etcd and cuts networks.
+          node-version: 20.19 # the oldest supported version
+      # Runs as root, because it installs etcd and partitions networks.
       - run: sudo env "PATH=$PATH" .ci/run

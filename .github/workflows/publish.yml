@@ -1,4 +1,4 @@
-# CONTRIBUTING.md, "Publishing a version", says what has to be set up once.
+# CONTRIBUTING.md, "Publishing a version", describes the one-time setup.
 name: Publish
 
 on:
@@ -7,7 +7,7 @@ on:
 
 permissions:
   contents: read
-  id-token: write # npm lets this workflow in, and signs where the package was built
+  id-token: write # for npm trusted publishing and provenance
 
 jobs:
   npm:
@@ -18,11 +18,11 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 24 # its npm can publish without a token
-      - name: The tag is the version of package.json
+      - name: Check that the tag matches package.json
         run: test "$GITHUB_REF_NAME" = "v$(node --print 'require("./package.json").version')"
       - run: npm ci
       - run: npm run test:unit
-      # npm compares it with where the workflow runs, and refuses a provenance that names another place.
-      - name: The package says where its source is
+      # npm rejects the provenance unless this field names the repository that runs the workflow.
+      - name: Set the repository field
         run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm publish --provenance --access public

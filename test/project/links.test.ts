@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { allDocuments } from './documents.js';
+import { allDocuments, manual } from './documents.js';
 import { deadLinks, relativeLinks } from './links.js';
 import { root } from './program.js';
 
@@ -9,6 +9,15 @@ it('every link from page to page leads somewhere, to its heading too', () => {
   const documents = allDocuments();
   expect(documents.flatMap(relativeLinks).length).toBeGreaterThan(30);
   expect(deadLinks(documents, (path) => existsSync(join(root, path)))).toEqual([]);
+});
+
+it('docs/README.md, from which the site is built, lists every page of docs/', () => {
+  const pages = manual().filter(({ file }) => file.startsWith('docs/'));
+  const listed = relativeLinks(pages.find(({ file }) => file === 'docs/README.md')!);
+  const unlisted = pages
+    .map(({ file }) => file.replace('docs/', ''))
+    .filter((file) => !listed.includes(file));
+  expect(unlisted).toEqual(['README.md']);
 });
 
 it('every page of docs/ that a source file names is there', () => {
