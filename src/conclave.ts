@@ -102,11 +102,11 @@ export class Conclave extends Primitives implements AsyncDisposable {
     const thread = threadFor(store, options, watchHeartbeatMs);
     thread?.start();
     const connection = new Connection(store, { runtime, namespace, ttlMs: sessionTtlMs, holder, thread });
-    const keeper = options.keepsAlive ? keepProcessAlive(runtime) : undefined;
+    const processKeepAlive = options.keepsAlive ? keepProcessAlive(runtime) : undefined;
     return new Conclave(connection, async () => {
       if (thread) await thread.close();
       await store.close();
-      keeper?.cancel();
+      processKeepAlive?.cancel();
     });
   }
 

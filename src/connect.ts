@@ -8,7 +8,7 @@ import type { EtcdTransportOptions } from './etcd/options.js';
 import { EtcdTransport } from './etcd/transport.js';
 import {
   checkFirstAnswerOptions,
-  firstAnswer,
+  waitForFirstResponse,
   type FirstAnswerOptions,
   firstAnswerOptions,
 } from './first-answer.js';
@@ -101,20 +101,20 @@ function warnOfIgnored(second: unknown): void {
 
 async function connectEtcd(runtime: Runtime, options: ConnectOptions): Promise<Conclave> {
   const dialTimeoutMs = options.dialTimeoutMs ?? defaultDialTimeoutMs;
-  const settled = { ...options, runtime, dialTimeoutMs, keepsAlive: true };
-  if (options.keepAlive !== 'thread') return opened(new EtcdTransport(settled), settled);
+  const resolved = { ...options, runtime, dialTimeoutMs, keepsAlive: true };
+  if (options.keepAlive !== 'thread') return openConclave(new EtcdTransport(resolved), resolved);
   // Loaded lazily because it uses `import.meta`, which is a syntax error under Jest.
-  const { Launcher } = await import('./thread/launcher.js').catch(refuseThread);
-  const launcher = new Launcher(settled, { report, clockOriginMs });
-  return opened(new EtcdTransport(launcher.options), settled, launcher);
+  const { Launcher } = await import('./thread/launcher.js').catch(throwThreadUnsupported);
+  const launcher = new Launcher(resolved, { report, clockOriginMs });
+  return openConclave(new EtcdTransport(launcher.options), resolved, launcher);
 }
 
 async function untilStarted({ started }: Launcher, signal: AbortSignal | undefined): Promise<void> {
   const failure = await (signal ? raceSignal(started, signal) : started);
-  if (failure) refuseThread(failure);
+  if (failure) throwThreadUnsupported(failure);
 }
 
-function refuseThread(cause: unknown): never {
+function throwThreadUnsupported(cause: unknown): never {
   throw new UnsupportedError(
     `keepAlive: 'thread' cannot start its thread: ${cause instanceof Error ? cause.message : String(cause)}. ` +
       'It requires worker threads and the installed package files. Exclude conclave from your bundle ' +
@@ -123,15 +123,18 @@ function refuseThread(cause: unknown): never {
   );
 }
 
-async function opened(
+async function openConclave(
   transport: Transport,
   options: FoundationOptions & FirstAnswerOptions & { readonly dialTimeoutMs: number },
   launcher?: Launcher,
 ): Promise<Conclave> {
-  const conclave = await over(transport, { ...options, startThread: launcher?.start.bind(launcher) });
+  const conclave = await createConclave(transport, {
+    ...options,
+    startThread: launcher?.start.bind(launcher),
+  });
   try {
     if (launcher) await untilStarted(launcher, options.signal);
-    await firstAnswer(conclave, options);
+    await waitForFirstResponse(conclave, options);
     return conclave;
   } catch (error) {
     await conclave.close();
@@ -140,7 +143,7 @@ async function opened(
 }
 
 /** Creates the Conclave, and closes the transport if the options are invalid. */
-async function over(transport: Transport, options: FoundationOptions): Promise<Conclave> {
+async function createConclave(transport: Transport, options: FoundationOptions): Promise<Conclave> {
   try {
     return Conclave.over(transport, options);
   } catch (error) {
@@ -154,7 +157,7 @@ async function connectMemory(target: string, runtime: Runtime, options: ConnectO
   const engines = name === '' ? new Map<string, SharedEngine>() : sharedEngines();
   const shared = engines.get(name) ?? { engine: new Engine({ runtime, keptRevisions }), users: 0 };
   const transport = new MemoryTransport(shared.engine, [target]);
-  const endEngine = (): void => {
+  const releaseEngine = (): void => {
     if (--shared.users > 0) return;
     engines.delete(name);
     shared.engine.close();
@@ -164,8 +167,8 @@ async function connectMemory(target: string, runtime: Runtime, options: ConnectO
   shared.users++;
   engines.set(name, shared);
   const { dialTimeoutMs = defaultDialTimeoutMs, connectTimeoutMs = defaultDialTimeoutMs } = options;
-  const settled = { ...options, runtime, dialTimeoutMs, connectTimeoutMs };
-  return opened(embedded(transport, runtime, endEngine), settled);
+  const resolved = { ...options, runtime, dialTimeoutMs, connectTimeoutMs };
+  return openConclave(embedded(transport, runtime, releaseEngine), resolved);
 }
 
 /**

@@ -54,7 +54,7 @@ export function checkFirstAnswerOptions(options: FirstAnswerOptions): void {
  *
  * @throws UnavailableError that lists the endpoints; AuthError; the signal's reason
  */
-export async function firstAnswer(
+export async function waitForFirstResponse(
   { store, namespace }: Conclave,
   options: FirstAnswerOptions & { readonly runtime: Runtime; readonly dialTimeoutMs: number },
 ): Promise<void> {
@@ -69,28 +69,31 @@ export async function firstAnswer(
       return;
     } catch (error) {
       signal?.throwIfAborted();
-      const failure = explained(error, store.endpoints.join(', '));
+      const failure = toConnectError(error, store.endpoints.join(', '));
       if (leftMs <= attemptMs || !(failure instanceof UnavailableError)) throw failure;
       onUnavailable?.(failure);
     }
   }
 }
 
-function explained(error: unknown, where: string): unknown {
+function toConnectError(error: unknown, where: string): unknown {
   if (error instanceof AuthError)
     return new AuthError(`cannot connect to ${where}: ${error.message}`, { cause: error });
   if (!(error instanceof UnavailableError)) return error;
-  const why = error.cause instanceof TransportError ? error.cause.detail : error.message;
-  const text = `cannot connect to ${where}: ${why}.${schemeAdvice(why)} Is etcd running there?`;
+  const reason = error.cause instanceof TransportError ? error.cause.detail : error.message;
+  const text = `cannot connect to ${where}: ${reason}.${schemeAdvice(reason)} Is etcd running there?`;
   return new UnavailableError(text, { cause: error });
 }
 
 /** Returns a hint for errors that suggest a wrong address, such as when only one side uses TLS. */
-function schemeAdvice(why: string): string {
-  if (why.includes('before secure TLS connection was established') || why.includes('wrong version number'))
+function schemeAdvice(reason: string): string {
+  if (
+    reason.includes('before secure TLS connection was established') ||
+    reason.includes('wrong version number')
+  )
     return ' If the server does not use TLS, start the address with http://.';
-  if (why.includes('closed the connection before the HTTP/2 handshake'))
+  if (reason.includes('closed the connection before the HTTP/2 handshake'))
     return ' If the server uses TLS, start the address with https://.';
-  if (why.includes('connect ENOENT')) return ' The socket file does not exist.';
+  if (reason.includes('connect ENOENT')) return ' The socket file does not exist.';
   return '';
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { firstAnswer, type FirstAnswerOptions } from '../../src/first-answer.js';
+import { waitForFirstResponse, type FirstAnswerOptions } from '../../src/first-answer.js';
 import { Conclave, connect, type ConnectOptions, type UnavailableError } from '../../src/index.js';
 import { type Peer, World } from '../../src/testing/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
@@ -21,7 +21,12 @@ describe('connect while no member answers', () => {
     const onUnavailable = ({ code, message }: UnavailableError): void => {
       said.push(`${world.now()} ${code} ${message}`);
     };
-    const ending = firstAnswer(conclave, { runtime, dialTimeoutMs: 5_000, onUnavailable, ...options })
+    const ending = waitForFirstResponse(conclave, {
+      runtime,
+      dialTimeoutMs: 5_000,
+      onUnavailable,
+      ...options,
+    })
       .then(() => 'answered')
       .catch((error: unknown) => error)
       .finally(() => conclave.close());
