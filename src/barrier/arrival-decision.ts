@@ -6,14 +6,14 @@ import type { KeyValue } from '../store/model/results.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type BarrierState, isSame, type TicketId } from './barrier-state.js';
 import type { Decision, Proposal } from './decision.js';
-import { encodeOutcome, type Party, partyOf } from './outcome-value.js';
+import { encodeOutcome, type BarrierParty, partyOf } from './outcome-value.js';
 
 /** The outcome of a tripped round, as seen by one of its parties. */
 export interface TrippedRound {
   readonly kind: 'tripped';
   readonly round: bigint;
   /** The parties, in arrival order. */
-  readonly parties: readonly Party[];
+  readonly parties: readonly BarrierParty[];
   /** The zero-based position of this party in `parties`. */
   readonly index: number;
 }
@@ -21,9 +21,9 @@ export interface TrippedRound {
 /** The result of one party's arrival. */
 export type ArrivalResult =
   | TrippedRound
-  | { readonly kind: 'broken'; readonly by: Party }
+  | { readonly kind: 'broken'; readonly by: BarrierParty }
   /** The party cannot take part. Its ticket still exists unless it was withdrawn. */
-  | { readonly kind: 'refused'; readonly why: string; readonly isWithdrawn?: true }
+  | { readonly kind: 'refused'; readonly reason: string; readonly isWithdrawn?: true }
   /** Another client deleted the ticket. */
   | { readonly kind: 'gone' };
 
@@ -62,11 +62,11 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
     if (result) return result;
     const isGone = before
       ? barrier.vanishedSince(before).some((ticket) => isSame(ticket, this.#mine))
-      : !barrier.stands(this.#mine);
+      : !barrier.hasTicket(this.#mine);
     if (isGone) return { kind: 'gone' };
-    const why = this.#whyRefused(barrier, before === undefined);
-    if (why !== undefined) return { kind: 'refused', why };
-    if (before) this.#noticeDeaths(before, barrier);
+    const reason = this.#rejectionReason(barrier, before === undefined);
+    if (reason !== undefined) return { kind: 'refused', reason };
+    if (before) this.#detectDeaths(before, barrier);
     return undefined;
   }
 
@@ -93,7 +93,7 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
     return `${Math.min(parties, barrier.partiesOf(parties).length)} of ${parties} have arrived`;
   }
 
-  #whyRefused(barrier: BarrierState, isFirst: boolean): string | undefined {
+  #rejectionReason(barrier: BarrierState, isFirst: boolean): string | undefined {
     const { parties, isExclusive } = this.#rules;
     if (isExclusive && barrier.inside().length > 0) {
       return `the previous round is still inside the barrier (${barrier.inside().length} yet to leave). Retry after all its parties have left`;
@@ -101,19 +101,19 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
     // The remaining conditions are checked only once, because no party can get ahead of this one later.
     if (!isFirst) return undefined;
     const [oldest] = barrier.undecided();
-    const wanted = oldest && contentOf(oldest)?.parties;
-    if (wanted !== parties) {
-      return wanted === undefined
+    const expectedParties = oldest && contentOf(oldest)?.parties;
+    if (expectedParties !== parties) {
+      return expectedParties === undefined
         ? 'the oldest ticket was written by another application or a newer version of Conclave'
-        : `this client specifies ${parties} parties, but the round was started with ${wanted}. Use the same number in every client`;
+        : `this client specifies ${parties} parties, but the round was started with ${expectedParties}. Use the same number in every client`;
     }
-    const place = barrier.partiesOf(parties).findIndex((ticket) => isSame(ticket, this.#mine));
-    if (isExclusive && place >= parties)
+    const position = barrier.partiesOf(parties).findIndex((ticket) => isSame(ticket, this.#mine));
+    if (isExclusive && position >= parties)
       return `the round is full: all ${parties} parties have already arrived`;
     return undefined;
   }
 
-  #noticeDeaths(before: BarrierState, now: BarrierState): void {
+  #detectDeaths(before: BarrierState, now: BarrierState): void {
     const isUndecided = ({ createRevision }: KeyValue): boolean => createRevision > now.decidedUpTo;
     const vanished = now
       .vanishedSince(before)
@@ -156,14 +156,14 @@ export function arrivalResultIn(barrier: BarrierState, ticket: TicketId): Arriva
   if (outcome.kind === 'unreadable') {
     return {
       kind: 'refused',
-      why: 'the outcome of the round was written by another application or a newer version of Conclave',
+      reason: 'the outcome of the round was written by another application or a newer version of Conclave',
     };
   }
   const name = ticketNameIn(ticket.key);
   const index = outcome.parties.findIndex((party) => party.ticket === name);
   return index >= 0
     ? { ...outcome, index }
-    : { kind: 'refused', why: 'the round completed without this party' };
+    : { kind: 'refused', reason: 'the round completed without this party' };
 }
 
 function withdrawalsBetween(before: BarrierState, now: BarrierState): number {

@@ -20,7 +20,7 @@ import { type BackgroundCleanup, withBackgroundCleanup } from './background-clea
 import { BarrierKeys, type BarrierKind } from './barrier-keys.js';
 import { BarrierLine } from './barrier-line.js';
 import { BarrierState } from './barrier-state.js';
-import type { Party } from './outcome-value.js';
+import type { BarrierParty } from './outcome-value.js';
 import { removeAllIf } from './unneeded-keys.js';
 import { withdraw } from './withdrawal.js';
 
@@ -79,7 +79,7 @@ export class Arrival {
           this.connection.closing.throwIfAborted();
           if (result.kind === 'tripped') return use({ ticket, result });
           if (result.kind === 'broken') throw this.broken(result.by);
-          throw new ConflictError(`${title}: ${result.why}`);
+          throw new ConflictError(`${title}: ${result.reason}`);
         } catch (error) {
           if (result.kind !== 'refused' || !result.isWithdrawn) cleanup.add(leaveLine(ticket));
           throw error;
@@ -107,7 +107,7 @@ export class Arrival {
    *
    * @param when a phrase to include in the message
    */
-  broken({ ticket, holder }: Party, when = ''): BrokenBarrierError {
+  broken({ ticket, holder }: BarrierParty, when = ''): BrokenBarrierError {
     const key = this.keys.arrivals + ticket;
     const message = `${this.keys.title}: the round broke${when} because ${holder} (${key}) is gone`;
     return new BrokenBarrierError(message, { key, party: holder });
@@ -156,8 +156,8 @@ export class Arrival {
   ): Promise<ArrivalResult | undefined> {
     const withdrawing = taking.then((ticket) => withdraw(this.keys, ticket));
     const grace = { signal, graceMs: session.requestTimeoutMs };
-    const result = await withGrace(this.connection.runtime, grace, (over) =>
-      raceSignal(withdrawing, over),
+    const result = await withGrace(this.connection.runtime, grace, (graceSignal) =>
+      raceSignal(withdrawing, graceSignal),
     ).catch(() => undefined);
     if (!result) {
       const leaving = withdrawing.then(

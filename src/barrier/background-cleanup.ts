@@ -14,12 +14,12 @@ export async function withBackgroundCleanup<T>(
   session: Session,
   work: (cleanup: BackgroundCleanup) => Promise<T>,
 ): Promise<T> {
-  const left: Promise<unknown>[] = [];
-  const result = work({ add: (each) => void left.push(each.catch(() => {})) });
+  const pending: Promise<unknown>[] = [];
+  const result = work({ add: (each) => void pending.push(each.catch(() => {})) });
   session.runInBackground(
     result.then(
-      () => Promise.all(left).then(() => {}),
-      () => Promise.all(left).then(() => {}),
+      () => Promise.all(pending).then(() => {}),
+      () => Promise.all(pending).then(() => {}),
     ),
   );
   return result;

@@ -116,8 +116,8 @@ export class BarrierEntry implements AsyncDisposable {
     const { signal } = options;
     // If the signal has already aborted, the party still leaves, but does not wait for the others.
     const hasAborted = signal?.aborted === true;
-    const patient = hasAborted ? { ...options, signal: undefined } : options;
-    const wait = Wait.start(runtime, patient, `${keys.title}: leave`, store.timeoutMs);
+    const waitOptions = hasAborted ? { ...options, signal: undefined } : options;
+    const wait = Wait.start(runtime, waitOptions, `${keys.title}: leave`, store.timeoutMs);
     if (hasAborted) wait.endsWith(signal);
     wait.endsWith(closing);
     return wait;
@@ -166,14 +166,14 @@ export class BarrierEntry implements AsyncDisposable {
   #departures(): BarrierLine {
     const { connection, keys } = this.#arrival;
     const { round } = this;
-    const isNobodyInside = compare.createRevision(prefix(keys.arrivals), '=', 0n);
+    const isBarrierEmpty = compare.createRevision(prefix(keys.arrivals), '=', 0n);
     return new BarrierLine(connection, keys, {
       ticketPrefix: keys.departures(round),
       opsToLeave: (ticketKey, line, barrier) => {
         // Once no party of the round is inside, this outcome is never read again.
-        const isLeft = barrier?.tickets.every(({ createRevision }) => createRevision > round) ?? false;
+        const haveAllLeft = barrier?.tickets.every(({ createRevision }) => createRevision > round) ?? false;
         const outcome = txn({ if: line.isOnly(ticketKey), then: [remove(keys.departureOutcome(round))] });
-        return [...(isLeft ? [outcome] : []), removeAllIf(keys, [isNobodyInside])];
+        return [...(haveAllLeft ? [outcome] : []), removeAllIf(keys, [isBarrierEmpty])];
       },
     });
   }

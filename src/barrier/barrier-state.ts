@@ -3,7 +3,7 @@ import { inOrder, type LineState, placeOf } from '../line/line.js';
 import { contentOf } from '../line/ticket-value.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { BarrierKey, BarrierKeys } from './barrier-keys.js';
-import { type Outcome, type Party, readOutcome } from './outcome-value.js';
+import { type Outcome, type BarrierParty, readOutcome } from './outcome-value.js';
 
 /** The outcome of a round. See `BarrierKeys.outcome`. */
 export type RoundOutcome = Outcome & { readonly round: bigint; readonly writtenAt: bigint };
@@ -37,7 +37,7 @@ export class BarrierState {
   /** The ticket names, in the same order as `tickets`. */
   readonly #names: string[] = [];
   readonly #parties = new Map<number, readonly KeyValue[]>();
-  readonly #missing = new Map<bigint, Party | undefined>();
+  readonly #missing = new Map<bigint, BarrierParty | undefined>();
   readonly #vanished = new WeakMap<BarrierState, readonly KeyValue[]>();
   #undecided: readonly KeyValue[] | undefined;
   #inside: readonly KeyValue[] | undefined;
@@ -98,7 +98,7 @@ export class BarrierState {
     if (known) return known;
     const vanished = this.#haveAll(before.undecided())
       ? []
-      : before.undecided().filter((ticket) => !this.stands(idOf(ticket)));
+      : before.undecided().filter((ticket) => !this.hasTicket(idOf(ticket)));
     this.#vanished.set(before, vanished);
     return vanished;
   }
@@ -117,8 +117,8 @@ export class BarrierState {
     return this.#inside;
   }
 
-  stands(ticket: TicketId): boolean {
-    return this.#placeOf(ticket) >= 0;
+  hasTicket(ticket: TicketId): boolean {
+    return this.#indexOf(ticket) >= 0;
   }
 
   departure(round: bigint): Departure {
@@ -131,12 +131,12 @@ export class BarrierState {
     parties,
   }: {
     readonly round: bigint;
-    readonly parties: readonly Party[];
-  }): Party | undefined {
+    readonly parties: readonly BarrierParty[];
+  }): BarrierParty | undefined {
     if (this.#missing.has(round)) return this.#missing.get(round);
-    const standing = new Set(this.#names);
+    const arrivedNames = new Set(this.#names);
     const leaving = new Set(this.departure(round).tickets.map((ticket) => contentOf(ticket)?.entered));
-    const missing = parties.find(({ ticket }) => !standing.has(ticket) && !leaving.has(ticket));
+    const missing = parties.find(({ ticket }) => !arrivedNames.has(ticket) && !leaving.has(ticket));
     this.#missing.set(round, missing);
     return missing;
   }
@@ -150,11 +150,11 @@ export class BarrierState {
   #haveAll(tickets: readonly KeyValue[]): boolean {
     const [oldest, youngest] = [tickets[0], tickets.at(-1)];
     if (!oldest || !youngest) return true;
-    const first = this.#placeOf(idOf(oldest));
-    return first >= 0 && this.#placeOf(idOf(youngest)) === first + tickets.length - 1;
+    const first = this.#indexOf(idOf(oldest));
+    return first >= 0 && this.#indexOf(idOf(youngest)) === first + tickets.length - 1;
   }
 
-  #placeOf({ key, createRevision }: TicketId): number {
+  #indexOf({ key, createRevision }: TicketId): number {
     return placeOf(this.tickets, key, createRevision);
   }
 }

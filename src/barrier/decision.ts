@@ -49,7 +49,7 @@ const proposalDelayMs = 100;
 const proposedAt = new WeakMap<BarrierState, number>();
 
 /** Connects a waiting party to its barrier. */
-export interface Onlooker {
+export interface DecisionObserver {
   /** @param line the state of the ticket's wait queue */
   readonly stateOf: (line: LineState) => BarrierState;
   /** Called in the event loop turn in which the decision is observed. */
@@ -70,46 +70,46 @@ export async function untilDecided<Result>(
   ticket: Ticket,
   decision: Decision<Result>,
   wait: Wait,
-  onlooker: Onlooker,
+  observer: DecisionObserver,
 ): Promise<Result> {
-  return new DecisionProcess(ticket, decision, wait, onlooker).decided();
+  return new DecisionProcess(ticket, decision, wait, observer).decided();
 }
 
 class DecisionProcess<Result> {
   readonly #ticket: Ticket;
   readonly #decision: Decision<Result>;
   readonly #wait: Wait;
-  readonly #onlooker: Onlooker;
+  readonly #observer: DecisionObserver;
   /** The last observed state. */
   #barrier: BarrierState | undefined;
   #proposal: Proposal | undefined;
   #result: { readonly is: Result } | undefined;
   #isProposing = false;
 
-  constructor(ticket: Ticket, decision: Decision<Result>, wait: Wait, onlooker: Onlooker) {
+  constructor(ticket: Ticket, decision: Decision<Result>, wait: Wait, observer: DecisionObserver) {
     this.#ticket = ticket;
     this.#decision = decision;
     this.#wait = wait;
-    this.#onlooker = onlooker;
+    this.#observer = observer;
   }
 
   async decided(): Promise<Result> {
     const { request, session } = this.#ticket;
     const { line, taken } = this.#spot;
-    return withOwnSignal(this.#wait.signal, async (over) => {
-      if (this.#look(taken)) return this.#outcome();
+    return withOwnSignal(this.#wait.signal, async (stopSignal) => {
+      if (this.#update(taken)) return this.#outcome();
       // The last party to arrive does not need a watch.
-      if (this.#proposal?.isMine && (await this.#tryProposing(over))) return this.#outcome();
+      if (this.#proposal?.isMine && (await this.#tryProposing(stopSignal))) return this.#outcome();
       if (this.#wait.immediate) throw this.#wait.timeout();
       session.options.runtime.probe('barrier.waiting');
       await new Promise<void>((resolve, reject) => {
-        const look = (state: LineState): boolean => {
-          if (this.#look(state)) return true;
+        const onState = (state: LineState): boolean => {
+          if (this.#update(state)) return true;
           if (this.#proposal && !this.#isProposing)
-            this.#propose(over).then((isDecided) => isDecided && resolve(), reject);
+            this.#propose(stopSignal).then((isDecided) => isDecided && resolve(), reject);
           return false;
         };
-        if (!look(taken)) request.views.view(line).until(taken, look, over).then(resolve, reject);
+        if (!onState(taken)) request.views.view(line).until(taken, onState, stopSignal).then(resolve, reject);
       });
       return this.#outcome();
     });
@@ -131,19 +131,19 @@ class DecisionProcess<Result> {
    *
    * @returns whether the decision has been made
    */
-  #look(line: LineState): boolean {
+  #update(line: LineState): boolean {
     if (this.#result) return true;
     // Skip states that predate this ticket. Also skip stale states, which occur because responses can
     // overtake watch events.
     if (line.revision < this.#ticket.createRevision || line.revision <= (this.#barrier?.revision ?? 0n))
       return false;
-    const barrier = this.#onlooker.stateOf(line);
+    const barrier = this.#observer.stateOf(line);
     this.#barrier = barrier;
     this.#wait.obstacle = `; ${this.#decision.progressIn(barrier)}`;
     const is = this.#decision.resultIn(barrier);
     if (is !== undefined) {
       this.#result = { is };
-      this.#onlooker.onDecided();
+      this.#observer.onDecided();
     }
     this.#proposal = this.#result ? undefined : this.#decision.proposalFor(barrier);
     return this.#result !== undefined;
@@ -154,15 +154,15 @@ class DecisionProcess<Result> {
    *
    * @returns whether the decision has been made
    */
-  async #propose(over: AbortSignal): Promise<boolean> {
+  async #propose(stopSignal: AbortSignal): Promise<boolean> {
     const { runtime } = this.#ticket.session.options;
     this.#isProposing = true;
     try {
       for (let failures = 0; this.#proposal; failures++) {
-        if (!this.#proposal.isMine) await this.#leaveToOthers(over);
-        if (await this.#tryProposing(over)) break;
+        if (!this.#proposal.isMine) await this.#deferToOthers(stopSignal);
+        if (await this.#tryProposing(stopSignal)) break;
         // The proposal's comparison failed, or there was no response.
-        await sleep(runtime, runtime.random() * backOffMs(failures, 20, 500), { signal: over });
+        await sleep(runtime, runtime.random() * backOffMs(failures, 20, 500), { signal: stopSignal });
       }
     } finally {
       this.#isProposing = false;
@@ -174,23 +174,23 @@ class DecisionProcess<Result> {
    * Waits to let another party propose first. Parties in one process also take turns, or 1,000 of them would
    * send the same proposal.
    */
-  async #leaveToOthers(over: AbortSignal): Promise<void> {
+  async #deferToOthers(stopSignal: AbortSignal): Promise<void> {
     const { runtime } = this.#ticket.session.options;
     const hasJustBeenProposed = (): boolean => {
       const at = this.#barrier && proposedAt.get(this.#barrier);
       return at !== undefined && runtime.now() - at < proposalDelayMs;
     };
-    do await sleep(runtime, proposalDelayMs * (1 + runtime.random()), { signal: over });
+    do await sleep(runtime, proposalDelayMs * (1 + runtime.random()), { signal: stopSignal });
     while (hasJustBeenProposed());
   }
 
   /** @returns whether the decision has been made */
-  async #tryProposing(over: AbortSignal): Promise<boolean> {
+  async #tryProposing(stopSignal: AbortSignal): Promise<boolean> {
     const proposal = this.#proposal;
     if (!proposal || !this.#barrier) return this.#result !== undefined;
     const { session } = this.#ticket;
     const { line } = this.#spot;
-    over.throwIfAborted();
+    stopSignal.throwIfAborted();
     session.assertAlive();
     session.options.runtime.probe('barrier.propose');
     proposedAt.set(this.#barrier, session.options.runtime.now());
@@ -198,12 +198,12 @@ class DecisionProcess<Result> {
     try {
       const { header, responses, succeeded } = await session.store.txn(
         { if: [...this.#ticket.guards(), ...proposal.if], then: [proposal.then(), ...reads], else: reads },
-        { timeoutMs: session.requestTimeoutMs, signal: over },
+        { timeoutMs: session.requestTimeoutMs, signal: stopSignal },
       );
       session.options.runtime.probe('barrier.proposed');
-      return this.#look(line.stateOf(header.revision, kvsOf(responses.slice(succeeded ? 1 : 0))));
+      return this.#update(line.stateOf(header.revision, kvsOf(responses.slice(succeeded ? 1 : 0))));
     } catch (error) {
-      over.throwIfAborted();
+      stopSignal.throwIfAborted();
       if (isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN')) return false;
       throw error;
     }

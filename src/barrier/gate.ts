@@ -79,7 +79,7 @@ export class Gate {
     const result = await withStoreTimeout(this.#connection, what, (wait) =>
       this.#closeOnce(whileAlive, wait),
     );
-    if (!result.isDone) throw this.#isClosed(result.responses);
+    if (!result.isDone) throw this.#alreadyClosedError(result.responses);
   }
 
   /**
@@ -93,7 +93,7 @@ export class Gate {
     const what = `${this.#line.title}: open`;
     return withStoreTimeout(this.#connection, what, async (wait) => {
       const { kvs } = await this.#connection.store.get(this.#key, { signal: wait.signal });
-      if (kvs[0]) await this.#openThe(kvs[0], wait);
+      if (kvs[0]) await this.#openIfUnchanged(kvs[0], wait);
     });
   }
 
@@ -134,7 +134,7 @@ export class Gate {
    * Opens the gate. Each step compares the key's create revision, so a delayed duplicate request has no
    * effect.
    */
-  async #openThe({ createRevision }: KeyValue, wait: Wait): Promise<void> {
+  async #openIfUnchanged({ createRevision }: KeyValue, wait: Wait): Promise<void> {
     const isThis = compare.createRevision(this.#key, '=', createRevision);
     if (this.#isShared) {
       // Go clients before 3.6 must see a put followed by a delete.
@@ -148,7 +148,7 @@ export class Gate {
     await commitIdempotent(this.#connection, { if: [isThis], then: [remove(this.#key)] }, wait);
   }
 
-  #isClosed([read]: readonly OpResult[]): AlreadyExistsError {
+  #alreadyClosedError([read]: readonly OpResult[]): AlreadyExistsError {
     const by = read?.kind === 'get' && read.kvs[0] ? ` (closed by ${describeTicket(read.kvs[0])})` : '';
     return new AlreadyExistsError(`${this.#line.title} (${this.#key}) is already closed${by}`);
   }

@@ -85,11 +85,11 @@ export class CountDownLatch {
     const what = `${this.#line.title}: arrive`;
     const name = id === undefined ? this.#connection.runtime.id().toString(16) : encodeName(id);
     return withStoreTimeout(this.#connection, what, async ({ signal }) => {
-      this.#generation ||= await this.#begin(signal);
+      this.#generation ||= await this.#ensureCreated(signal);
       while (true) {
         const hasCounted = await this.#arriveAt(this.#generation, this.#line.keyOf(name), signal);
         if (hasCounted !== undefined) return hasCounted;
-        this.#generation = await this.#begin(signal); // the latch was reset in the meantime
+        this.#generation = await this.#ensureCreated(signal); // the latch was reset in the meantime
       }
     });
   }
@@ -104,18 +104,18 @@ export class CountDownLatch {
    */
   async wait(options: WaitOptions = {}): Promise<void> {
     let generation = 0n;
-    let refusal: ConflictError | undefined;
+    let conflict: ConflictError | undefined;
     await withWait(this.#connection, options, this.#line.title, (wait) =>
       untilLine(this.#connection, this.#line, wait, (state) => {
         const latch = this.#latchIn(state);
         if (generation === 0n) generation = latch?.createRevision ?? 0n;
         wait.obstacle = `; ${this.#arrivedIn(state)} of ${this.#count} have arrived`;
-        if (generation !== (latch?.createRevision ?? 0n)) refusal ??= this.#wasReset();
-        else refusal ??= this.#disagrees(latch);
-        return refusal !== undefined || this.#arrivedIn(state) >= this.#count;
+        if (generation !== (latch?.createRevision ?? 0n)) conflict ??= this.#resetError();
+        else conflict ??= this.#countMismatch(latch);
+        return conflict !== undefined || this.#arrivedIn(state) >= this.#count;
       }),
     );
-    if (refusal) throw refusal;
+    if (conflict) throw conflict;
   }
 
   /**
@@ -129,8 +129,8 @@ export class CountDownLatch {
     const { responses } = await this.#connection.store.txn({ then: [get(this.#countKey), arrivals] });
     const [counted, arrived] = responses;
     const latch = counted?.kvs[0];
-    const refusal = this.#disagrees(latch);
-    if (refusal) throw refusal;
+    const conflict = this.#countMismatch(latch);
+    if (conflict) throw conflict;
     return Math.max(0, this.#count - (latch && arrived ? arrived.count : 0));
   }
 
@@ -148,8 +148,8 @@ export class CountDownLatch {
     let last = -1;
     for await (const { revision, kvs } of observe(this.#connection, range, options, `${title}: observe`)) {
       const state = this.#line.stateOf(revision, kvs);
-      const refusal = this.#disagrees(this.#latchIn(state));
-      if (refusal) throw refusal;
+      const conflict = this.#countMismatch(this.#latchIn(state));
+      if (conflict) throw conflict;
       const arrived = this.#arrivedIn(state);
       if (arrived === last) continue;
       last = arrived;
@@ -181,7 +181,7 @@ export class CountDownLatch {
    * @returns its create revision
    * @throws ConflictError
    */
-  async #begin(signal: AbortSignal): Promise<bigint> {
+  async #ensureCreated(signal: AbortSignal): Promise<bigint> {
     const result = await commitExactlyOnceAcrossSessions(
       this.#connection,
       {
@@ -193,8 +193,8 @@ export class CountDownLatch {
     );
     if (result.isDone) return result.revision;
     const [latch] = kvsOf(result.responses);
-    const refusal = this.#disagrees(latch);
-    if (refusal) throw refusal;
+    const conflict = this.#countMismatch(latch);
+    if (conflict) throw conflict;
     return latch?.createRevision ?? 0n;
   }
 
@@ -224,7 +224,7 @@ export class CountDownLatch {
     return this.#latchIn(state) ? state.tickets.length : 0;
   }
 
-  #disagrees(latch: KeyValue | undefined): ConflictError | undefined {
+  #countMismatch(latch: KeyValue | undefined): ConflictError | undefined {
     const stored = latch && toText(latch.value);
     if (stored === undefined || stored === String(this.#count)) return undefined;
     return new ConflictError(
@@ -232,7 +232,7 @@ export class CountDownLatch {
     );
   }
 
-  #wasReset(): ConflictError {
+  #resetError(): ConflictError {
     return new ConflictError(`${this.#line.title} was reset while this client was waiting for it`);
   }
 }

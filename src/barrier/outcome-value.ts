@@ -5,7 +5,7 @@ import type { Holder } from '../session/holder.js';
 import type { KeyValue } from '../store/model/results.js';
 
 /** A party of a barrier, as recorded in an outcome. */
-export interface Party {
+export interface BarrierParty {
   /** The ticket name, which is the last segment of its key. */
   readonly ticket: string;
   /** The human-readable name of the ticket's holder. */
@@ -15,9 +15,9 @@ export interface Party {
 /** The outcome of a round. It is written only once. */
 export type Outcome =
   /** `parties` is in arrival order. */
-  | { readonly kind: 'tripped'; readonly parties: readonly Party[] }
+  | { readonly kind: 'tripped'; readonly parties: readonly BarrierParty[] }
   /** `by` is the party that vanished. */
-  | { readonly kind: 'broken'; readonly by: Party }
+  | { readonly kind: 'broken'; readonly by: BarrierParty }
   /** The value was written by another application or a newer version of Conclave. */
   | { readonly kind: 'unreadable' };
 
@@ -52,7 +52,7 @@ function parse(value: Uint8Array): Outcome {
   return { kind: 'unreadable' };
 }
 
-export function partyOf(ticket: KeyValue): Party {
+export function partyOf(ticket: KeyValue): BarrierParty {
   const holder = contentOf(ticket)?.holder;
   return { ticket: ticketNameIn(toText(ticket.key)), holder: nameOf(holder) };
 }
@@ -61,8 +61,8 @@ function nameOf(holder: Holder | undefined): string {
   return holder?.name.slice(0, maxHolderLength).toWellFormed() ?? 'another program';
 }
 
-function isParty(party: unknown): party is Party {
+function isParty(party: unknown): party is BarrierParty {
   if (typeof party !== 'object' || party === null) return false;
-  const { ticket, holder } = party as Partial<Record<keyof Party, unknown>>;
+  const { ticket, holder } = party as Partial<Record<keyof BarrierParty, unknown>>;
   return typeof ticket === 'string' && typeof holder === 'string';
 }

@@ -49,5 +49,5 @@ async function withdrawOnce(keys: BarrierKeys, ticket: Ticket): Promise<ArrivalR
   if (succeeded) return undefined;
   const barrier = new BarrierState(keys, header.revision, kvsOf(responses));
   // If an earlier attempt of this request deleted the ticket, a later outcome does not apply to it.
-  return barrier.stands(ticket) ? arrivalResultIn(barrier, ticket) : undefined;
+  return barrier.hasTicket(ticket) ? arrivalResultIn(barrier, ticket) : undefined;
 }

@@ -4,7 +4,7 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: nobody notices a death',
     file: 'src/barrier/arrival-decision.ts',
-    find: 'if (before) this.#noticeDeaths(before, barrier);',
+    find: 'if (before) this.#detectDeaths(before, barrier);',
     replace: '',
     test: 'barrier-3',
   },
@@ -30,15 +30,15 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: parties that disagree wait for each other',
     file: 'src/barrier/arrival-decision.ts',
-    find: 'if (wanted !== parties) {',
-    replace: 'if (wanted === -1) {',
+    find: 'if (expectedParties !== parties) {',
+    replace: 'if (expectedParties === -1) {',
     test: 'barrier-12',
   },
   {
     name: 'barrier: one too many waits',
     file: 'src/barrier/arrival-decision.ts',
-    find: 'if (isExclusive && place >= parties)',
-    replace: 'if (isExclusive && place >= parties + 100)',
+    find: 'if (isExclusive && position >= parties)',
+    replace: 'if (isExclusive && position >= parties + 100)',
     test: 'barrier-17',
   },
   {
@@ -143,8 +143,8 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'how a round was left is forgotten while somebody is inside',
     file: 'src/barrier/barrier-entry.ts',
-    find: 'const isLeft = barrier?.tickets.every(({ createRevision }) => createRevision > round) ?? false;',
-    replace: 'const isLeft = barrier !== undefined;',
+    find: 'const haveAllLeft = barrier?.tickets.every(({ createRevision }) => createRevision > round) ?? false;',
+    replace: 'const haveAllLeft = barrier !== undefined;',
     test: 'barrier-13',
     simulation: { workload: 'double-barrier', size: 'micro', seed: 1, rule: 'I6' },
   },
@@ -172,7 +172,7 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: only the last one says that the round is complete',
     file: 'src/barrier/decision.ts',
-    find: 'if (!this.#proposal.isMine) await this.#leaveToOthers(over);',
+    find: 'if (!this.#proposal.isMine) await this.#deferToOthers(stopSignal);',
     replace: 'if (!this.#proposal.isMine) return false;',
     test: 'barrier-4',
   },
@@ -257,7 +257,7 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'latch: who waits takes the next one for this',
     file: 'src/barrier/latch.ts',
-    find: 'refusal ??= this.#wasReset();',
+    find: 'conflict ??= this.#resetError();',
     replace: 'generation = 0n;',
     test: 'barrier-26',
   },
