@@ -1,4 +1,4 @@
-import { readAddresses } from './base/addresses.js';
+import { normalizeAddresses } from './base/addresses.js';
 import { report } from './base/diagnostics.js';
 import { UnsupportedError } from './base/errors.js';
 import { clockOriginMs, type Runtime, systemRuntime } from './base/runtime.js';
@@ -73,7 +73,7 @@ export async function connect(target: string | ConnectOptions, ...ignored: unkno
   const endpoints: readonly unknown[] = [options.endpoints ?? []].flat();
   if (!endpoints.every((each) => typeof each === 'string'))
     throw new TypeError('endpoints must be a string or an array of strings');
-  const [first, ...others] = readAddresses(endpoints);
+  const [first, ...others] = normalizeAddresses(endpoints);
   if (first?.startsWith(memoryScheme)) {
     if (others.length > 0) throw new TypeError(`"${first}" cannot be combined with other endpoints`);
     if (hasThread)

@@ -126,7 +126,7 @@ export class Arrival {
     const request = line.request(session, { parties: rules.parties }, wait);
     const taking = takeTicket(request, { signal: wait.signal, isPatient: true });
     try {
-      wait.obstacle = '; etcd has not responded yet';
+      wait.waitReason = '; etcd has not responded yet';
       const ticket = await wait.race(taking);
       const result = await line.untilDecided(ticket, new ArrivalDecision(rules, ticket), wait);
       if (result.kind !== 'refused') return { ticket, result };

@@ -118,8 +118,8 @@ export class BarrierEntry implements AsyncDisposable {
     const hasAborted = signal?.aborted === true;
     const waitOptions = hasAborted ? { ...options, signal: undefined } : options;
     const wait = Wait.start(runtime, waitOptions, `${keys.title}: leave`, store.timeoutMs);
-    if (hasAborted) wait.endsWith(signal);
-    wait.endsWith(closing);
+    if (hasAborted) wait.abortOn(signal);
+    wait.abortOn(closing);
     return wait;
   }
 
@@ -128,7 +128,7 @@ export class BarrierEntry implements AsyncDisposable {
     try {
       session.forget(this.#dependent);
       session.assertAlive();
-      wait.endsWith(session.signal);
+      wait.abortOn(session.signal);
       await withBackgroundCleanup(session, (cleanup) => this.#leaveWithAll(wait, cleanup));
     } finally {
       wait.end();
@@ -147,7 +147,7 @@ export class BarrierEntry implements AsyncDisposable {
       then: [remove(this.key)],
     });
     try {
-      wait.obstacle = '; etcd has not responded yet';
+      wait.waitReason = '; etcd has not responded yet';
       const taken = await wait.race(taking);
       if (!(taken instanceof Ticket)) return await this.#ticket.explainGone(wait.signal);
       const decision = new DepartureDecision(keys, this.#entered, taken);

@@ -139,7 +139,7 @@ class DecisionProcess<Result> {
       return false;
     const barrier = this.#observer.stateOf(line);
     this.#barrier = barrier;
-    this.#wait.obstacle = `; ${this.#decision.progressIn(barrier)}`;
+    this.#wait.waitReason = `; ${this.#decision.progressIn(barrier)}`;
     const is = this.#decision.resultIn(barrier);
     if (is !== undefined) {
       this.#result = { is };

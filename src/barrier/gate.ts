@@ -108,7 +108,7 @@ export class Gate {
     let closure: KeyValue | undefined;
     await withWait(this.#connection, options, this.#line.title, (wait) =>
       untilLine(this.#connection, this.#line, wait, ({ settings: [kv] }) => {
-        if (kv) wait.obstacle = `; closed by ${describeTicket(kv)}`;
+        if (kv) wait.waitReason = `; closed by ${describeTicket(kv)}`;
         closure ??= kv;
         // If the key was re-created since it was first seen, the gate was open in between.
         return kv === undefined || kv.createRevision !== closure?.createRevision;

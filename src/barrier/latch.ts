@@ -1,6 +1,6 @@
 import { toText } from '../base/bytes.js';
 import { ConflictError } from '../base/errors.js';
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 import { encodeName, linePrefix, type Place, placeText } from '../base/keys.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
@@ -64,7 +64,7 @@ export class CountDownLatch {
     const title = `latch ${placeText(place)}`;
     checkOptions(options, ['count'], title);
     this.#connection = connection;
-    this.#count = checkWholeNumber(options.count, 'count');
+    this.#count = checkIntegerRange(options.count, 'count');
     this.#countKey = `${start}count`;
     this.#line = new Line({ prefix: start, ticketPrefix: `${start}arrived/`, title });
   }
@@ -109,7 +109,7 @@ export class CountDownLatch {
       untilLine(this.#connection, this.#line, wait, (state) => {
         const latch = this.#latchIn(state);
         if (generation === 0n) generation = latch?.createRevision ?? 0n;
-        wait.obstacle = `; ${this.#arrivedIn(state)} of ${this.#count} have arrived`;
+        wait.waitReason = `; ${this.#arrivedIn(state)} of ${this.#count} have arrived`;
         if (generation !== (latch?.createRevision ?? 0n)) conflict ??= this.#resetError();
         else conflict ??= this.#countMismatch(latch);
         return conflict !== undefined || this.#arrivedIn(state) >= this.#count;

@@ -1,5 +1,5 @@
 import { checkOptions } from '../base/wait.js';
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 
 export interface BarrierOptions {
   /** The number of parties that must arrive, from 1 to 1000. All clients must specify the same number. */
@@ -12,5 +12,5 @@ const maxParties = 1_000;
 /** @throws TypeError, RangeError */
 export function checkParties(options: BarrierOptions): number {
   checkOptions(options, ['parties'], 'barrier');
-  return checkWholeNumber(options.parties, 'parties', { max: maxParties });
+  return checkIntegerRange(options.parties, 'parties', { max: maxParties });
 }

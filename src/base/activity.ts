@@ -84,14 +84,14 @@ export class Activity<Facts extends object> {
   readonly #runtime: Runtime;
   readonly #startedAt: number;
   #failure: ActivityEnd['failure'];
-  #isOver = false;
+  #hasEnded = false;
 
   /**
    * Starts an activity.
    *
    * @returns undefined, without calling `facts`, if there are no subscribers
    */
-  static begin<Name extends keyof Activities>(
+  static start<Name extends keyof Activities>(
     name: Name,
     runtime: Runtime,
     facts: () => Activities[Name],
@@ -108,8 +108,8 @@ export class Activity<Facts extends object> {
     this.#startedAt = runtime.now();
   }
 
-  get isOver(): boolean {
-    return this.#isOver;
+  get hasEnded(): boolean {
+    return this.#hasEnded;
   }
 
   /** Marks the activity as failed. Only the first error is kept. */
@@ -120,8 +120,8 @@ export class Activity<Facts extends object> {
 
   /** Publishes the end of the activity. Idempotent. */
   end(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     const durationMs = this.#runtime.now() - this.#startedAt;
     const end: ActivityEnd = { facts: this.facts, durationMs, failure: this.#failure };
     outsideCallbacks(() => ends.publish(end));

@@ -1,4 +1,4 @@
-const aroundIt = /^[\s"']+|[\s"']+$/g;
+const surroundingQuotes = /^[\s"']+|[\s"']+$/g;
 const schemes = /^(https?:\/\/|unixs?:)/i;
 
 /**
@@ -10,8 +10,8 @@ const schemes = /^(https?:\/\/|unixs?:)/i;
  *
  * @returns each address as `scheme://host:port`, if it is well formed
  */
-export function readAddresses(given: string | readonly string[], hasTls = false): readonly string[] {
-  const parts = [given].flat().flatMap(partsOf);
+export function normalizeAddresses(given: string | readonly string[], hasTls = false): readonly string[] {
+  const parts = [given].flat().flatMap(splitAddresses);
   const scheme = schemes.exec(parts[0] ?? '')?.[0] ?? (hasTls ? 'https://' : 'http://');
   return parts.map((part) => {
     const full = /^(unixs?|memory):|:\/\//i.test(part) ? part : scheme + part;
@@ -20,12 +20,12 @@ export function readAddresses(given: string | readonly string[], hasTls = false)
   });
 }
 
-function partsOf(text: string): readonly string[] {
-  const whole = text.replace(aroundIt, '');
-  if (/^memory:/i.test(whole)) return [whole];
-  return whole
+function splitAddresses(text: string): readonly string[] {
+  const trimmed = text.replace(surroundingQuotes, '');
+  if (/^memory:/i.test(trimmed)) return [trimmed];
+  return trimmed
     .split(',')
-    .map((part) => part.replace(aroundIt, ''))
+    .map((part) => part.replace(surroundingQuotes, ''))
     .flatMap((part) => (/^unixs?:/i.test(part) ? part : part.split(/\s+/))) // a socket path may contain spaces
     .filter((part) => part !== '');
 }

@@ -13,7 +13,7 @@ export class Cancellation {
   aborted = false;
   reason: unknown;
   /** Rarely holds more than one or two listeners. */
-  #reactions: (() => void)[] | undefined;
+  #listeners: (() => void)[] | undefined;
   #controller: PublicAbortController | undefined;
 
   /** A real `AbortSignal` for users and Node APIs, created on first access. */
@@ -36,7 +36,7 @@ export class Cancellation {
     this.aborted = true;
     this.reason = reason;
     // Dequeue one listener at a time, because a listener may unsubscribe another.
-    for (let react = this.#reactions?.shift(); react; react = this.#reactions?.shift()) react();
+    for (let react = this.#listeners?.shift(); react; react = this.#listeners?.shift()) react();
     this.#controller?.abort(reason);
   }
 
@@ -47,11 +47,11 @@ export class Cancellation {
    * @returns a function that removes the listener
    */
   whenAborted(react: () => void): () => void {
-    if (this.#reactions) this.#reactions.push(react);
-    else this.#reactions = [react];
+    if (this.#listeners) this.#listeners.push(react);
+    else this.#listeners = [react];
     return () => {
-      const at = this.#reactions?.indexOf(react) ?? -1;
-      if (at >= 0) this.#reactions?.splice(at, 1);
+      const at = this.#listeners?.indexOf(react) ?? -1;
+      if (at >= 0) this.#listeners?.splice(at, 1);
     };
   }
 }

@@ -45,8 +45,8 @@ function asJson(value: unknown): string | undefined {
   try {
     return JSON.stringify(value);
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw new TypeError(`cannot serialize this value as JSON: ${why}`, { cause: error });
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new TypeError(`cannot serialize this value as JSON: ${reason}`, { cause: error });
   }
 }
 

@@ -62,7 +62,10 @@ export function messageKey(session: string, kind: MessageKind, ticket: string): 
  *
  * @param session the key of the receiving session
  */
-export function messageIn(session: string, key: string): { kind: MessageKind; ticket: string } | undefined {
+export function parseMessageKey(
+  session: string,
+  key: string,
+): { kind: MessageKind; ticket: string } | undefined {
   if (!key.startsWith(`${session}/`)) return undefined;
   const [, kind, ticket] = /^(ask|forced)\/([^/]+)$/.exec(key.slice(session.length + 1)) ?? [];
   return ticket === undefined ? undefined : { kind: kind as MessageKind, ticket };
@@ -172,7 +175,7 @@ export function delayKey(namespace: string, line: string): string {
  * Keys that remain meaningful when no client is connected. They have no lease, or a lease that deliberately
  * outlives the client.
  */
-const settings: readonly RegExp[] = [
+const persistentKeyPatterns: readonly RegExp[] = [
   /\/rate\/[^/]+\//,
   /\/semaphore\/[^/]+\/(limit|before)$/,
   /\/gate\/[^/]+$/,
@@ -191,8 +194,8 @@ const settings: readonly RegExp[] = [
  * Checks whether a key is meant to persist after all clients disconnect, as a setting does and a ticket does
  * not.
  */
-export function isSetting(key: string): boolean {
-  return settings.some((setting) => setting.test(key));
+export function isPersistentKey(key: string): boolean {
+  return persistentKeyPatterns.some((pattern) => pattern.test(key));
 }
 
 /**

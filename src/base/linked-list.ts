@@ -3,7 +3,7 @@ export interface Link<T> {
   readonly value: T;
   previous: Link<T> | undefined;
   next: Link<T> | undefined;
-  isIn: boolean;
+  isLinked: boolean;
 }
 
 /**
@@ -24,7 +24,7 @@ export class LinkedList<T> {
   }
 
   add(value: T): Link<T> {
-    const link: Link<T> = { value, previous: this.#last, next: undefined, isIn: true };
+    const link: Link<T> = { value, previous: this.#last, next: undefined, isLinked: true };
     if (this.#last) this.#last.next = link;
     else this.#first = link;
     this.#last = link;
@@ -34,19 +34,19 @@ export class LinkedList<T> {
 
   /** Removes a node. Idempotent. */
   remove(link: Link<T>): void {
-    if (!link.isIn) return;
+    if (!link.isLinked) return;
     const { previous, next } = link;
     if (previous) previous.next = next;
     else this.#first = next;
     if (next) next.previous = previous;
     else this.#last = previous;
     this.isEmpty = this.#first === undefined;
-    link.isIn = false;
+    link.isLinked = false;
     link.previous = undefined; // for the garbage collector
     link.next = undefined;
   }
 
-  takeFirst(): T | undefined {
+  shift(): T | undefined {
     const first = this.#first;
     if (first) this.remove(first);
     return first?.value;
@@ -61,6 +61,6 @@ export class LinkedList<T> {
 
   /** Calls `visit` for each current value, skipping values that are removed before they are reached. */
   forEach(visit: (value: T) => void): void {
-    for (const link of this.links()) if (link.isIn) visit(link.value);
+    for (const link of this.links()) if (link.isLinked) visit(link.value);
   }
 }

@@ -33,7 +33,7 @@ export function checkDuration(ms: number, what: string): number {
  *
  * @throws TypeError if it is not a number; RangeError if it is fractional or out of bounds
  */
-export function checkWholeNumber(
+export function checkIntegerRange(
   value: number,
   what: string,
   { min = 1, max = Number.MAX_SAFE_INTEGER }: Bounds = {},

@@ -65,14 +65,14 @@ export interface Timer {
 export const maxTimerMs: number = 2 ** 31 - 1;
 
 /** How long calls that need no I/O may starve the event loop, in milliseconds. */
-const longTurnMs = 10;
+const maxTurnMs = 10;
 
 /** Captured at load time, because a test may later replace the globals with fakes. */
 const realSetImmediate = setImmediate;
 const realHrtime = process.hrtime;
 
 /** How many waiting calls resume per event loop turn. Resuming all of them would starve the loop again. */
-const atATime = 100;
+const maxResumedPerTurn = 100;
 
 /** The current event loop turn, tracked from the first call that needs no I/O. */
 let turn: Turn | undefined;
@@ -85,9 +85,9 @@ interface Turn {
 
 function startTurn(waiting: Turn['waiting']): Turn {
   realSetImmediate(() => {
-    const next = waiting.splice(0, atATime);
+    const next = waiting.splice(0, maxResumedPerTurn);
     turn = waiting.length > 0 ? startTurn(waiting) : undefined;
-    for (const goOn of next) goOn();
+    for (const resume of next) resume();
   });
   return { startedAt: performance.now(), waiting };
 }
@@ -115,8 +115,8 @@ export const systemRuntime: Runtime = {
   probe: () => {},
   untilLoopTurns: () => {
     const { startedAt, waiting } = (turn ??= startTurn([]));
-    if (waiting.length === 0 && performance.now() - startedAt < longTurnMs) return undefined;
-    return new Promise((goOn) => waiting.push(goOn));
+    if (waiting.length === 0 && performance.now() - startedAt < maxTurnMs) return undefined;
+    return new Promise((resume) => waiting.push(resume));
   },
   afterArrivals: (callback) => void realSetImmediate(callback),
   afterThisTurn: (callback) => void realSetImmediate(callback),

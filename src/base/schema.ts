@@ -52,7 +52,7 @@ type TypesOf<T> = [Members<T>] extends [StandardSchema]
 type Members<T> = { [Name in keyof T]: T[Name] };
 
 /** The maximum number of issues listed in a message. Every element of a long array may have its own issue. */
-const namedIssues = 3;
+const maxListedIssues = 3;
 
 /** Returns the schema if it implements Standard Schema version 1. @throws TypeError otherwise */
 export function checkSchema<Schema extends StandardSchema>(schema: Schema, what: string): Schema {
@@ -78,13 +78,13 @@ export async function validate<Schema extends StandardSchema>(
   value: unknown,
   what: string,
 ): Promise<InferOutput<Schema>> {
-  return validateAtOnce(schema, value, what);
+  return validateMaybeSync(schema, value, what);
 }
 
 /**
  * Like `validate`, and throws the same errors, but returns the result directly if the schema is synchronous.
  */
-export function validateAtOnce<Schema extends StandardSchema>(
+export function validateMaybeSync<Schema extends StandardSchema>(
   schema: Schema,
   value: unknown,
   what: string,
@@ -101,13 +101,13 @@ export function validateAtOnce<Schema extends StandardSchema>(
   } catch (error) {
     return failed(error);
   }
-  const taken = (answer: SchemaResult<unknown>): InferOutput<Schema> => {
-    if (!isObject(answer)) return failed(new TypeError('the schema returned no result'));
-    return outputOf(answer, what);
+  const unwrap = (outcome: SchemaResult<unknown>): InferOutput<Schema> => {
+    if (!isObject(outcome)) return failed(new TypeError('the schema returned no result'));
+    return outputOf(outcome, what);
   };
   return isObject(result) && 'then' in result
-    ? Promise.resolve(result).catch(failed).then(taken)
-    : taken(result);
+    ? Promise.resolve(result).catch(failed).then(unwrap)
+    : unwrap(result);
 }
 
 function outputOf(result: SchemaResult<unknown>, what: string): unknown {
@@ -136,7 +136,7 @@ function toIssue({ message, path }: SchemaIssue): ValueIssue {
 
 function describe(issues: readonly ValueIssue[]): string {
   if (issues.length === 0) return 'no reason given';
-  const named = issues.slice(0, namedIssues).map(({ message, path }) => {
+  const named = issues.slice(0, maxListedIssues).map(({ message, path }) => {
     return path ? `${pathText(path)}: ${message}` : message;
   });
   const others = issues.length - named.length;

@@ -57,13 +57,13 @@ export class Wait {
   readonly immediate: boolean;
 
   /** Aborts when the wait times out or is canceled. Its reason is the error to reject with. */
-  readonly over: Cancellation = new Cancellation();
+  readonly ended: Cancellation = new Cancellation();
 
   /**
    * Describes what the call is waiting for. The caller keeps it up to date, and it is appended to the timeout
    * message.
    */
-  obstacle = '';
+  waitReason = '';
 
   /** False if the wait has no timeout, in which case `waitReason` is never shown. */
   readonly mayTimeOut: boolean;
@@ -72,7 +72,7 @@ export class Wait {
   readonly #what: string;
   readonly #timer: Timer | undefined;
   #timeout: WaitTimeoutError | undefined;
-  #forget: readonly (() => void)[] = [];
+  #unsubscribers: readonly (() => void)[] = [];
 
   /**
    * Starts a wait.
@@ -90,7 +90,7 @@ export class Wait {
     }
     options.signal?.throwIfAborted();
     const wait = new Wait(clock, what, timeoutMs, attemptMs);
-    if (options.signal) wait.endsWith(options.signal);
+    if (options.signal) wait.abortOn(options.signal);
     return wait;
   }
 
@@ -102,21 +102,21 @@ export class Wait {
     this.mayTimeOut = timeoutMs !== Infinity;
     const limitMs = this.immediate ? attemptMs : timeoutMs;
     if (limitMs !== Infinity)
-      this.#timer = clock.setTimer(limitMs, () => this.over.abort(this.timeout()), {
+      this.#timer = clock.setTimer(limitMs, () => this.ended.abort(this.timeout()), {
         isLimit: true,
       });
   }
 
   /** `ended` as a real `AbortSignal`, for APIs that require one. */
   get signal(): AbortSignal {
-    return this.over.signal;
+    return this.ended.signal;
   }
 
   /** Creates the timeout error of this wait. */
   timeout(): WaitTimeoutError {
     const waitedMs = Math.round(this.waitedMs());
     this.#timeout = new WaitTimeoutError(
-      `${this.#what}: timed out after ${waitedMs} ms${this.obstacle}`,
+      `${this.#what}: timed out after ${waitedMs} ms${this.waitReason}`,
       waitedMs,
     );
     return this.#timeout;
@@ -139,23 +139,23 @@ export class Wait {
    * `promise` keeps running.
    */
   race<T>(promise: Promise<T>): Promise<T> {
-    return raceSignal(promise, this.over);
+    return raceSignal(promise, this.ended);
   }
 
   /**
    * Aborts the wait with the reason of `signal` when that signal aborts, for example on session loss or on
    * close.
    */
-  endsWith(signal: Signal): void {
-    const forget = whenAborted(signal, () => this.over.abort(signal.reason));
-    this.#forget = this.#forget.concat(forget); // unlike `push`, allocates no spare capacity, which matters with thousands of waiters
+  abortOn(signal: Signal): void {
+    const unsubscribe = whenAborted(signal, () => this.ended.abort(signal.reason));
+    this.#unsubscribers = this.#unsubscribers.concat(unsubscribe); // unlike `push`, allocates no spare capacity, which matters with thousands of waiters
   }
 
   /** Cancels the timer and unsubscribes from all signals. Idempotent. */
   end(): void {
     this.#timer?.cancel();
-    for (const forget of this.#forget) forget();
-    this.#forget = [];
+    for (const unsubscribe of this.#unsubscribers) unsubscribe();
+    this.#unsubscribers = [];
   }
 }
 
@@ -167,14 +167,14 @@ export function abortWith(controller: AbortController, signal: AbortSignal): voi
 /** Settles like `promise`, unless `signal` aborts first. The later outcome of `promise` is then ignored. */
 export function raceSignal<T>(promise: Promise<T>, signal: Signal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const forget = whenAborted(signal, () => reject(signal.reason));
+    const unsubscribe = whenAborted(signal, () => reject(signal.reason));
     promise.then(
       (result) => {
-        forget();
+        unsubscribe();
         resolve(result);
       },
       (error: unknown) => {
-        forget();
+        unsubscribe();
         reject(error);
       },
     );
@@ -184,16 +184,16 @@ export function raceSignal<T>(promise: Promise<T>, signal: Signal): Promise<T> {
 /** Runs `start` with a child signal that aborts when `signal` aborts or when `start` settles. */
 export async function withOwnSignal<T>(
   signal: AbortSignal,
-  start: (over: AbortSignal) => Promise<T>,
+  start: (ended: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const over = new AbortController();
-  const forget = whenAborted(signal, () => over.abort(signal.reason));
+  const ended = new AbortController();
+  const unsubscribe = whenAborted(signal, () => ended.abort(signal.reason));
   try {
     signal.throwIfAborted();
-    return await start(over.signal);
+    return await start(ended.signal);
   } finally {
-    forget();
-    over.abort();
+    unsubscribe();
+    ended.abort();
   }
 }
 
@@ -206,17 +206,17 @@ export interface GraceOptions {
 export async function withGrace<T>(
   runtime: Runtime,
   { signal, graceMs }: GraceOptions,
-  work: (over: AbortSignal) => Promise<T>,
+  work: (ended: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const over = new AbortController();
+  const ended = new AbortController();
   let timer: Timer | undefined;
-  const forget = whenAborted(signal, () => {
-    timer = runtime.setTimer(graceMs, () => over.abort(signal.reason));
+  const unsubscribe = whenAborted(signal, () => {
+    timer = runtime.setTimer(graceMs, () => ended.abort(signal.reason));
   });
   try {
-    return await work(over.signal);
+    return await work(ended.signal);
   } finally {
-    forget();
+    unsubscribe();
     timer?.cancel();
   }
 }

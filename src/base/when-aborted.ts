@@ -2,11 +2,11 @@ import { Cancellation, type Signal } from './cancellation.js';
 import { LinkedList } from './linked-list.js';
 
 /** The library's listeners for one signal. Node sees them as a single listener. */
-class Reactions extends LinkedList<() => void> {
-  readonly onAbort = (): void => this.forEach((react) => react());
+class AbortListeners extends LinkedList<() => void> {
+  readonly onAbort = (): void => this.forEach((listener) => listener());
 }
 
-const reactionsTo = new WeakMap<AbortSignal, Reactions>();
+const listenersBySignal = new WeakMap<AbortSignal, AbortListeners>();
 
 /**
  * Calls `listener` when `signal` aborts, or immediately if it is already aborted.
@@ -18,18 +18,18 @@ const reactionsTo = new WeakMap<AbortSignal, Reactions>();
  * @param listener must not throw, or the remaining listeners are skipped
  * @returns an idempotent function that removes the listener
  */
-export function whenAborted(signal: Signal, react: () => void): () => void {
+export function whenAborted(signal: Signal, listener: () => void): () => void {
   if (signal.aborted) {
-    react();
+    listener();
     return () => {};
   }
-  if (signal instanceof Cancellation) return signal.whenAborted(react);
-  const reactions = reactionsTo.get(signal) ?? new Reactions();
-  reactionsTo.set(signal, reactions);
-  if (reactions.isEmpty) signal.addEventListener('abort', reactions.onAbort, { once: true });
-  const link = reactions.add(react);
+  if (signal instanceof Cancellation) return signal.whenAborted(listener);
+  const listeners = listenersBySignal.get(signal) ?? new AbortListeners();
+  listenersBySignal.set(signal, listeners);
+  if (listeners.isEmpty) signal.addEventListener('abort', listeners.onAbort, { once: true });
+  const link = listeners.add(listener);
   return () => {
-    reactions.remove(link);
-    if (reactions.isEmpty) signal.removeEventListener('abort', reactions.onAbort);
+    listeners.remove(link);
+    if (listeners.isEmpty) signal.removeEventListener('abort', listeners.onAbort);
   };
 }

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { toText } from '../base/bytes.js';
 import { InvalidValueError, isConclaveError, type StoredAt } from '../base/errors.js';
 import { checkJson } from '../base/json.js';
-import { type StandardSchema, validate, validateAtOnce } from '../base/schema.js';
+import { type StandardSchema, validate, validateMaybeSync } from '../base/schema.js';
 import type { KeyValue } from '../store/model/results.js';
 
 /** A value that passed validation. */
@@ -58,7 +58,7 @@ export class Codec<T> {
     const json = JSON.parse(textOf(value)) as unknown;
     const good = (output: unknown): GoodValue<T> => ({ ...frozen<T>(output, json), revision: 0n });
     if (!this.#schema) return good(json);
-    const output = validateAtOnce(this.#schema, structuredClone(json), `the fallback of ${this.#title}`);
+    const output = validateMaybeSync(this.#schema, structuredClone(json), `the fallback of ${this.#title}`);
     return output instanceof Promise ? output.then(good) : good(output);
   }
 

@@ -105,7 +105,7 @@ export class Writer {
   async #read(key: string, signal: AbortSignal): Promise<KeyValue | undefined> {
     const { store } = this.#connection;
     return withStoreTimeout(this.#connection, `${this.#title}: update`, async (wait) => {
-      wait.endsWith(signal);
+      wait.abortOn(signal);
       const { kvs } = await store.get(key, { signal: wait.signal });
       return kvs[0];
     });
@@ -119,7 +119,7 @@ export class Writer {
     signal?: AbortSignal,
   ): Promise<{ isDone: boolean; revision: bigint; found: KeyValue | undefined }> {
     return withStoreTimeout(this.#connection, `${this.#title}: ${verb}`, async (wait) => {
-      if (signal) wait.endsWith(signal);
+      if (signal) wait.abortOn(signal);
       const parts = { if: guard, then: [op], else: [get(key)] };
       const { isDone, revision, responses } = await commitExactlyOnceAcrossSessions(
         this.#connection,

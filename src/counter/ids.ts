@@ -1,6 +1,6 @@
 import { ConflictError } from '../base/errors.js';
 import { idsKey } from '../base/keys.js';
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 import { checkOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import type { Connection } from '../hold/client-context.js';
@@ -63,7 +63,7 @@ export class Ids {
     const key = idsKey(connection.namespace, name);
     checkOptions(options, ['block'], title);
     this.#connection = connection;
-    this.#block = checkWholeNumber(options.block ?? 100, 'block', { max: maxAtOnce });
+    this.#block = checkIntegerRange(options.block ?? 100, 'block', { max: maxAtOnce });
     this.#number = new StoredNumber(connection, key, title);
   }
 
@@ -86,7 +86,7 @@ export class Ids {
    * @throws RangeError for an invalid count, and the same errors as `next`
    */
   async nextMany(count: number): Promise<bigint[]> {
-    checkWholeNumber(count, 'count', { max: maxAtOnce });
+    checkIntegerRange(count, 'count', { max: maxAtOnce });
     this.#connection.closing.throwIfAborted();
     return new Promise((resolve, reject) => {
       this.#waiting.push({ count, resolve, reject });

@@ -58,7 +58,7 @@ export class StoredNumber {
       ...{ signal: wait.signal, minDelayMs: 4, maxDelayMs: 200 },
       again: (error) => {
         if (error !== refused) return false;
-        wait.obstacle = `; conflicts with concurrent updates: ${++refusals}`;
+        wait.waitReason = `; conflicts with concurrent updates: ${++refusals}`;
         return !wait.signal.aborted;
       },
     });

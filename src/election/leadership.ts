@@ -81,7 +81,7 @@ export class Leadership extends Hold {
     const wait = Wait.start(runtime, options, `${title}: transfer to ${key}`, session.store.timeoutMs);
     try {
       this.assertHeld();
-      wait.endsWith(this.signal);
+      wait.abortOn(this.signal);
       await this.#askToLetPass(key, wait);
     } finally {
       wait.end();

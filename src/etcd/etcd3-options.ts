@@ -1,4 +1,4 @@
-import { readAddresses } from '../base/addresses.js';
+import { normalizeAddresses } from '../base/addresses.js';
 import type { TlsOptions } from './tls.js';
 
 /** The supported subset of the options of `new Etcd3()`. */
@@ -43,7 +43,7 @@ export function fromEtcd3(options: Etcd3Options): FromEtcd3 {
   const { hosts, auth, credentials } = options;
   if (auth && 'callOptions' in auth) throw new TypeError('etcd3.auth.callOptions is not supported');
   return {
-    endpoints: readAddresses(hosts, credentials !== undefined),
+    endpoints: normalizeAddresses(hosts, credentials !== undefined),
     ...(auth && { username: auth.username, password: auth.password }),
     ...(credentials && { tls: toTls(credentials) }),
   };

@@ -1,4 +1,4 @@
-import { readAddresses } from '../base/addresses.js';
+import { normalizeAddresses } from '../base/addresses.js';
 import type { Runtime } from '../base/runtime.js';
 import { endpointText } from '../store/request/endpoints.js';
 import { checkSocketPath, isSafe, socketPath } from './address.js';
@@ -59,7 +59,7 @@ type Merged = Pick<EtcdTransportOptions, 'username' | 'password' | 'tls'> & {
 
 function merged({ endpoints, etcd3, username, password, tls }: EtcdTransportOptions): Merged {
   const own = {
-    ...(endpoints !== undefined && { endpoints: readAddresses(endpoints, tls !== undefined) }),
+    ...(endpoints !== undefined && { endpoints: normalizeAddresses(endpoints, tls !== undefined) }),
     ...(username !== undefined && { username }),
     ...(password !== undefined && { password }),
     ...(tls && { tls }),

@@ -94,7 +94,7 @@ export class Acquirer {
   #reported<H extends Hold | undefined>(acquire: () => Promise<H>): Promise<H> {
     const lock = this.#lock;
     const waiting =
-      lock && Activity.begin('wait', this.connection.runtime, () => ({ ...lock, isGranted: false }));
+      lock && Activity.start('wait', this.connection.runtime, () => ({ ...lock, isGranted: false }));
     const acquiring = acquire();
     waiting?.endWith(acquiring, (hold) => (waiting.facts.isGranted = hold !== undefined));
     return acquiring;
@@ -135,9 +135,9 @@ export class Acquirer {
       const held = this.#heldHere(spec);
       if (held) return held.again && (await this.#join(held.again, wait, make));
       const session = await wait.race(this.connection.session());
-      wait.endsWith(session.signal);
+      wait.abortOn(session.signal);
       const queue = this.#queue(session);
-      const turn = queue ? await queue.tryToEnter(wait.over) : alone;
+      const turn = queue ? await queue.tryToEnter(wait.ended) : alone;
       if (!turn) return undefined;
       const ticket = await this.#tryEnter(session, spec, wait, turn);
       if (ticket) return await this.#grant(ticket, turn, wait, make);
@@ -161,7 +161,7 @@ export class Acquirer {
   /** Starts the timeout of a blocking call. @throws ClosedError, RangeError, the signal's reason */
   #startWait(options: WaitOptions): Wait {
     const wait = Wait.start(this.connection.runtime, options, this.#what);
-    wait.endsWith(this.connection.closing);
+    wait.abortOn(this.connection.closing);
     return wait;
   }
 
@@ -174,8 +174,8 @@ export class Acquirer {
   #turn(session: Session, spec: TicketSpec, wait: Wait): LocalTurn | Promise<LocalTurn> {
     const queue = this.#queue(session);
     if (!queue) return alone;
-    wait.obstacle = '; another task in this process holds it or is waiting for it';
-    return queue.enter(wait.over, (ticket) => ticket.serves(spec, this.#options.lines));
+    wait.waitReason = '; another task in this process holds it or is waiting for it';
+    return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.lines));
   }
 
   #request(session: Session, spec: TicketSpec): TicketRequest {
@@ -185,20 +185,20 @@ export class Acquirer {
 
   async #enter(session: Session, spec: TicketSpec, wait: Wait, turn: LocalTurn): Promise<Ticket> {
     const request = this.#request(session, spec);
-    const take = (): Promise<Ticket> => takeTicket(request, { signal: wait.over, isPatient: true });
+    const take = (): Promise<Ticket> => takeTicket(request, { signal: wait.ended, isPatient: true });
     let taking = turn.ticket ? Promise.resolve(turn.ticket) : take();
     try {
       while (true) {
-        wait.obstacle = noAnswer;
+        wait.waitReason = noAnswer;
         const ticket = await wait.race(taking);
-        wait.obstacle = '';
+        wait.waitReason = '';
         const onBlocked = (older: Older, line: Line): void => {
           turn.blocked();
           if (!wait.mayTimeOut) return;
           const start = request.lines.length > 1 ? `; ${line.title} is` : ';';
-          wait.obstacle = describeOlder(older, start, this.connection.runtime.wallNow());
+          wait.waitReason = describeOlder(older, start, this.connection.runtime.wallNow());
         };
-        if ((await untilAdmitted(ticket, wait.over, onBlocked)) === 'admitted') return ticket;
+        if ((await untilAdmitted(ticket, wait.ended, onBlocked)) === 'admitted') return ticket;
         taking = goBehind(ticket, take);
       }
     } catch (error) {
@@ -214,7 +214,7 @@ export class Acquirer {
     turn: LocalTurn,
   ): Promise<Ticket | undefined> {
     const request = this.#request(session, spec);
-    const taking = takeIfAdmitted(request, wait.over);
+    const taking = takeIfAdmitted(request, wait.ended);
     try {
       return await wait.race(taking);
     } catch (error) {
@@ -232,10 +232,10 @@ export class Acquirer {
   async #grant<H extends Hold>(ticket: Ticket, turn: LocalTurn, wait: Wait, make: MakeHold<H>): Promise<H> {
     try {
       if (ticket.spots.some(({ line }) => line.delay)) await wait.race(untilLockDelaysPass(ticket, wait));
-      if (!ticket.session.isValid()) wait.obstacle = noAnswer;
+      if (!ticket.session.isValid()) wait.waitReason = noAnswer;
       // Both checks must run in the same tick in which the hold is registered.
-      while (!ticket.session.isValid()) await ticket.session.untilValid(wait.over);
-      wait.over.throwIfAborted();
+      while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
+      wait.ended.throwIfAborted();
       let holding = turn;
       const hold = make(new Grant(ticket, wait.waitedMs(), (held) => giveBack(held, holding)));
       holding = turn.granted();
@@ -253,10 +253,10 @@ export class Acquirer {
    * @throws ClosedError
    */
   async #join<H extends Hold>(held: Grant, wait: Wait, make: MakeHold<H>): Promise<H> {
-    wait.over.throwIfAborted();
+    wait.ended.throwIfAborted();
     const hold = make(held);
     try {
-      await held.ticket.session.untilValid(wait.over);
+      await held.ticket.session.untilValid(wait.ended);
       return hold;
     } catch (error) {
       await hold[Symbol.asyncDispose]();
@@ -328,7 +328,10 @@ async function goBehind(ticket: Ticket, take: () => Promise<Ticket>): Promise<Ti
  * creates it is still in flight. If the attempt failed for any reason other than a timeout or abort, the
  * ticket may be unusable and is removed instead.
  */
-async function leftOf(taking: Promise<Ticket | undefined>, { over }: Wait): Promise<Ticket | undefined> {
+async function leftOf(
+  taking: Promise<Ticket | undefined>,
+  { ended: over }: Wait,
+): Promise<Ticket | undefined> {
   const hasGivenUp = over.aborted;
   const ticket = await taking.catch(() => undefined);
   if (hasGivenUp || !ticket) return ticket;

@@ -99,7 +99,7 @@ export class Hold implements AsyncDisposable {
     const { lock } = ticket.request;
     this.#activity =
       lock &&
-      Activity.begin('hold', session.options.runtime, () => ({
+      Activity.start('hold', session.options.runtime, () => ({
         ...lock,
         hold: this,
         key: this.key,

@@ -160,7 +160,7 @@ export class LocalQueue {
   }
 
   #letInNext(ticket: Ticket | undefined): void {
-    this.#waiting.takeFirst()?.letIn(this.#turn(ticket));
+    this.#waiting.shift()?.letIn(this.#turn(ticket));
   }
 
   #turn(ticket: Ticket | undefined): LocalTurn {

@@ -27,7 +27,7 @@ export async function* observe(
 ): AsyncGenerator<RangeState, void, undefined> {
   checkOptions(options, ['signal'], what);
   const wait = Wait.start(runtime, options, what);
-  wait.endsWith(closing);
+  wait.abortOn(closing);
   try {
     yield* mirror(store, target, { signal: wait.signal });
   } finally {

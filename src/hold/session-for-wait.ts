@@ -11,18 +11,18 @@ import type { Session } from '../session/session.js';
 export async function sessionForWait(connection: Connection, wait: Wait): Promise<Session> {
   const open = connection.closing.aborted ? undefined : connection.openSession;
   if (open) {
-    wait.endsWith(open.signal);
+    wait.abortOn(open.signal);
     return open;
   }
   const session = await retry(connection.runtime, () => wait.race(connection.session()), {
-    signal: wait.over,
+    signal: wait.ended,
     again: (error) => {
-      wait.obstacle = `; cannot open a session: ${String(error)}`;
-      if (wait.over.aborted) return false;
+      wait.waitReason = `; cannot open a session: ${String(error)}`;
+      if (wait.ended.aborted) return false;
       return isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN');
     },
   });
-  wait.obstacle = '';
-  wait.endsWith(session.signal);
+  wait.waitReason = '';
+  wait.abortOn(session.signal);
   return session;
 }

@@ -1,7 +1,7 @@
 import { Cancellation } from '../base/cancellation.js';
 import { isConclaveError } from '../base/errors.js';
 import { LinkedList } from '../base/linked-list.js';
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 import { type Runtime, sleep } from '../base/runtime.js';
 import { checkOptions, checkTimeout, raceSignal, type Wait } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
@@ -28,7 +28,7 @@ export interface Rate {
 export function checkRate(rate: Rate, what: string): Rate {
   checkOptions(rate, ['max', 'perMs'], what);
   const { max, perMs } = rate;
-  checkWholeNumber(max, `${what}: max`);
+  checkIntegerRange(max, `${what}: max`);
   checkTimeout(perMs, `${what}: perMs`);
   if (perMs < 1 || perMs > maxPerMs)
     throw new RangeError(`${what}: perMs must be from 1 to ${maxPerMs} (one week), got ${perMs}`);
@@ -124,7 +124,7 @@ export class TokenSupply {
    * @throws the abort reason of `wait`; AuthError
    */
   async take(count: number, wait: Wait): Promise<void> {
-    wait.over.throwIfAborted();
+    wait.ended.throwIfAborted();
     if (this.#takers.isEmpty && this.#use(count)) return;
     return new Promise((resolve, reject) => {
       const leave = (): void => {
@@ -143,14 +143,14 @@ export class TokenSupply {
           reject(error);
         },
       });
-      const forget = whenAborted(wait.over, () => {
+      const forget = whenAborted(wait.ended, () => {
         // An oversized block may take a long time to reserve, and only the first waiter needs it.
         const isForIt = this.#takers.first === link.value && count > this.#share;
         this.#takers.remove(link);
         if (this.#takers.isEmpty || isForIt) this.#unwanted.abort(notWanted);
-        reject(wait.over.reason);
+        reject(wait.ended.reason);
       });
-      wait.obstacle = this.#usedUp;
+      wait.waitReason = this.#usedUp;
       if (!this.#isSupplying) void this.#supply();
     });
   }
@@ -162,12 +162,12 @@ export class TokenSupply {
    * @throws the abort reason of `wait`, and the same errors as `takeTicket`
    */
   async tryToTake(count: number, wait: Wait): Promise<boolean> {
-    wait.over.throwIfAborted();
+    wait.ended.throwIfAborted();
     if (!this.#takers.isEmpty) return false;
     if (this.#use(count)) return true;
     const session = await wait.race(this.#connection.session());
-    const taking = takeIfAdmitted(this.#request(session, count), wait.over).then(
-      (ticket) => ticket && this.#keep(ticket, wait.over),
+    const taking = takeIfAdmitted(this.#request(session, count), wait.ended).then(
+      (ticket) => ticket && this.#keep(ticket, wait.ended),
     );
     const place = await wait.race(taking).catch((error: unknown) => {
       session.runInBackground(taking.then((late) => late && this.#leave(late)).catch(() => {}));
@@ -204,7 +204,7 @@ export class TokenSupply {
       this.#takers.forEach(({ reject }) => reject(error));
       return;
     }
-    this.#takers.forEach(({ wait }) => (wait.obstacle = `; ${String(error)}`));
+    this.#takers.forEach(({ wait }) => (wait.waitReason = `; ${String(error)}`));
     const pauseMs = runtime.random() * backOffMs(failures, 20, 1_000);
     await sleep(runtime, pauseMs, { signal: this.#unwanted }).catch(() => {});
   }
@@ -215,7 +215,7 @@ export class TokenSupply {
     const count = Math.max(atLeast, Math.min(this.#share, Math.max(wanted, this.#expected)));
     const session = await raceSignal(this.#connection.session(), signal);
     const ticket = await takeTicket(this.#request(session, count), { signal, isPatient: true });
-    this.#takers.forEach(({ wait }) => (wait.obstacle = this.#usedUp)); // replace any earlier transient error
+    this.#takers.forEach(({ wait }) => (wait.waitReason = this.#usedUp)); // replace any earlier transient error
     try {
       await untilAdmitted(ticket, signal, () => {});
     } catch (error) {

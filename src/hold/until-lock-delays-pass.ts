@@ -9,7 +9,7 @@ import type { Ticket } from '../line/ticket.js';
  */
 export async function untilLockDelaysPass(ticket: Ticket, wait: Wait): Promise<void> {
   const { session, createRevision, spots } = ticket;
-  const onWaiting = (what: string): void => void (wait.obstacle = what);
+  const onWaiting = (what: string): void => void (wait.waitReason = what);
   await withOwnSignal(wait.signal, (over) =>
     Promise.all(
       spots.map(async ({ line, key, taken }) =>
@@ -17,5 +17,5 @@ export async function untilLockDelaysPass(ticket: Ticket, wait: Wait): Promise<v
       ),
     ),
   );
-  wait.obstacle = '';
+  wait.waitReason = '';
 }

@@ -71,7 +71,7 @@ export async function wheneverHeld<H extends Hold>(
   if (signal?.aborted) return;
   const { runtime } = connection;
   const life = Wait.start(runtime, { signal }, title);
-  life.endsWith(connection.closing);
+  life.abortOn(connection.closing);
   /** The number of consecutive errors. */
   let failures = 0;
   const backOff = (shortestMs: number): Promise<void> => {

@@ -16,12 +16,12 @@ export async function withStoreTimeout<T>(
   work: (wait: Wait) => Promise<T>,
 ): Promise<T> {
   const wait = Wait.start(store.limitClock, { timeoutMs: store.timeoutMs }, what);
-  wait.endsWith(closing);
+  wait.abortOn(closing);
   try {
     return await work(wait);
   } catch (error) {
     if (!wait.isOwnTimeout(error)) throw error;
-    const why = wait.obstacle === '' ? ': etcd is not responding' : '';
+    const why = wait.waitReason === '' ? ': etcd is not responding' : '';
     throw new UnavailableError(`${error.message}${why}`, { cause: error });
   } finally {
     wait.end();

@@ -16,7 +16,7 @@ export async function withWait<T>(
   work: (wait: Wait) => Promise<T>,
 ): Promise<T> {
   const wait = Wait.start(runtime, options, what, store.timeoutMs);
-  wait.endsWith(closing);
+  wait.abortOn(closing);
   try {
     return await work(wait);
   } finally {

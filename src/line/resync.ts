@@ -88,7 +88,7 @@ export class SlowLook {
     const looks: Look[] = [];
     let count = 0;
     for (let link = this.#due.at(-1); link; link = this.#due.at(-1)) {
-      const look = link.isIn ? link.value.look() : undefined;
+      const look = link.isLinked ? link.value.look() : undefined;
       if (looks.length > 0 && look && count + look.keys > keysPerLook) break;
       this.#due.pop();
       if (look) looks.push(look);

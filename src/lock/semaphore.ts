@@ -1,6 +1,6 @@
 import { ConflictError } from '../base/errors.js';
 import { type Place, placeName } from '../base/keys.js';
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { compare, type Op, prefix, put, type PutOp, txn } from '../store/model/operations.js';
 import { Acquirer, type TryOptions } from '../hold/acquirer.js';
@@ -86,7 +86,7 @@ export class Semaphore {
     const { prefix, title } = lineOf(connection.namespace, 'semaphore', place);
     checkOptions(options, ['limit'], title);
     this.#connection = connection;
-    this.#limit = options.limit === undefined ? undefined : checkWholeNumber(options.limit, 'limit');
+    this.#limit = options.limit === undefined ? undefined : checkIntegerRange(options.limit, 'limit');
     this.#limitKey = `${prefix}limit`;
     this.#line = lineOf(connection.namespace, 'semaphore', place, {
       opsToEnter: (ticket) => this.#entering(ticket),
@@ -149,7 +149,7 @@ export class Semaphore {
    * @throws AuthError
    */
   async resize(limit: number): Promise<void> {
-    checkWholeNumber(limit, 'limit');
+    checkIntegerRange(limit, 'limit');
     return withStoreTimeout(this.#connection, `${this.#line.title}: resize`, async (wait) => {
       while (!(await this.#tryResize(limit, wait.signal)));
     });
@@ -229,7 +229,7 @@ export class Semaphore {
   #permitOptions<Options extends PermitOptions>(options: Options): Options & { readonly permits: number } {
     checkOptions(options, ['permits', 'timeoutMs', 'signal'], this.#line.title);
     const { permits = 1 } = options;
-    checkWholeNumber(permits, 'permits');
+    checkIntegerRange(permits, 'permits');
     if (this.#limit !== undefined && permits > this.#limit) {
       throw new RangeError(
         `cannot acquire ${permits} permits, because the semaphore's limit is ${this.#limit}`,

@@ -1,4 +1,4 @@
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 import { checkSchema, type InputOf, type OutputOf, type StandardSchema } from '../base/schema.js';
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
 import { Acquirer } from '../hold/acquirer.js';
@@ -87,7 +87,7 @@ export class Group<T = StandardSchema<string>> {
     const { id = connection.runtime.id().toString(16), ...wait } = options;
     const line = this.#layout.lineOf(id);
     const checking = Wait.start(connection.runtime, wait, `${line.title}: join`);
-    checking.endsWith(connection.closing);
+    checking.abortOn(connection.closing);
     // Async validation may be slow or never settle.
     const text = await checking
       .race(this.#values.write(value, `the value of ${line.title}`))
@@ -130,7 +130,7 @@ export class Group<T = StandardSchema<string>> {
     const line = this.#layout.all();
     let last: MemberList<OutputOf<T>> | undefined;
     const wait = Wait.start(this.#connection.runtime, options, `${this.#layout.title}: watch`);
-    wait.endsWith(this.#connection.closing);
+    wait.abortOn(this.#connection.closing);
     try {
       const { signal } = wait;
       for await (const { revision, kvs } of mirror(this.#connection.store, line.range, { signal })) {
@@ -155,7 +155,7 @@ export class Group<T = StandardSchema<string>> {
   shards(count: number): Shards<Membership<T>> {
     const { title } = this.#layout;
     const connection = this.#connection;
-    checkWholeNumber(count, `${title}: the number of shards`, { max: maxShards });
+    checkIntegerRange(count, `${title}: the number of shards`, { max: maxShards });
     const layout = new ShardsLayout(connection.namespace, this.#layout, count);
     return new Shards(connection, layout, async (signal) => {
       if (!this.#values.areText)

@@ -85,8 +85,8 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   async update(value: InputOf<T>, options: WaitOptions = {}): Promise<void> {
     const { connection, title, values, ticketValue } = this.#parts;
     const wait = Wait.start(connection.runtime, options, `${title}: update`);
-    wait.endsWith(this.signal);
-    wait.endsWith(this.#leaving.signal);
+    wait.abortOn(this.signal);
+    wait.abortOn(this.#leaving.signal);
     const change = ticketValue.begin();
     try {
       const text = await wait.race(values.write(value, `the value of ${title}`));

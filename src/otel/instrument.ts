@@ -1,5 +1,5 @@
 import { type MeterProvider, metrics, trace, type TracerProvider } from '@opentelemetry/api';
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 import { checkOptions } from '../base/wait.js';
 import { observeLocks } from './locks.js';
 import { observeQueues } from './queues.js';
@@ -37,7 +37,7 @@ let running: Telemetry | undefined;
 export function instrument(options: InstrumentOptions = {}): Instrumentation {
   checkOptions(options, ['tracerProvider', 'meterProvider', 'maxQueues'], 'instrument');
   const { tracerProvider = trace.getTracerProvider(), meterProvider, maxQueues = 100 } = options;
-  checkWholeNumber(maxQueues, 'maxQueues');
+  checkIntegerRange(maxQueues, 'maxQueues');
   if (!('getTracer' in Object(tracerProvider)))
     throw new TypeError('tracerProvider must be an OpenTelemetry TracerProvider');
   if (meterProvider !== undefined && !('getMeter' in Object(meterProvider)))

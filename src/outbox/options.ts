@@ -1,4 +1,4 @@
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 import { maxTimerMs } from '../base/runtime.js';
 import type { InputOf } from '../base/schema.js';
 import { checkOptions } from '../base/wait.js';
@@ -91,7 +91,7 @@ export function checkOutboxOptions<T, Id extends OutboxId>(
   for (const [option, value] of Object.entries({ read, remove, onError }))
     if (typeof value !== 'function') throw new TypeError(`relayOutbox: ${option} must be a function`);
   for (const [option, ms] of Object.entries({ pollMs, timeoutMs }))
-    checkWholeNumber(ms, `relayOutbox: ${option}`, { max: maxTimerMs });
+    checkIntegerRange(ms, `relayOutbox: ${option}`, { max: maxTimerMs });
   const { name = Queue.partsOf(queue).layout.name } = options;
   return { ...options, name, pollMs, timeoutMs, title: `outbox ${JSON.stringify(name)}` };
 }

@@ -47,7 +47,7 @@ export class Table<T, Id extends OutboxId> {
   ): Promise<Result> {
     const { title, timeoutMs } = this.#options;
     const wait = Wait.start(this.#runtime, { signal, timeoutMs }, `${title}: ${what}`);
-    wait.obstacle = '; no rows are lost. Check the database, or increase timeoutMs.';
+    wait.waitReason = '; no rows are lost. Check the database, or increase timeoutMs.';
     try {
       return await wait.race(call(wait.signal));
     } finally {

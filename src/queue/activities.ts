@@ -14,7 +14,7 @@ export type Verdict = Disposition & { readonly failure?: { readonly error: unkno
 const maxTraceBytes = 1_000;
 
 export function beginSending(parts: QueueParts, jobs: readonly PreparedJob[]): Sending | undefined {
-  return Activity.begin('enqueue', parts.connection.runtime, () => ({
+  return Activity.start('enqueue', parts.connection.runtime, () => ({
     ...factsOf(parts),
     ids: jobs.map(({ id }) => id),
     trace: {},
@@ -31,7 +31,7 @@ export function withTrace(job: PreparedJob, sending: Sending | undefined): Prepa
 
 export function beginProcessing(parts: QueueParts, job: HeldJob, hold?: object): Processing | undefined {
   const { id, record, body } = job;
-  return Activity.begin('delivery', parts.connection.runtime, () => ({
+  return Activity.start('delivery', parts.connection.runtime, () => ({
     ...factsOf(parts),
     hold,
     id,
@@ -47,11 +47,11 @@ export function reportSettling(
   { job: { ticket }, verdict }: { readonly job: HeldJob; readonly verdict: Verdict },
   settled: Promise<boolean>,
 ): void {
-  if (processing.isOver) return;
+  if (processing.hasEnded) return;
   if (verdict.failure) processing.fail(verdict.failure.error);
   const { namespace, queue, id } = processing.facts;
   const facts = (): Activities['settle'] => ({ namespace, queue, id, how: howOf(verdict) });
-  const settling = within(processing, () => Activity.begin('settle', ticket.session.options.runtime, facts));
+  const settling = within(processing, () => Activity.start('settle', ticket.session.options.runtime, facts));
   settling?.endWith(settled, (wasHeld) => {
     if (wasHeld) return;
     const claim = { key: ticket.key, fencingToken: ticket.createRevision };

@@ -17,7 +17,7 @@ export function atRate<T>({ connection, layout }: QueueParts, rate: Rate, receiv
       const delivery = await receive(options, onRefused);
       try {
         await withWait(connection, options, title, (wait) => {
-          wait.endsWith(delivery.signal);
+          wait.abortOn(delivery.signal);
           return tokens.take(1, wait);
         });
         return delivery;

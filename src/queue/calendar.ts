@@ -1,4 +1,4 @@
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 import { toDate } from '../base/runtime.js';
 import { checkOptions } from '../base/wait.js';
 import { TimeZone } from './time-zone.js';
@@ -70,7 +70,7 @@ export async function checkTiming(timing: Timing, now: number, what: string): Pr
   if (everyMs !== undefined) {
     if (timeZone !== undefined) throw new TypeError(`${what}: timeZone applies only to cron, not to everyMs`);
     return {
-      everyMs: checkWholeNumber(everyMs as number, `${what}: everyMs`, { min: minEveryMs, max: maxEveryMs }),
+      everyMs: checkIntegerRange(everyMs as number, `${what}: everyMs`, { min: minEveryMs, max: maxEveryMs }),
     };
   }
   const checked = { cron: checkCron(cron, what), timeZone: checkTimeZone(timeZone, what) };

@@ -163,7 +163,7 @@ export class Consumer {
     const known = seenAhead && immediate.length === 0 && (await seenAhead(signal));
     if (known) return this.#claimForPending(session, known);
     const { jobs, others } = await this.#search.first(wanted, signal, this.#readsOfOthers());
-    if (this.#hasFailed) for (const { wait } of this.#pending) wait.obstacle = ''; // the error has passed
+    if (this.#hasFailed) for (const { wait } of this.#pending) wait.waitReason = ''; // the error has passed
     this.#hasFailed = false;
     const isPaused = (others[0]?.kvs.length ?? 0) > 0;
     const idleOthers = (others[1]?.count ?? 0) - (this.#worker ? 1 : 0);
@@ -386,7 +386,7 @@ export class Consumer {
       return;
     }
     this.#hasFailed = true;
-    for (const { wait } of this.#pending) wait.obstacle = `; ${String(error)}`;
+    for (const { wait } of this.#pending) wait.waitReason = `; ${String(error)}`;
     if (!isConclaveError(error, 'SESSION_LOST')) this.#timeOut(this.#immediate());
     await this.#pause(failures, signal);
   }

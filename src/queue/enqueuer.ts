@@ -222,7 +222,7 @@ export class Enqueuer {
   /** Pauses, so that of many processes that put jobs at a time each comes through. */
   async #standAside(refusals: number, wait: Wait): Promise<void> {
     const { runtime } = this.#parts.connection;
-    wait.obstacle =
+    wait.waitReason =
       ': concurrent enqueues from other processes kept conflicting with this one. Nothing was enqueued. Retry the call.';
     await sleep(runtime, runtime.random() * backOffMs(refusals, 5, 500), { signal: wait.signal });
   }

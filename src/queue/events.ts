@@ -20,7 +20,7 @@ export async function* queueEvents(
 ): AsyncGenerator<QueueEvent, void, undefined> {
   const { store, runtime } = connection;
   const wait = Wait.start(runtime, { signal }, `${layout.title}: events`);
-  wait.endsWith(connection.closing);
+  wait.abortOn(connection.closing);
   let startRevision = 0n;
   try {
     while (true) {

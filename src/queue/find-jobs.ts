@@ -1,6 +1,6 @@
 import { toBytes, toText } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 import { toDate } from '../base/runtime.js';
 import { checkOptions } from '../base/wait.js';
 import { contains, keyText, spanOf } from '../store/model/key-text.js';
@@ -148,7 +148,7 @@ export async function listJobs(parts: QueueParts, options: JobsOptions): Promise
   const { state = 'ready', group, after, limit = 20 } = options;
   if (!states.includes(state))
     throw new RangeError(`${what}: state must be one of ${states.join(', ')}; got ${JSON.stringify(state)}`);
-  checkWholeNumber(limit, `${what}: limit`, { max: 100 });
+  checkIntegerRange(limit, `${what}: limit`, { max: 100 });
   const ranges = rangesAfter(after, rangesOf(layout, state, group), what);
   connection.closing.throwIfAborted();
   // Claims stand between the jobs that run. There are no more of these than workers.

@@ -64,7 +64,7 @@ export class Permits {
     this.#letIn();
   }
 
-  async #enter({ over, immediate }: Wait): Promise<void> {
+  async #enter({ ended: over, immediate }: Wait): Promise<void> {
     if (immediate || this.#ahead < this.#maxAhead) {
       this.#ahead++;
       return;
@@ -82,7 +82,7 @@ export class Permits {
   }
 
   #letIn(): void {
-    while (this.#ahead < this.#maxAhead && !this.#waiting.isEmpty) this.#waiting.takeFirst()?.();
+    while (this.#ahead < this.#maxAhead && !this.#waiting.isEmpty) this.#waiting.shift()?.();
   }
 
   /**
@@ -97,7 +97,7 @@ export class Permits {
       } catch (error) {
         wait.signal.throwIfAborted();
         if (!isTransient(this.#parts.connection, error, 'COMPACTED')) throw error;
-        wait.obstacle = `; ${String(error)}`;
+        wait.waitReason = `; ${String(error)}`;
         if (wait.immediate && !isConclaveError(error, 'SESSION_LOST')) throw wait.timeout();
         const ceilingMs = backOffMs(failures, 20, 1_000);
         await sleep(runtime, runtime.random() * ceilingMs, { signal: wait.signal });
@@ -106,9 +106,9 @@ export class Permits {
   }
 
   async #acquire(wait: Wait): Promise<Hold> {
-    if (wait.obstacle !== '') {
+    if (wait.waitReason !== '') {
       await wait.race(this.#parts.connection.session());
-      wait.obstacle = ''; // the error has passed
+      wait.waitReason = ''; // the error has passed
     }
     const { signal } = wait;
     const spec = ticketSpec(amongTheFirst(this.#maxRunning));
@@ -120,7 +120,7 @@ export class Permits {
     const { signal } = wait;
     const permit = await this.#acquirer.tryAcquire(spec, { signal }, (grant) => new Hold(grant));
     if (permit) return permit;
-    wait.obstacle = `; ${this.#maxRunning} jobs are already running`;
+    wait.waitReason = `; ${this.#maxRunning} jobs are already running`;
     throw wait.timeout();
   }
 }

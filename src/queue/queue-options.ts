@@ -1,5 +1,5 @@
 import { encodeName } from '../base/keys.js';
-import { checkDuration, checkWholeNumber } from '../base/numbers.js';
+import { checkDuration, checkIntegerRange } from '../base/numbers.js';
 import { maxTimerMs, toWallMs } from '../base/runtime.js';
 import { checkSchema, type StandardSchema } from '../base/schema.js';
 import { checkOptions, checkTimeout } from '../base/wait.js';
@@ -159,13 +159,13 @@ export function checkQueueOptions(options: QueueOptions, what: string): CheckedQ
     throw new RangeError(`${what}: keepMs must be 0, or finite and at least 1000, got ${keepMs}`);
   return {
     schema,
-    attempts: checkWholeNumber(attempts, `${what}: attempts`),
+    attempts: checkIntegerRange(attempts, `${what}: attempts`),
     backoff: checkBackoff(options.backoff ?? {}, defaultBackoff, what),
     timeoutMs: checkTimeLimit(timeoutMs, what),
-    maxCrashes: checkWholeNumber(maxCrashes, `${what}: maxCrashes`),
-    maxSize: maxSize === Infinity ? maxSize : checkWholeNumber(maxSize, `${what}: maxSize`),
-    maxRunning: maxRunning === Infinity ? maxRunning : checkWholeNumber(maxRunning, `${what}: maxRunning`),
-    groupConcurrency: checkWholeNumber(groupConcurrency, `${what}: groupConcurrency`),
+    maxCrashes: checkIntegerRange(maxCrashes, `${what}: maxCrashes`),
+    maxSize: maxSize === Infinity ? maxSize : checkIntegerRange(maxSize, `${what}: maxSize`),
+    maxRunning: maxRunning === Infinity ? maxRunning : checkIntegerRange(maxRunning, `${what}: maxRunning`),
+    groupConcurrency: checkIntegerRange(groupConcurrency, `${what}: groupConcurrency`),
     keepMs,
   };
 }
@@ -203,13 +203,13 @@ export function checkEnqueueOptions(
     if (value && id === undefined) throw new TypeError(`${what}: ${option} requires an id`);
   }
   if (group !== undefined) checkName(group, `${what}: group`);
-  checkWholeNumber(priority, `${what}: priority`, { min: 0, max: 9 });
+  checkIntegerRange(priority, `${what}: priority`, { min: 0, max: 9 });
   return {
     ...(id !== undefined && { id }),
     ...(group !== undefined && { group }),
     ...(timeoutMs !== undefined && { timeoutMs: checkFinite(checkTimeLimit(timeoutMs, what), what) }),
     priority,
-    attempts: checkWholeNumber(attempts, `${what}: attempts`),
+    attempts: checkIntegerRange(attempts, `${what}: attempts`),
     backoff: checkBackoff(options.backoff ?? {}, defaults.backoff, what),
     delayMs,
     runAt: checkTime(delayMs === undefined ? options.runAt : now + delayMs, `${what}: runAt`),

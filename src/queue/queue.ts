@@ -212,7 +212,7 @@ export class Queue<T = unknown> {
   async #receive(options: WaitOptions, onRefused: (error: unknown) => void): Promise<Delivery<OutputOf<T>>> {
     const { layout } = this.#parts;
     const wait = Wait.start(this.#connection.runtime, options, `${layout.title}: receive`);
-    wait.endsWith(this.#connection.closing);
+    wait.abortOn(this.#connection.closing);
     const keeper = keepProcessAlive(this.#connection.runtime);
     const limit = wait.immediate ? this.#limitAttempt(wait) : undefined;
     let endUse = (): void => {};
@@ -552,11 +552,11 @@ export class Queue<T = unknown> {
   #limitAttempt(wait: Wait): Timer {
     const { runtime, store } = this.#connection;
     const over = new AbortController();
-    wait.endsWith(over.signal);
+    wait.abortOn(over.signal);
     return runtime.setTimer(
       store.timeoutMs,
       () => {
-        if (wait.obstacle === '') wait.obstacle = '; etcd is not responding';
+        if (wait.waitReason === '') wait.waitReason = '; etcd is not responding';
         over.abort(wait.timeout());
       },
       { isLimit: true },

@@ -43,7 +43,7 @@ export async function replaceJob(parts: QueueParts, job: PreparedJob): Promise<R
       );
       if (isDone) return { was: 'running', group: undefined };
       if (kvsOf(responses).length === 0) return undefined;
-      wait.obstacle =
+      wait.waitReason =
         ': the job with this id keeps changing state, or another application deleted its queue entry. Nothing was changed. Retry the call, or cancel the job.';
       await sleep(connection.runtime, connection.runtime.random() * backOffMs(failures, 5, 500), { signal });
     }

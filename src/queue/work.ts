@@ -8,7 +8,7 @@ import type { Connection } from '../hold/client-context.js';
 import type { Rate } from '../hold/token-supply.js';
 import { backOffMs } from '../store/request/retry.js';
 import type { Delivery } from './delivery.js';
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 
 export interface WorkOptions {
   /** The maximum number of jobs that this call runs concurrently. @default 1 */
@@ -59,7 +59,7 @@ export async function work<T>(
   const title = `${queue}: work`;
   checkOptions(options, knownOptions, title);
   const { concurrency = 1, signal, drainTimeoutMs = defaultDrainTimeoutMs, onError } = options;
-  checkWholeNumber(concurrency, 'concurrency');
+  checkIntegerRange(concurrency, 'concurrency');
   checkTimeout(drainTimeoutMs, 'drainTimeoutMs');
   if (typeof handler !== 'function')
     throw new TypeError(
@@ -73,7 +73,7 @@ export async function work<T>(
   const { runtime } = connection;
   const life = Wait.start(runtime, { signal }, title);
   const keeper = keepProcessAlive(runtime);
-  life.endsWith(connection.closing);
+  life.abortOn(connection.closing);
   /** Aborts with `signal`, and also when one of the workers fails for good: the others stop then. */
   const over = new AbortController();
   abortWith(over, life.signal);

@@ -1,5 +1,5 @@
 import { linePrefix } from '../base/keys.js';
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import type { Connection } from '../hold/client-context.js';
 import { checkRate, type Rate, TokenSupply } from '../hold/token-supply.js';
@@ -61,7 +61,7 @@ export class RateLimiter {
       return withWait(this.#connection, wait, this.#title, (over) => this.#supply.take(tokens, over));
     return withWait(this.#connection, wait, this.#title, async (over) => {
       if (await this.#supply.tryToTake(tokens, over)) return;
-      over.obstacle = '; the rate limit is exhausted';
+      over.waitReason = '; the rate limit is exhausted';
       throw over.timeout();
     });
   }
@@ -83,7 +83,7 @@ export class RateLimiter {
   ): Options & { readonly tokens: number } {
     checkOptions(options, known, this.#title);
     const { tokens = 1 } = options;
-    checkWholeNumber(tokens, `${this.#title}: tokens`);
+    checkIntegerRange(tokens, `${this.#title}: tokens`);
     if (tokens > this.#max)
       throw new RangeError(`${this.#title}: cannot take ${tokens} tokens, because max is ${this.#max}`);
     return { ...options, tokens };

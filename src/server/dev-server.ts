@@ -1,6 +1,6 @@
 import { createServer, type Server, type Socket } from 'node:net';
 
-import { checkWholeNumber } from '../base/numbers.js';
+import { checkIntegerRange } from '../base/numbers.js';
 import { type Runtime, systemRuntime } from '../base/runtime.js';
 import { checkOptions } from '../base/wait.js';
 import { Engine, type EngineOptions } from '../memory/engine.js';
@@ -87,7 +87,7 @@ export class DevServer implements AsyncDisposable {
   static async open(options: DevServerOptions = {}): Promise<DevServer> {
     checkOptions(options, ['port', 'data', 'runtime', 'progressNotifyMs'], 'devServer');
     const { runtime = systemRuntime, port = 0, data } = options;
-    checkWholeNumber(port, 'port', { min: 0, max: 65_535 });
+    checkIntegerRange(port, 'port', { min: 0, max: 65_535 });
     const store = await openStore(data, { runtime, keptRevisions });
     const server = new DevServer(store, options);
     try {

@@ -1,6 +1,6 @@
 import { toText } from '../base/bytes.js';
 import { ClosedError, CompactedError, type ConclaveError, type SessionLostError } from '../base/errors.js';
-import { messageIn, ticketNameIn } from '../base/keys.js';
+import { parseMessageKey, ticketNameIn } from '../base/keys.js';
 import type { Link, LinkedList } from '../base/linked-list.js';
 import type { Runtime, Timer } from '../base/runtime.js';
 import { get, prefix, type TxnOp } from '../store/model/operations.js';
@@ -116,7 +116,7 @@ export class SessionMonitor {
     }
     for (const message of messages?.kvs ?? []) this.hear(message);
     const notes = new Map<string, TxnOp>(); // several holds may share one ticket
-    dependents.forEach(({ value: dependent, isIn }, i) => {
+    dependents.forEach(({ value: dependent, isLinked: isIn }, i) => {
       if (isIn && kvs[i]?.createRevision !== dependent.createRevision) dependent.keyGone();
       const note = isIn && kvs[i] && due[i]?.writeOn(kvs[i]);
       if (note) notes.set(dependent.key, note);
@@ -163,7 +163,7 @@ export class SessionMonitor {
   /** Handles a key found under the session key. Idempotent. */
   hear(kv: KeyValue): void {
     const { messages, dependents } = this.#options;
-    const message = messageIn(this.#options.key, toText(kv.key));
+    const message = parseMessageKey(this.#options.key, toText(kv.key));
     if (!message) return;
     messages.receive(message.kind, message.ticket, kv);
     if (message.kind === 'ask') return;

@@ -1,4 +1,4 @@
-import { isSetting } from '../base/keys.js';
+import { isPersistentKey } from '../base/keys.js';
 import type { Engine } from '../memory/engine.js';
 import { get, type Op, prefix } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
@@ -44,7 +44,7 @@ export function findLeaks({ engine, peers, mayRemain }: LeakScope): Leak[] {
     mayPass: ownerOf(lease)?.isDisturbed ?? false,
   });
 
-  const isMeantToStay = (key: string): boolean => isSetting(key) || mayRemain(key);
+  const isMeantToStay = (key: string): boolean => isPersistentKey(key) || mayRemain(key);
   /**
    * Returns whether a lease is meant to keep its keys after its client has closed, even if those keys were
    * deleted since.

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { readAddresses } from '../../src/base/addresses.js';
+import { normalizeAddresses } from '../../src/base/addresses.js';
 import { connect } from '../../src/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 
@@ -26,11 +26,11 @@ describe('addresses as people type them, and as env files keep them', () => {
     ['"memory:orders, 2"', ['memory:orders, 2']],
     ['', []],
   ])('%j', (typed, addresses) => {
-    expect(readAddresses(typed)).toEqual(addresses);
+    expect(normalizeAddresses(typed)).toEqual(addresses);
   });
 
   it('are https if there are certificates, unless they say something else', () => {
-    expect(readAddresses('a:1,http://b:2', true)).toEqual(['https://a:1', 'http://b:2']);
+    expect(normalizeAddresses('a:1,http://b:2', true)).toEqual(['https://a:1', 'http://b:2']);
   });
 });
 

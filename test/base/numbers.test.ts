@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { checkInt64, checkWholeNumber } from '../../src/base/numbers.js';
+import { checkInt64, checkIntegerRange } from '../../src/base/numbers.js';
 
 it.each([
   [1, {}],
@@ -7,7 +7,7 @@ it.each([
   [0, { min: 0 }],
   [7, { max: 7 }],
 ])('takes %d with the bounds %o', (value, bounds) => {
-  expect(checkWholeNumber(value, 'count', bounds)).toBe(value);
+  expect(checkIntegerRange(value, 'count', bounds)).toBe(value);
 });
 
 it.each([
@@ -18,12 +18,12 @@ it.each([
   [2 ** 53, {}, /count.* 9007199254740992/],
   [8, { max: 7 }, /count.* 1\b.* 7\b.* 8$/],
 ])('refuses %d with the bounds %o', (value, bounds, message) => {
-  expect(() => checkWholeNumber(value, 'count', bounds)).toThrow(RangeError);
-  expect(() => checkWholeNumber(value, 'count', bounds)).toThrow(message);
+  expect(() => checkIntegerRange(value, 'count', bounds)).toThrow(RangeError);
+  expect(() => checkIntegerRange(value, 'count', bounds)).toThrow(message);
 });
 
 it('tells what is no number from one that is out of bounds', () => {
-  expect(() => checkWholeNumber('1' as unknown as number, 'count')).toThrow(TypeError);
+  expect(() => checkIntegerRange('1' as unknown as number, 'count')).toThrow(TypeError);
   expect(() => checkInt64(1 as unknown as bigint, 'id')).toThrow(TypeError);
   expect(() => checkInt64(2n ** 63n, 'id')).toThrow(RangeError);
   expect(checkInt64(-(2n ** 63n), 'id')).toBe(-(2n ** 63n));

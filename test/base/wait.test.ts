@@ -27,7 +27,7 @@ describe('a wait', () => {
   it('ends with a WaitTimeoutError at its timeout, which names what stood in the way', async () => {
     const runtime = new ManualRuntime();
     const wait = Wait.start(runtime, { timeoutMs: 100 }, 'mutex "m"');
-    wait.obstacle = '; held by host-7';
+    wait.waitReason = '; held by host-7';
     await runtime.advance(99);
     expect(wait.signal.aborted).toBe(false);
     await runtime.advance(1);
@@ -72,7 +72,7 @@ describe('a wait', () => {
     const runtime = new ManualRuntime();
     const [caller, session] = [new AbortController(), new AbortController()];
     const wait = Wait.start(runtime, { signal: caller.signal, timeoutMs: 10 }, '');
-    wait.endsWith(session.signal);
+    wait.abortOn(session.signal);
     session.abort('session lost');
     caller.abort('caller');
     await runtime.advance(20);
@@ -81,7 +81,7 @@ describe('a wait', () => {
 
   it('ends at once by a cause that is there already', () => {
     const wait = Wait.start(new ManualRuntime(), {}, '');
-    wait.endsWith(AbortSignal.abort('closed'));
+    wait.abortOn(AbortSignal.abort('closed'));
     expect(wait.signal.reason).toBe('closed');
   });
 
@@ -89,7 +89,7 @@ describe('a wait', () => {
     const runtime = new ManualRuntime();
     const [caller, session] = [new AbortController(), new AbortController()];
     const wait = Wait.start(runtime, { signal: caller.signal, timeoutMs: 10 }, '');
-    wait.endsWith(session.signal);
+    wait.abortOn(session.signal);
     expect([listeners(caller.signal), listeners(session.signal)]).toEqual([1, 1]);
     wait.end();
     wait.end();

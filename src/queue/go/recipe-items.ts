@@ -55,7 +55,7 @@ export class RecipeItems {
   /** Removes the first item and returns its value; waits if there is none. */
   async take(options: WaitOptions): Promise<Uint8Array> {
     const wait = Wait.start(this.#connection.runtime, options, `${this.title}: dequeue`);
-    wait.endsWith(this.#connection.closing);
+    wait.abortOn(this.#connection.closing);
     try {
       if (wait.immediate) return await this.#takeFirst(wait);
       return await this.#inTurn('take', wait, () => this.#takeFirst(wait));
@@ -81,11 +81,11 @@ export class RecipeItems {
   /** Runs calls of this process one after the other, in their order, so that they do not race for the same key. */
   async #inTurn<T>(what: string, wait: Wait, work: () => Promise<T>): Promise<T> {
     const session = await this.#retryWhileWaiting(wait, () => wait.race(this.#connection.session()));
-    if (this.#connection.isForOneSession) wait.endsWith(session.signal);
+    if (this.#connection.isForOneSession) wait.abortOn(session.signal);
     const queue = this.#connection.queues.of(session, `${this.#prefix} ${what}`);
-    if (queue.isBusy) wait.obstacle = '; other calls in this process are also waiting for the queue';
+    if (queue.isBusy) wait.waitReason = '; other calls in this process are also waiting for the queue';
     const turn = await queue.enter(wait.signal);
-    wait.obstacle = '';
+    wait.waitReason = '';
     try {
       return await work();
     } finally {
@@ -105,7 +105,7 @@ export class RecipeItems {
           if (isOurs) return item.value;
           continue;
         }
-        wait.obstacle = '; the queue is empty';
+        wait.waitReason = '; the queue is empty';
         if (wait.immediate) throw wait.timeout();
         await arrivals.after(revision, wait.signal);
       }
@@ -148,11 +148,11 @@ export class RecipeItems {
     const result = await retry(this.#connection.runtime, work, {
       signal: wait.signal,
       again: (error) => {
-        wait.obstacle = `; ${String(error)}`;
+        wait.waitReason = `; ${String(error)}`;
         return !wait.immediate && !wait.signal.aborted && isConclaveError(error, 'UNAVAILABLE');
       },
     });
-    wait.obstacle = '';
+    wait.waitReason = '';
     return result;
   }
 }

@@ -1,6 +1,6 @@
 import { type Bytes, toBytes, toText } from '../../base/bytes.js';
 import { ConflictError } from '../../base/errors.js';
-import { checkWholeNumber } from '../../base/numbers.js';
+import { checkIntegerRange } from '../../base/numbers.js';
 import type { WaitOptions } from '../../base/wait.js';
 import type { Connection } from '../../hold/client-context.js';
 import { compare, put } from '../../store/model/operations.js';
@@ -44,7 +44,7 @@ export class RecipePriorityQueue {
     const bytes = toBytes(value);
     const keys = priorityKeys(
       this.#path,
-      checkWholeNumber(priority, 'priority', { min: 0, max: maxPriority }),
+      checkIntegerRange(priority, 'priority', { min: 0, max: maxPriority }),
     );
     return this.#items.addInTurn(keys.guard, async ({ signal }) => {
       const { revision, name } = await this.#nextPlace(keys, signal);

@@ -1,5 +1,5 @@
 import { ConflictError, InvalidRequestError, isConclaveError } from '../../base/errors.js';
-import { checkWholeNumber } from '../../base/numbers.js';
+import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions, raceSignal, Wait, type WaitOptions } from '../../base/wait.js';
 import type { ChangeSet } from './change-set.js';
 import { commit, type Committed } from './commit.js';
@@ -79,7 +79,7 @@ export async function runAtomically<T>(
   checkOptions(options, ['timeoutMs', 'signal', 'maxAttempts'], 'atomically');
   if (typeof body !== 'function') throw new TypeError('atomically: body must be a function');
   const { maxAttempts = Infinity, timeoutMs, signal } = options;
-  if (maxAttempts !== Infinity) checkWholeNumber(maxAttempts, 'atomically: maxAttempts');
+  if (maxAttempts !== Infinity) checkIntegerRange(maxAttempts, 'atomically: maxAttempts');
   const { runtime } = committer.store;
   const wait = Wait.start(runtime, { timeoutMs: timeoutMs ?? Infinity, signal }, 'atomically');
   let lost = 0;
@@ -90,9 +90,9 @@ export async function runAtomically<T>(
       again: (error) => {
         if (!(error instanceof LostRun)) return false;
         lost++;
-        wait.obstacle = `; conflicted with other writers ${lost} ${lost === 1 ? 'time' : 'times'}, most recently on ${error.on}`;
+        wait.waitReason = `; conflicted with other writers ${lost} ${lost === 1 ? 'time' : 'times'}, most recently on ${error.on}`;
         if (wait.immediate) throw wait.timeout();
-        if (lost >= maxAttempts) throw new ConflictError(`atomically${wait.obstacle.replace(';', ':')}`);
+        if (lost >= maxAttempts) throw new ConflictError(`atomically${wait.waitReason.replace(';', ':')}`);
         return true;
       },
     });

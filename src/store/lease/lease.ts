@@ -5,7 +5,7 @@ import {
   UnavailableError,
   WaitTimeoutError,
 } from '../../base/errors.js';
-import { checkInt64, checkNumber, checkWholeNumber } from '../../base/numbers.js';
+import { checkInt64, checkNumber, checkIntegerRange } from '../../base/numbers.js';
 import type { Runtime } from '../../base/runtime.js';
 import { checkOptions, Wait } from '../../base/wait.js';
 import type { Caller, CallOptions } from '../request/caller.js';
@@ -82,7 +82,7 @@ export class Leases {
   async grant({ ttlSeconds, id: givenId }: GrantOptions, options: CallOptions = {}): Promise<Lease> {
     checkOptions(options, callOptions, 'lease.grant');
     const id = givenId === undefined ? this.#runtime.id() : checkInt64(givenId, 'a lease id');
-    checkWholeNumber(ttlSeconds, 'ttlSeconds', { max: maxTtlSeconds });
+    checkIntegerRange(ttlSeconds, 'ttlSeconds', { max: maxTtlSeconds });
     // For 0n, the server would choose an id, and a different one for each retry.
     if (id <= 0n) throw new RangeError(`a lease id must be greater than 0, got ${id}`);
     const sent = { sentAt: 0, sentAtWall: 0 };

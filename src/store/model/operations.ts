@@ -1,5 +1,5 @@
 import { type Bytes, toBytes } from '../../base/bytes.js';
-import { checkInt64, checkWholeNumber } from '../../base/numbers.js';
+import { checkInt64, checkIntegerRange } from '../../base/numbers.js';
 
 /**
  * Store operations as plain values, which can be built ahead of time and sent with `store.do` or inside
@@ -163,7 +163,7 @@ export function get(target: RangeLike, options: GetOptions = {}): GetOp {
   return {
     kind: 'get',
     range: toRange(target),
-    limit: checkWholeNumber(limit, 'limit', { min: 0 }),
+    limit: checkIntegerRange(limit, 'limit', { min: 0 }),
     revision: options.revision ?? 0n,
     ...(sort && { sort: checkedSort(sort) }),
     serializable: options.serializable ?? false,

@@ -225,7 +225,7 @@ export class GroupCommit {
     const most = this.#runtime.afterArrivals ? maxPerTurn : Infinity;
     const members: Member[] = [];
     while (members.length < most) {
-      const member = this.#waiting.takeFirst();
+      const member = this.#waiting.shift();
       if (!member) break;
       members.push(member);
     }

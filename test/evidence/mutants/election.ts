@@ -81,7 +81,7 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'a transfer outlives the leadership',
     file: 'src/election/leadership.ts',
-    find: 'wait.endsWith(this.signal);',
+    find: 'wait.abortOn(this.signal);',
     replace: '',
     test: 'election-51',
   },

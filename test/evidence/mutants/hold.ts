@@ -11,8 +11,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'tryAcquire stands in the local queue',
     file: 'src/hold/acquirer.ts',
-    find: 'queue.tryToEnter(wait.over)',
-    replace: 'queue.enter(wait.over)',
+    find: 'queue.tryToEnter(wait.ended)',
+    replace: 'queue.enter(wait.ended)',
     test: 'lock-50',
   },
   {
@@ -25,14 +25,14 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'all who wait for the event loop to turn go on at once',
     file: 'src/base/runtime.ts',
-    find: 'waiting.splice(0, atATime)',
+    find: 'waiting.splice(0, maxResumedPerTurn)',
     replace: 'waiting.splice(0)',
     test: 'base-1',
   },
   {
     name: 'waiters do not hear of a close',
     file: 'src/hold/acquirer.ts',
-    find: 'wait.endsWith(this.connection.closing);',
+    find: 'wait.abortOn(this.connection.closing);',
     replace: '',
     test: 'lock-55',
     simulation: { workload: 'run-callbacks', size: 'micro', seed: 2, rule: 'I10' },
@@ -47,7 +47,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a hold is granted although the wait has ended (both guards)',
     file: 'src/hold/acquirer.ts',
-    find: 'wait.over.throwIfAborted();\n      let holding',
+    find: 'wait.ended.throwIfAborted();\n      let holding',
     replace: 'let holding',
     also: {
       file: 'src/hold/acquirer.ts',
@@ -59,7 +59,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a reentrant hold is given by a suspect session',
     file: 'src/hold/acquirer.ts',
-    find: 'await held.ticket.session.untilValid(wait.over);\n',
+    find: 'await held.ticket.session.untilValid(wait.ended);\n',
     replace: '',
     test: 'lock-86',
   },
@@ -155,7 +155,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a call that has ended still listens to what could have ended it',
     file: 'src/base/wait.ts',
-    find: 'for (const forget of this.#forget) forget();',
+    find: 'for (const unsubscribe of this.#unsubscribers) unsubscribe();',
     replace: '',
     test: 'evidence-1',
   },
@@ -471,7 +471,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'an observer does not end on close',
     file: 'src/hold/observe.ts',
-    find: 'wait.endsWith(closing);',
+    find: 'wait.abortOn(closing);',
     replace: '',
     test: 'election-29',
   },
@@ -499,14 +499,14 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a waiter does not end with its session',
     file: 'src/hold/session-for-wait.ts',
-    find: 'wait.endsWith(session.signal);\n  return session;',
+    find: 'wait.abortOn(session.signal);\n  return session;',
     replace: 'return session;',
     test: 'lock-26',
   },
   {
     name: 'a suspect session is granted what it waited for a delay',
     file: 'src/hold/acquirer.ts',
-    find: 'while (!ticket.session.isValid()) await ticket.session.untilValid(wait.over);',
+    find: 'while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);',
     replace: '',
     test: 'lock-65',
   },
@@ -527,7 +527,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'lead does not end on close',
     file: 'src/hold/whenever-held.ts',
-    find: 'life.endsWith(connection.closing);',
+    find: 'life.abortOn(connection.closing);',
     replace: '',
     test: 'election-23',
   },

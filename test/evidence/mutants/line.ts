@@ -462,7 +462,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a suspect session grants',
     file: 'src/hold/acquirer.ts',
-    find: 'while (!ticket.session.isValid()) await ticket.session.untilValid(wait.over);',
+    find: 'while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);',
     replace: '',
     test: 'lock-43',
     simulation: { workload: 'mutex', size: 'full', seed: 2, rule: 'S2' },
@@ -470,7 +470,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a suspect candidate is crowned',
     file: 'src/hold/acquirer.ts',
-    find: 'while (!ticket.session.isValid()) await ticket.session.untilValid(wait.over);',
+    find: 'while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);',
     replace: '',
     test: 'election-1',
   },

@@ -207,14 +207,14 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'a wait for an item ignores the close',
     file: 'src/queue/go/recipe-items.ts',
-    find: 'wait.endsWith(this.#connection.closing);',
+    find: 'wait.abortOn(this.#connection.closing);',
     replace: '',
     test: 'queue-28',
   },
   {
     name: 'a wait for an item outlives the one session it has',
     file: 'src/queue/go/recipe-items.ts',
-    find: 'if (this.#connection.isForOneSession) wait.endsWith(session.signal);',
+    find: 'if (this.#connection.isForOneSession) wait.abortOn(session.signal);',
     replace: '',
     test: 'queue-36',
   },

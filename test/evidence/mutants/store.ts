@@ -4,8 +4,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'many that wait are taken for a leak',
     file: 'src/base/when-aborted.ts',
-    find: 'reactionsTo.get(signal) ?? new Reactions()',
-    replace: 'new Reactions()',
+    find: 'listenersBySignal.get(signal) ?? new AbortListeners()',
+    replace: 'new AbortListeners()',
     test: 'project-1',
   },
   {

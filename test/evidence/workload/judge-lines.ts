@@ -1,4 +1,4 @@
-import { isSetting } from '../../../src/base/keys.js';
+import { isPersistentKey } from '../../../src/base/keys.js';
 import { judgeLosses } from '../history/invariants/losses.js';
 import { judgeOwnPlaces, judgeSharedPlaces } from '../history/invariants/places.js';
 import { judgeErrors, judgeReasons } from '../history/invariants/reasons.js';
@@ -52,7 +52,7 @@ export function judgeLines(read: Case, lines: readonly JudgedLine[]): Violation[
     ...judgeRemains({
       namespace,
       lives,
-      mayStay: (key) => isSetting(key) || key.startsWith(`${namespace}/delay/`),
+      mayStay: (key) => isPersistentKey(key) || key.startsWith(`${namespace}/delay/`),
     }),
     ...judgeLosses(entries, lives, lossBounds(read)),
     ...judgeErrors(operations),

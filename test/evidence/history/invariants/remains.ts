@@ -1,4 +1,4 @@
-import { isSetting } from '../../../../src/base/keys.js';
+import { isPersistentKey } from '../../../../src/base/keys.js';
 import type { Life } from '../lives.js';
 import type { Violation } from '../record.js';
 
@@ -13,7 +13,12 @@ export interface Remains {
 }
 
 /** I8: a while after the end of all clients nothing of theirs is left: no key but settings, nothing on a lease, no lease. */
-export function judgeRemains({ namespace, lives, leases = [], mayStay = isSetting }: Remains): Violation[] {
+export function judgeRemains({
+  namespace,
+  lives,
+  leases = [],
+  mayStay = isPersistentKey,
+}: Remains): Violation[] {
   const left = lives.filter(({ key, deleteRevision, lease }) => {
     if (deleteRevision < Infinity || !key.startsWith(`${namespace}/`)) return false;
     return isLease(lease) ? !result.test(key) : !mayStay(key);
