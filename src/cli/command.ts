@@ -6,7 +6,7 @@ import type { Description } from './args/help.js';
 import type { Options } from './args/option.js';
 import { printJson, printLine, warn } from './io/printing.js';
 import type { Signals } from './signals.js';
-import { whereabouts } from './hints/other-namespaces.js';
+import { namespaceHint } from './hints/other-namespaces.js';
 
 /** The output and signal helpers that a running command uses. */
 export interface Context {
@@ -17,7 +17,7 @@ export interface Context {
    * Explains an empty result on stderr: what was not found, where the command searched, and which other
    * namespaces have data.
    */
-  readonly tellWhere: (nothing: string) => Promise<void>;
+  readonly reportEmpty: (nothing: string) => Promise<void>;
   readonly signals: Signals;
   /** The etcd user name. */
   readonly username: string | undefined;
@@ -63,9 +63,9 @@ export function command<
         isJson ? printJson(json) : lines.forEach(printLine);
       const { username } = withEnvironment(common);
       const status = await withConclave<unknown>(common, settings, (conclave, signals) => {
-        const tellWhere = async (nothing: string): Promise<void> =>
-          warn(`${nothing} ${await whereabouts(conclave)}`);
-        return run(conclave, request, { isJson, print, tellWhere, signals, username });
+        const reportEmpty = async (nothing: string): Promise<void> =>
+          warn(`${nothing} ${await namespaceHint(conclave)}`);
+        return run(conclave, request, { isJson, print, reportEmpty, signals, username });
       });
       return typeof status === 'number' ? status : exitStatus.ok;
     },

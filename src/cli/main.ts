@@ -9,34 +9,34 @@ import { Interrupted } from './signals.js';
 
 async function main(args: readonly string[]): Promise<number> {
   const [first] = args;
-  if (first === undefined) return refuse(overviewOf(commands));
+  if (first === undefined) return printUsage(overviewOf(commands));
   if (first === '--help' || first === '-h') return print(overviewOf(commands));
   if (['--version', '-v', '-V', 'version'].includes(first)) return print(`${version()}\n`);
   if (first === 'help') return main([...args.slice(1), '--help']);
   if (first.startsWith('-')) throw usageError('options must come after the command. See conclave --help');
   const { command, args: own, group, second } = findCommand(args);
-  if (command) return asksForHelp(own) ? print(helpOf(command)) : command.run(own);
+  if (command) return isHelpRequested(own) ? print(helpOf(command)) : command.run(own);
   const names = commands.map(({ name }) => name);
   if (group.length === 0) {
     const firstWords = [...new Set(names.map((name) => name.split(' ', 1)[0] ?? ''))];
     const advice = `See conclave --help${didYouMean(first, firstWords)}`;
     throw usageError(`unknown command ${JSON.stringify(first)}. ${advice}`);
   }
-  if (asksForHelp(own)) return print(overviewOf(group, first));
-  if (second === undefined) return refuse(overviewOf(group, first));
+  if (isHelpRequested(own)) return print(overviewOf(group, first));
+  if (second === undefined) return printUsage(overviewOf(group, first));
   const both = `${first} ${second}`;
   const advice = `See conclave ${first} --help${didYouMean(both, names)}`;
   throw usageError(`unknown command ${JSON.stringify(both)}. ${advice}`);
 }
 
 /** Prints the list of commands to stderr and returns the usage error status. */
-function refuse(overview: string): number {
+function printUsage(overview: string): number {
   process.stderr.write(overview);
   return exitStatus.usage;
 }
 
 /** Returns whether help was requested. Arguments after `--` belong to the child command and are ignored. */
-function asksForHelp(args: readonly string[]): boolean {
+function isHelpRequested(args: readonly string[]): boolean {
   const end = args.indexOf('--');
   return (end < 0 ? args : args.slice(0, end)).some((arg) => arg === '--help' || arg === '-h');
 }

@@ -21,7 +21,7 @@ export class Signals {
   #cleaningSince: number | undefined;
 
   /** Delivers all further signals to `receiver`. */
-  handTo(receiver: Receiver): void {
+  forwardTo(receiver: Receiver): void {
     if (!this.#receiver) for (const name of relayed) process.on(name, () => this.#receiver?.(name));
     this.#receiver = receiver;
   }
@@ -30,9 +30,9 @@ export class Signals {
    * Makes the next signal exit the process immediately. Used during cleanup, which blocks while etcd is
    * unavailable.
    */
-  exitAtOnce(): void {
+  exitOnNextSignal(): void {
     const since = (this.#cleaningSince ??= performance.now());
-    this.handTo((name) => {
+    this.forwardTo((name) => {
       if (comesFromTerminal(name) && performance.now() - since < lateMs) return;
       process.exit(statusOfSignal(name));
     });
@@ -44,7 +44,7 @@ export class Signals {
    */
   interruption(): AbortSignal {
     const controller = new AbortController();
-    this.handTo((name) => controller.abort(new Interrupted(name)));
+    this.forwardTo((name) => controller.abort(new Interrupted(name)));
     return controller.signal;
   }
 
@@ -52,7 +52,7 @@ export class Signals {
   async untilStopped(print: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const controller = new AbortController();
     const stop = (): void => controller.abort();
-    this.handTo(stop);
+    this.forwardTo(stop);
     process.stdout.once('error', stop);
     try {
       await print(controller.signal);

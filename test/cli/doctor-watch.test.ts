@@ -29,7 +29,7 @@ it.each([checkPermissions, checkHistory])('%o ends although no watch tells anyth
   const timeout = new AbortController();
   vi.spyOn(AbortSignal, 'timeout').mockReturnValue(timeout.signal);
   const checking = Promise.resolve(
-    check({ conclave: withoutWatches(), answered: [], hasLogin: false, sessionTtlMs: 15_000 }),
+    check({ conclave: withoutWatches(), reachable: [], hasLogin: false, sessionTtlMs: 15_000 }),
   );
   const told = checking.catch((error: unknown) => error);
   await new Promise(setImmediate);

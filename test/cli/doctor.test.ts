@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 
-import { judgeEndpoints, judgeMembers, judgeSpace } from '../../src/cli/commands/doctor/cluster.js';
-import type { Finding, Answered } from '../../src/cli/commands/doctor/finding.js';
-import { judgeDelays, judgeHistory, judgeTtl } from '../../src/cli/commands/doctor/store.js';
-import { judgeVersion, judgeVersions } from '../../src/cli/commands/doctor/versions.js';
+import { evaluateEndpoints, evaluateMembers, evaluateSpace } from '../../src/cli/commands/doctor/cluster.js';
+import type { Finding, ReachableMember } from '../../src/cli/commands/doctor/finding.js';
+import { evaluateDelays, evaluateHistory, evaluateTtl } from '../../src/cli/commands/doctor/store.js';
+import { evaluateVersion, evaluateVersions } from '../../src/cli/commands/doctor/versions.js';
 import type { ClusterMember, MemberStatus } from '../../src/index.js';
 import { mentioning } from '../support/mentioning.js';
 
-function answered(endpoint: string, status: Partial<MemberStatus> = {}, clusterId = 1n): Answered {
+function answered(endpoint: string, status: Partial<MemberStatus> = {}, clusterId = 1n): ReachableMember {
   return {
     endpoint,
     status: {
@@ -43,7 +43,7 @@ const texts = (findings: readonly Finding[]): string =>
 
 describe('versions', () => {
   it.each(['3.4.44', '3.5.33', '3.6.14', '3.7.0'])('%s has no known bug', (version) => {
-    expect(verdicts(judgeVersion(version, true))).toEqual(['ok']);
+    expect(verdicts(evaluateVersion(version, true))).toEqual(['ok']);
   });
 
   // The bug that has no issue number is an empty string.
@@ -60,14 +60,14 @@ describe('versions', () => {
     ['3.6.13', ['xg4h']],
     ['3.6.8', ['#20418', '33413', '33343', '21681', 'xg4h', '21736']],
   ])('%s has %j', (version, expected) => {
-    const found = judgeVersion(version, false);
+    const found = evaluateVersion(version, false);
     expect(found).toHaveLength(expected.length);
     for (const [i, part] of expected.entries()) expect(found[i]?.text).toContain(part);
     expect(new Set(verdicts(found))).toEqual(new Set(['warning']));
   });
 
   it('say where each bug is mended in their own line', () => {
-    expect(judgeVersion('3.5.12', false).map(({ advice }) => advice?.match(/3\.\d+\.\d+/)?.[0])).toEqual([
+    expect(evaluateVersion('3.5.12', false).map(({ advice }) => advice?.match(/3\.\d+\.\d+/)?.[0])).toEqual([
       '3.5.18',
       '3.5.28',
       '3.5.13',
@@ -81,39 +81,39 @@ describe('versions', () => {
   });
 
   it('with holes in their permissions are a problem for whoever relies on permissions', () => {
-    expect(verdicts(judgeVersion('3.6.8', true))).toEqual([
+    expect(verdicts(evaluateVersion('3.6.8', true))).toEqual([
       ...['warning', 'problem', 'problem', 'problem', 'problem', 'warning'],
     ]);
   });
 
   it('that are too old are a problem, unreadable ones a warning', () => {
-    expect(verdicts(judgeVersion('3.3.27', false))).toEqual(['problem']);
-    expect(verdicts(judgeVersion('gold', false))).toEqual(['warning']);
+    expect(verdicts(evaluateVersion('3.3.27', false))).toEqual(['problem']);
+    expect(verdicts(evaluateVersion('gold', false))).toEqual(['warning']);
   });
 
   it('that differ are a warning, and each is told once', () => {
     const mixed = [answered('a'), answered('b', { version: '3.7.0' }), answered('c')];
-    expect(verdicts(judgeVersions(mixed, false))).toEqual(['warning', 'ok', 'ok']);
+    expect(verdicts(evaluateVersions(mixed, false))).toEqual(['warning', 'ok', 'ok']);
   });
 });
 
 describe('endpoints', () => {
   it('that all answer are well', () => {
-    expect(verdicts(judgeEndpoints([answered('a'), answered('b')]))).toEqual(['ok']);
+    expect(verdicts(evaluateEndpoints([answered('a'), answered('b')]))).toEqual(['ok']);
   });
 
   it('one alone is worth a note', () => {
-    expect(verdicts(judgeEndpoints([answered('a')]))).toEqual(['note', 'ok']);
+    expect(verdicts(evaluateEndpoints([answered('a')]))).toEqual(['note', 'ok']);
   });
 
   it('that do not answer are a problem, each', () => {
-    const found = judgeEndpoints([answered('a'), { endpoint: 'b', error: new Error('refused') }]);
+    const found = evaluateEndpoints([answered('a'), { endpoint: 'b', error: new Error('refused') }]);
     expect(verdicts(found)).toEqual(['problem']);
     expect(texts(found)).toMatch(mentioning('b', 'refused'));
   });
 
   it('of two clusters are a problem: both would give away the same lock', () => {
-    expect(verdicts(judgeEndpoints([answered('a'), answered('b', {}, 2n)]))).toEqual(['problem']);
+    expect(verdicts(evaluateEndpoints([answered('a'), answered('b', {}, 2n)]))).toEqual(['problem']);
   });
 });
 
@@ -125,11 +125,11 @@ describe('members', () => {
     [4, 'warning'],
     [5, 'ok'],
   ] as const)('%i are judged as %s', (count, verdict) => {
-    expect(verdicts(judgeMembers(members(count), [answered('a')]))).toEqual([verdict]);
+    expect(verdicts(evaluateMembers(members(count), [answered('a')]))).toEqual([verdict]);
   });
 
   it('without a vote do not count', () => {
-    const found = judgeMembers(
+    const found = evaluateMembers(
       [...members(3), ...members(1, { isLearner: true, name: '' })],
       [answered('a')],
     );
@@ -143,29 +143,29 @@ describe('members', () => {
 
   it('that never started, that know no leader, that are learners, are problems', () => {
     const unstarted = [...members(2), ...members(1, { name: '' })];
-    expect(verdicts(judgeMembers(unstarted, [answered('a')]))).toEqual(['problem']);
-    expect(verdicts(judgeMembers(members(3), [answered('a', { leader: 0n })]))).toEqual(['problem']);
-    expect(verdicts(judgeMembers(members(3), [answered('a', { isLearner: true })]))).toEqual(['problem']);
+    expect(verdicts(evaluateMembers(unstarted, [answered('a')]))).toEqual(['problem']);
+    expect(verdicts(evaluateMembers(members(3), [answered('a', { leader: 0n })]))).toEqual(['problem']);
+    expect(verdicts(evaluateMembers(members(3), [answered('a', { isLearner: true })]))).toEqual(['problem']);
   });
 });
 
 describe('space', () => {
   const gibibyte = 2n ** 30n;
 
-  it('that is plenty is well', () => expect(verdicts(judgeSpace([answered('a')]))).toEqual(['ok']));
+  it('that is plenty is well', () => expect(verdicts(evaluateSpace([answered('a')]))).toEqual(['ok']));
 
   it('that has run out is a problem', () => {
-    const [alarm] = judgeSpace([answered('a', { errors: ['memberID:1 alarm:NOSPACE '] }), answered('b')]);
+    const [alarm] = evaluateSpace([answered('a', { errors: ['memberID:1 alarm:NOSPACE '] }), answered('b')]);
     expect(alarm).toMatchObject({ verdict: 'problem', advice: expect.stringContaining('disarm') as string });
   });
 
   it('near the limit of an etcd that was told none is a warning', () => {
     const full = { dbSizeBytes: (gibibyte * 17n) / 10n, dbSizeInUseBytes: (gibibyte * 17n) / 10n };
-    expect(verdicts(judgeSpace([answered('a', full)]))).toEqual(['warning']);
+    expect(verdicts(evaluateSpace([answered('a', full)]))).toEqual(['warning']);
   });
 
   it('most of which is free inside the file is a warning', () => {
-    const found = judgeSpace([answered('a', { dbSizeBytes: gibibyte, dbSizeInUseBytes: 1_000n })]);
+    const found = evaluateSpace([answered('a', { dbSizeBytes: gibibyte, dbSizeInUseBytes: 1_000n })]);
     expect(verdicts(found)).toEqual(['warning']);
     expect(texts(found)).toContain('defragment');
   });
@@ -177,11 +177,11 @@ describe('delays', () => {
     [1_200, 'warning'],
     [2_500, 'problem'],
   ] as const)('of %i ms at worst, for sessions of 3 s: %s', (worst, verdict) => {
-    expect(verdicts(judgeDelays({ reads: [1, 2, 3], writes: [1, worst, 2] }, 3_000))).toEqual([verdict]);
+    expect(verdicts(evaluateDelays({ reads: [1, 2, 3], writes: [1, worst, 2] }, 3_000))).toEqual([verdict]);
   });
 
   it('are told as median and worst', () => {
-    expect(texts(judgeDelays({ reads: [3, 1, 40], writes: [5, 5, 5] }, 15_000))).toMatch(
+    expect(texts(evaluateDelays({ reads: [3, 1, 40], writes: [5, 5, 5] }, 15_000))).toMatch(
       /3\.0 ms\D+40\D+5\.0 ms\D+5\.0\D+3\b/,
     );
   });
@@ -194,21 +194,21 @@ describe('ttl', () => {
     [1_000, 2, 5, 'warning'],
     [15_000, 15, 5, 'warning'],
   ] as const)('of %i ms, where etcd grants %i s at least: %s', (ttlMs, shortest, delay, _verdict) => {
-    expect(verdicts(judgeTtl(ttlMs, shortest, delay))).toEqual([_verdict]);
+    expect(verdicts(evaluateTtl(ttlMs, shortest, delay))).toEqual([_verdict]);
   });
 
   it('says which would be long enough', () => {
-    expect(texts(judgeTtl(3_000, 2, 0))).toMatch(mentioning('sessionTtlMs', 4000));
+    expect(texts(evaluateTtl(3_000, 2, 0))).toMatch(mentioning('sessionTtlMs', 4000));
   });
 });
 
 describe('history', () => {
   it('that is kept for ever is worth a note, and a warning when it is long', () => {
-    expect(verdicts(judgeHistory(1_000n, 0n))).toEqual(['note']);
-    expect(verdicts(judgeHistory(2_000_000n, 0n))).toEqual(['warning']);
-    expect(verdicts(judgeHistory(2_000_000n, 10n))).toEqual(['warning']);
+    expect(verdicts(evaluateHistory(1_000n, 0n))).toEqual(['note']);
+    expect(verdicts(evaluateHistory(2_000_000n, 0n))).toEqual(['warning']);
+    expect(verdicts(evaluateHistory(2_000_000n, 10n))).toEqual(['warning']);
   });
 
   it('that is compacted is well', () =>
-    expect(verdicts(judgeHistory(2_000_000n, 1_990_000n))).toEqual(['ok']));
+    expect(verdicts(evaluateHistory(2_000_000n, 1_990_000n))).toEqual(['ok']));
 });

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { changes, looks } from '../../src/cli/commands/ls-watch.js';
+import { changes, poll } from '../../src/cli/commands/ls-watch.js';
 import { Screen } from '../../src/cli/io/screen.js';
 import { type Conclave, type ListEntry, UnavailableError } from '../../src/index.js';
 
@@ -39,7 +39,7 @@ it.each([
   async (_, tookMs, pauseMs) => {
     const over = new AbortController();
     const seen: string[] = [];
-    for await (const look of looks(slowAndShaky(tookMs), {}, over.signal)) {
+    for await (const look of poll(slowAndShaky(tookMs), {}, over.signal)) {
       seen.push(look instanceof Error ? look.message : look.map(({ name }) => name).join());
       if (seen.length === 4) over.abort();
     }
@@ -55,7 +55,7 @@ it('conclave ls --watch ends at once, also while etcd does not answer', async ()
     await new Promise(() => {});
     yield entry('a');
   };
-  const all = looks({ list } as unknown as Conclave, {}, over.signal);
+  const all = poll({ list } as unknown as Conclave, {}, over.signal);
   expect(await all.next()).toEqual({ done: true, value: undefined });
 });
 

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { whereabouts } from '../../src/cli/hints/other-namespaces.js';
+import { namespaceHint } from '../../src/cli/hints/other-namespaces.js';
 import { AuthError, type Conclave, connect, put } from '../../src/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 import { mentioning } from '../support/mentioning.js';
@@ -25,7 +25,7 @@ function times(count: number, key: (i: string) => string): string[] {
 it('names the namespaces that have something, and what', async () => {
   await using conclave = await looking();
   const { store } = conclave;
-  const here = await whereabouts(conclave);
+  const here = await namespaceHint(conclave);
   expect(here).toMatch(mentioning('conclave', ...store.endpoints));
   expect(here).not.toContain('--namespace');
   await fill(conclave, [
@@ -33,7 +33,7 @@ it('names the namespaces that have something, and what', async () => {
     ...times(12, (i) => `shop/lock/orders%2F${i}/7d3a-1`),
     ...['shop/lock/orders%2F000000/7d3b-1', 'shop/queue/mails/job/1', 'shop/queue/mails/ready/5/1-1/1'],
   ]);
-  expect(await whereabouts(conclave)).toMatch(
+  expect(await namespaceHint(conclave)).toMatch(
     mentioning(here, 'shop (12 locks, 1 queue), team/a, team/b', '--namespace'),
   );
 });
@@ -49,15 +49,15 @@ it('reads few keys, and no values, however full the store is', async () => {
     ...times(1_000, (i) => `without-any-slash-${i}`),
   ]);
   const get = vi.spyOn(conclave.store, 'get');
-  expect(await whereabouts(conclave)).toMatch(/\ba \(200\D+ locks, 1\D+ queues\), b\b/);
+  expect(await namespaceHint(conclave)).toMatch(/\ba \(200\D+ locks, 1\D+ queues\), b\b/);
   expect(get.mock.calls.length).toBeLessThanOrEqual(16);
   for (const [, options] of get.mock.calls) expect(options).toMatchObject({ keysOnly: true, limit: 200 });
 });
 
 it('says no more than where it has looked to who may not look elsewhere', async () => {
   await using conclave = await looking();
-  const here = await whereabouts(conclave);
+  const here = await namespaceHint(conclave);
   await fill(conclave, ['shop/gate/g']);
   vi.spyOn(conclave.store, 'get').mockRejectedValue(new AuthError('permission denied'));
-  expect(await whereabouts(conclave)).toBe(here);
+  expect(await namespaceHint(conclave)).toBe(here);
 });

@@ -14,7 +14,7 @@ beforeEach(() => {
     listeners.set(name, listener);
     return process;
   });
-  new Signals().exitAtOnce();
+  new Signals().exitOnNextSignal();
   on.mockRestore();
 });
 

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
-import { reportOf, type Room } from '../../src/cli/commands/status/report.js';
+import { reportOf, type Viewport } from '../../src/cli/commands/status/report.js';
 import { sceneForEach, times } from '../overview/scene.js';
 import { mentioning } from '../support/mentioning.js';
 
 const scene = sceneForEach();
-const pipe: Room = { width: Infinity, height: Infinity };
-const terminal: Room = { width: 79, height: 22 };
+const pipe: Viewport = { width: Infinity, height: Infinity };
+const terminal: Viewport = { width: 79, height: 22 };
 
-async function report(room: Room): Promise<readonly string[]> {
+async function report(room: Viewport): Promise<readonly string[]> {
   const home = await scene.read({ view: 'home' });
   return reportOf(home, Date.parse(home.summary.at), room);
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 
 import { releases } from '../../scripts/etcd-versions.js';
-import { judgeVersion } from '../../src/cli/commands/doctor/versions.js';
+import { evaluateVersion } from '../../src/cli/commands/doctor/versions.js';
 import { root } from '../project/program.js';
 
 const folder = join(root, 'deploy');
@@ -15,5 +15,5 @@ it('every file of deploy/ names the etcd that is tested, in which the doctor kno
   const versions = texts.flatMap((text) => text.match(/(?<=etcd:v|etcd )3(\.\d+){2}/g) ?? []);
   expect(versions).toHaveLength(5);
   expect(new Set(versions)).toEqual(new Set([releases['3.6']]));
-  expect(judgeVersion(releases['3.6'], true)).toMatchObject([{ verdict: 'ok' }]);
+  expect(evaluateVersion(releases['3.6'], true)).toMatchObject([{ verdict: 'ok' }]);
 });

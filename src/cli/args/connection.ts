@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { type Conclave, connect, type ConnectOptions } from '../../index.js';
 import { Failure, failureOf, oneLine, type StatusByCode, usageError, withAdvice } from '../failure.js';
 import { defined, type OptionValues } from './option.js';
-import { askPassword } from '../io/password.js';
+import { promptForPassword } from '../io/password.js';
 import { Signals } from '../signals.js';
 import { readText } from '../io/text-reader.js';
 
@@ -77,7 +77,7 @@ export async function withConclave<T>(
   } catch (error) {
     throw failureOf(error, failures);
   } finally {
-    signals.exitAtOnce();
+    signals.exitOnNextSignal();
     await conclave?.close();
   }
 }
@@ -93,9 +93,9 @@ async function open(given: CommonValues, options: ConnectOptions): Promise<Concl
     const { status, message } = failureOf(error);
     const settings = Object.keys(variables) as Setting[];
     const read = settings.filter((name) => given[name] === undefined && values[name] !== undefined);
-    const unnamed = read.map((name) => variables[name]).filter((variable) => !message.includes(variable));
-    if (unnamed.length === 0) throw error;
-    const advice = `Settings read from the environment: ${unnamed.join(', ')}`;
+    const unmentioned = read.map((name) => variables[name]).filter((variable) => !message.includes(variable));
+    if (unmentioned.length === 0) throw error;
+    const advice = `Settings read from the environment: ${unmentioned.join(', ')}`;
     throw new Failure(status, withAdvice(message, advice), { cause: error });
   }
 }
@@ -130,7 +130,9 @@ export function endpointsOf({ endpoints = '' }: CommonValues): string {
 /** @param file the contents of the password file, whose first line is the password */
 async function passwordOf(username: string, file: string | undefined): Promise<string> {
   if (file !== undefined) return file.split(/\r?\n/, 1)[0] ?? '';
-  return process.env['CONCLAVE_PASSWORD'] ?? (await askPassword(`Password for etcd user ${username}: `));
+  return (
+    process.env['CONCLAVE_PASSWORD'] ?? (await promptForPassword(`Password for etcd user ${username}: `))
+  );
 }
 
 /**

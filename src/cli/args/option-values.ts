@@ -6,7 +6,7 @@ const part = new RegExp(String.raw`(\d+(?:\.\d+)?)\s*(${unit.source})\s*`, 'gi')
 const duration = new RegExp(`^(?:${part.source})+$`, 'i');
 
 /** The longest delay that a Node timer supports. */
-const longestMs = 2 ** 31 - 1;
+const maxTimeoutMs = 2 ** 31 - 1;
 
 /**
  * Parses a duration such as `500ms`, `15s`, `1m30s`, `1.5 min`, `2h`, `1d` or `0`. Any other number without a
@@ -31,7 +31,7 @@ export function parseDuration(text: string, option: string): number {
 /** Parses a duration that must fit in a Node timer. */
 export function parseTimeout(text: string, option: string): number {
   const ms = parseDuration(text, option);
-  if (ms <= longestMs) return ms;
+  if (ms <= maxTimeoutMs) return ms;
   throw unexpected(option, 'at most 24 days', text);
 }
 

@@ -47,7 +47,7 @@ export function defined<T extends object>(
 }
 
 /** The `--path` option of commands whose NAME is a lock or another resource with a wait queue. */
-export const pathOfLine = {
+export const pathOption = {
   value: 'PREFIX',
   description: 'use a raw etcd key prefix instead of NAME, for example to share it with Go clients',
 } as const;

@@ -16,7 +16,7 @@ const count = {
   parse: parseCount,
   isRequired: true,
 } as const;
-const pathOfGate = {
+const gatePathOption = {
   value: 'KEY',
   description: 'use a raw etcd key instead of NAME, as recipes.Barrier does in Go',
 } as const;
@@ -107,7 +107,7 @@ const close = command({
 While the gate is closed, "conclave barrier wait" blocks.`,
   examples: ['conclave barrier close maintenance'],
   operands: ['NAME'],
-  options: { path: pathOfGate },
+  options: { path: gatePathOption },
   statuses: { 75: 'the gate is already closed' },
   failures: { ALREADY_EXISTS: exitStatus.notAcquired },
   run: (conclave, { operands: [place] }) => conclave.gate(place).close(),
@@ -118,7 +118,7 @@ const open = command({
   description: 'Open a gate.',
   examples: ['conclave barrier open maintenance'],
   operands: ['NAME'],
-  options: { path: pathOfGate },
+  options: { path: gatePathOption },
   run: (conclave, { operands: [place] }) => conclave.gate(place).open(),
 });
 
@@ -127,7 +127,7 @@ const wait = command({
   description: 'Wait until a gate is open.',
   examples: ['conclave barrier wait maintenance --timeout 1h && ./deploy.sh'],
   operands: ['NAME'],
-  options: { timeout, path: pathOfGate },
+  options: { timeout, path: gatePathOption },
   statuses: { 75: 'timed out before the gate opened' },
   run: (conclave, { operands: [place], options: { timeout: timeoutMs = Infinity } }, { signals }) =>
     conclave.gate(place).wait({ signal: signals.interruption(), timeoutMs }),
@@ -148,15 +148,15 @@ async function withProgress<T>(
 ): Promise<T> {
   if (!process.stderr.isTTY) return work();
   using status = new StatusLine();
-  const over = new AbortController();
+  const stop = new AbortController();
   const showing = (async () => {
-    for await (const { arrived } of barrier.observe({ signal: over.signal }))
+    for await (const { arrived } of barrier.observe({ signal: stop.signal }))
       status.show(`${escapeControls(name)} ${progressBar(arrived, total, 'arrived')}`);
   })().catch(() => {}); // the progress bar is only cosmetic
   try {
     return await work();
   } finally {
-    over.abort();
+    stop.abort();
     await showing;
   }
 }

@@ -6,7 +6,7 @@ import type { ValueOption } from '../args/option.js';
 import { parseInt64 } from '../args/option-values.js';
 import { nameOf, warn } from '../io/printing.js';
 import { readStdinText } from '../io/stdin.js';
-import { whereabouts } from '../hints/other-namespaces.js';
+import { namespaceHint } from '../hints/other-namespaces.js';
 
 const path = {
   value: 'KEY',
@@ -34,7 +34,7 @@ const get = command({
     const value = conclave.config(place);
     await value.ready({ signal: signals.interruption() }).catch(async (error: unknown) => {
       if (!isConclaveError(error, 'NOT_FOUND')) throw error;
-      const where = typeof place === 'string' ? ` ${await whereabouts(conclave)}` : '';
+      const where = typeof place === 'string' ? ` ${await namespaceHint(conclave)}` : '';
       const text = `configuration value ${JSON.stringify(nameOf(place))} not found${where}`;
       throw new Failure(exitStatus.missing, text, { cause: error });
     });

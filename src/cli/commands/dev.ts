@@ -43,10 +43,10 @@ export const dev: Command = {
     const { isJson, ...options } = read(args);
     const { DevServer } = await import('../../server/dev-server.js');
     const server = await DevServer.open(options).catch((error: unknown) => {
-      throw refusal(error, options.port);
+      throw startupFailure(error, options.port);
     });
     const { address } = server;
-    const kept =
+    const persistence =
       options.data === undefined ? 'data is not persisted' : `data is persisted in ${options.data}`;
     const signals = new Signals();
     // Print only after the handlers are installed, because a process that reads the address may send a
@@ -55,11 +55,11 @@ export const dev: Command = {
       if (isJson) printJson({ address });
       else
         printLine(
-          `etcd for development and tests at ${address}: one process, no replication, ${kept}. Press Ctrl-C to stop`,
+          `etcd for development and tests at ${address}: one process, no replication, ${persistence}. Press Ctrl-C to stop`,
         );
       return whenAborted(signal);
     });
-    signals.exitAtOnce();
+    signals.exitOnNextSignal();
     await server.close();
     return exitStatus.ok;
   },
@@ -73,15 +73,15 @@ interface Request {
 
 function read(args: readonly string[]): Request {
   const { common, own } = parseArguments(description, args);
-  const [useless] = Object.entries(common).find(([, value]) => typeof value === 'string') ?? [];
-  if (useless !== undefined)
+  const [unsupported] = Object.entries(common).find(([, value]) => typeof value === 'string') ?? [];
+  if (unsupported !== undefined)
     throw usageError(
-      `--${useless} does not apply to conclave dev, which does not connect to etcd. Remove the option`,
+      `--${unsupported} does not apply to conclave dev, which does not connect to etcd. Remove the option`,
     );
   return { ...defined(own.options), port: own.options.port, isJson: common.json };
 }
 
-function refusal(error: unknown, port: number): Failure {
+function startupFailure(error: unknown, port: number): Failure {
   if (isConclaveError(error)) return failureOf(error, { CONFLICT: exitStatus.badData });
   const { code } = error as NodeJS.ErrnoException;
   const why =

@@ -3,7 +3,7 @@ import type { Election } from '../../index.js';
 import { type Command, command, type Context } from '../command.js';
 import { exitStatus, usageError } from '../failure.js';
 import { childHelp, holding, holdOptions, runHolding, tokenHelp } from '../exec/hold.js';
-import { defined, pathOfLine } from '../args/option.js';
+import { defined, pathOption } from '../args/option.js';
 import { unexpected } from '../args/option-values.js';
 import { nameOf } from '../io/printing.js';
 
@@ -37,7 +37,7 @@ ${tokenHelp}`,
       excludes: ['priority', 'ttl', 'timeout', 'try'],
     },
     ...holdOptions,
-    path: pathOfLine,
+    path: pathOption,
   },
   prepare(args) {
     if (args.options.observe && args.child.length > 0)

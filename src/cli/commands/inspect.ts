@@ -2,7 +2,7 @@ import type { Candidate, TicketInfo } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { inspectKind, isInUse, type KindInUse, kindOption, kindsInUse, wordFor } from './kinds.js';
 import { lookAlikesOf } from '../hints/similar-names.js';
-import { pathOfLine } from '../args/option.js';
+import { pathOption } from '../args/option.js';
 import {
   ageCells,
   ageColumns,
@@ -23,8 +23,8 @@ Waiters are listed in the order in which they will acquire NAME. SINCE is the ti
 queue, so for a holder it can be earlier than the acquisition. On a terminal, HELD FOR shows how long NAME has been held.`,
   examples: ['conclave inspect orders/42', 'conclave inspect downloads --kind semaphore'],
   operands: ['NAME'],
-  options: { kind: kindOption('all kinds in use, or mutex with --path'), path: pathOfLine },
-  async run(conclave, { operands: [place], options: { kind } }, { isJson, tellWhere }) {
+  options: { kind: kindOption('all kinds in use, or mutex with --path'), path: pathOption },
+  async run(conclave, { operands: [place], options: { kind } }, { isJson, reportEmpty: tellWhere }) {
     // A path does not reveal the kind of resource, because most kinds store their tickets at the same keys
     // under it.
     const only = kind ?? (typeof place === 'string' ? undefined : 'mutex');

@@ -1,7 +1,7 @@
 import { type Command, command } from '../command.js';
 import { usageError } from '../failure.js';
 import { childHelp, holding, holdOptions, runHolding, tokenHelp } from '../exec/hold.js';
-import { pathOfLine } from '../args/option.js';
+import { pathOption } from '../args/option.js';
 import { nameOf } from '../io/printing.js';
 
 export const lock: Command = command({
@@ -22,7 +22,7 @@ ${tokenHelp}`,
   ],
   operands: ['NAME...'],
   ...holding,
-  options: { ...holdOptions, path: pathOfLine },
+  options: { ...holdOptions, path: pathOption },
   prepare(args) {
     const [places] = args.operands;
     // Without the "--", `conclave lock a make` would hold two locks and never run make.

@@ -10,29 +10,29 @@ import { Screen } from '../io/screen.js';
  * The delay between polls is at least `minIntervalMs`, and at least `intervalPerRead` times the duration of
  * the last read. This limits the load however many locks exist.
  */
-const pauseMs = 1_000;
-const pausePerRead = 9;
+const minIntervalMs = 1_000;
+const intervalPerRead = 9;
 
 /** The resources in use, or the error that prevented reading them. */
-type Look = readonly ListEntry[] | Error;
+type PollResult = readonly ListEntry[] | Error;
 
 /** Polls until the signal aborts, and keeps polling while etcd is unavailable. @throws AuthError */
-export async function* looks(
+export async function* poll(
   conclave: Conclave,
   options: ListOptions,
   signal: AbortSignal,
-): AsyncGenerator<Look, void, undefined> {
+): AsyncGenerator<PollResult, void, undefined> {
   while (!signal.aborted) {
     const startedAt = performance.now();
     const reading = read(conclave, options).catch((error: unknown) => {
       if (isConclaveError(error, 'UNAVAILABLE')) return error;
       throw error;
     });
-    const look = await unlessAborted(reading, signal);
-    if (!look) return;
-    const tookMs = look instanceof Error ? 0 : performance.now() - startedAt;
-    yield look;
-    await delay(Math.max(pauseMs, pausePerRead * tookMs), undefined, { signal }).catch(() => {});
+    const result = await unlessAborted(reading, signal);
+    if (!result) return;
+    const tookMs = result instanceof Error ? 0 : performance.now() - startedAt;
+    yield result;
+    await delay(Math.max(minIntervalMs, intervalPerRead * tookMs), undefined, { signal }).catch(() => {});
   }
 }
 
@@ -70,39 +70,39 @@ export async function watch(
   const screen = process.stdout.isTTY && !isJson ? new Screen(process.stdout) : undefined;
   await signals.untilStopped(async (signal) => {
     let last: readonly ListEntry[] | undefined;
-    let isAway = false;
-    for await (const look of looks(conclave, options, signal)) {
-      if (look instanceof Error) {
-        if (!isAway) warn(`${oneLine(look)}. Updates will resume when etcd is reachable`);
-        isAway = true;
+    let isUnavailable = false;
+    for await (const result of poll(conclave, options, signal)) {
+      if (result instanceof Error) {
+        if (!isUnavailable) warn(`${oneLine(result)}. Updates will resume when etcd is reachable`);
+        isUnavailable = true;
         continue;
       }
-      if (isAway) screen?.keep();
-      isAway = false;
-      if (screen) screen.show(table(look));
+      if (isUnavailable) screen?.keep();
+      isUnavailable = false;
+      if (screen) screen.show(table(result));
       else
-        for (const entry of changes(last ?? [], look))
+        for (const entry of changes(last ?? [], result))
           print({ ...entry, kind: wordFor(entry.kind) }, lineOf(entry));
-      if (!last && look.length === 0) await context.tellWhere('no holders or waiters');
-      last = look;
+      if (!last && result.length === 0) await context.reportEmpty('no holders or waiters');
+      last = result;
     }
   });
 }
 
 /** Returns the new state of each entry that changed. An entry that became free has no holders or waiters. */
 export function changes(before: readonly ListEntry[], now: readonly ListEntry[]): readonly ListEntry[] {
-  const placeOf = ({ kind, name }: ListEntry): string => `${kind} ${name}`;
-  const old = new Map(before.map((entry) => [placeOf(entry), entry]));
+  const idOf = ({ kind, name }: ListEntry): string => `${kind} ${name}`;
+  const old = new Map(before.map((entry) => [idOf(entry), entry]));
   const changed = now.filter((entry) => {
-    const previous = old.get(placeOf(entry));
-    old.delete(placeOf(entry));
-    return previous === undefined || standing(previous) !== standing(entry);
+    const previous = old.get(idOf(entry));
+    old.delete(idOf(entry));
+    return previous === undefined || fingerprint(previous) !== fingerprint(entry);
   });
   return [...[...old.values()].map((entry) => ({ ...entry, holders: [], waiters: [] })), ...changed];
 }
 
 /** Serializes the holders and waiters for comparison. Recording `heldSince` does not count as a change. */
-function standing({ holders, waiters }: ListEntry): string {
+function fingerprint({ holders, waiters }: ListEntry): string {
   return jsonOf([holders.map((ticket) => ({ ...ticket, heldSince: undefined })), waiters]);
 }
 

@@ -1,7 +1,7 @@
 import type { ListEntry } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { kindOption, wordFor } from './kinds.js';
-import { tellLookAlikes } from '../hints/similar-names.js';
+import { warnAboutLookAlikes } from '../hints/similar-names.js';
 import { watch } from './ls-watch.js';
 import { defined } from '../args/option.js';
 import { ageCells, ageColumns, optionalColumns, printJson, tableOf, ticketCells } from '../io/printing.js';
@@ -33,9 +33,9 @@ a few seconds; until then, QUEUED FOR shows the time since they joined the wait 
       else entries.push(entry);
     }
     if (!context.isJson) for (const line of table(entries)) process.stdout.write(`${line}\n`);
-    tellLookAlikes(names);
+    warnAboutLookAlikes(names);
     if (names.length > 0) return;
-    await context.tellWhere(`no ${options.kind ? `${wordFor(options.kind)} ` : ''}holders or waiters`);
+    await context.reportEmpty(`no ${options.kind ? `${wordFor(options.kind)} ` : ''}holders or waiters`);
   },
 });
 

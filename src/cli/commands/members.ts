@@ -34,7 +34,7 @@ Each row shows the member's ID, value, process, join time and fencing token.`,
 async function printMembers(
   name: string,
   group: Group,
-  { isJson, print, tellWhere }: Context,
+  { isJson, print, reportEmpty: tellWhere }: Context,
 ): Promise<void> {
   const list = await group.members();
   const unreadable = list.unreadable.map(({ error, ...member }) => ({ ...member, error: error.message }));

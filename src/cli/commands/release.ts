@@ -2,7 +2,7 @@ import { type Conclave, isConclaveError, type LineKind, type Place, type TicketI
 import { type Command, command } from '../command.js';
 import { exitStatus, Failure, usageError } from '../failure.js';
 import { kindOption, kindsInUse, wordFor } from './kinds.js';
-import { defined, pathOfLine } from '../args/option.js';
+import { defined, pathOption } from '../args/option.js';
 import { parseInt64, parseTimeout } from '../args/option-values.js';
 import { describeHolder, printLine } from '../io/printing.js';
 
@@ -42,7 +42,7 @@ the notification arrives, so the system that it writes to should check the fenci
         'with --force, release only if the ticket still has this fencing token, as shown by inspect',
       parse: parseInt64,
     },
-    path: pathOfLine,
+    path: pathOption,
   },
   statuses: {
     75: 'still held after the deadline, or the holder is not a Conclave client and cannot receive release requests',
@@ -53,7 +53,7 @@ the notification arrives, so the system that it writes to should check the fenci
         throw usageError(`--${option} requires --force`);
     return args;
   },
-  async run(conclave, { operands: [place], options }, { isJson, print, signals, tellWhere }) {
+  async run(conclave, { operands: [place], options }, { isJson, print, signals, reportEmpty: tellWhere }) {
     const { reason, deadline: deadlineMs, force, ticket, token: fencingToken } = options;
     const interruption = signals.interruption();
     const kind = options.kind ?? (await onlyKindInUse(conclave, place));
@@ -64,10 +64,12 @@ the notification arrives, so the system that it writes to should check the fenci
       if (!hit && typeof place === 'string') await tellWhere(`${JSON.stringify(place)} is not held`);
       return;
     }
-    const asked = await conclave.requestRelease(kind, place, { reason, deadlineMs }).catch(cannotBeAsked);
+    const asked = await conclave
+      .requestRelease(kind, place, { reason, deadlineMs })
+      .catch(rethrowUnsupported);
     if (!isJson) for (const each of asked) printLine(`asked: ${describe(each)}`);
-    const over = AbortSignal.any([AbortSignal.timeout(deadlineMs), interruption]);
-    const isHeld = await Promise.all(asked.map((each) => isThereStill(conclave, each, over)));
+    const deadline = AbortSignal.any([AbortSignal.timeout(deadlineMs), interruption]);
+    const isHeld = await Promise.all(asked.map((each) => isStillHeld(conclave, each, deadline)));
     interruption.throwIfAborted();
     const held = asked.filter((_, i) => isHeld[i]);
     const outcome = asked.length > 0 ? 'released' : 'free';
@@ -95,7 +97,7 @@ async function onlyKindInUse(conclave: Conclave, place: Place): Promise<LineKind
 }
 
 /** Resolves to false when the ticket is deleted, or to true if the signal aborts first. */
-async function isThereStill(
+async function isStillHeld(
   { store }: Conclave,
   { key, fencingToken }: TicketInfo,
   signal: AbortSignal,
@@ -128,7 +130,7 @@ async function hasDelete(changes: ReturnType<Conclave['store']['watch']>): Promi
   return false;
 }
 
-function cannotBeAsked(error: unknown): never {
+function rethrowUnsupported(error: unknown): never {
   if (!isConclaveError(error, 'UNSUPPORTED')) throw error;
   const text =
     'still held by another program, which cannot receive release requests. Use --force to force-release it';

@@ -1,7 +1,7 @@
 import { type Command, command } from '../command.js';
 import { usageError } from '../failure.js';
 import { childHelp, holding, holdOptions, runHolding, sharedTokenHelp } from '../exec/hold.js';
-import { pathOfLine } from '../args/option.js';
+import { pathOption } from '../args/option.js';
 import { nameOf } from '../io/printing.js';
 
 export const rwlock: Command = command({
@@ -23,7 +23,7 @@ ${sharedTokenHelp} A writer's token is higher than the token of every earlier ho
     read: { description: 'acquire a shared read lock', excludes: ['write'] },
     write: { description: 'acquire the exclusive write lock' },
     ...holdOptions,
-    path: pathOfLine,
+    path: pathOption,
   },
   prepare(args) {
     const { read, write } = args.options;

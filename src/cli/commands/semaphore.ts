@@ -2,7 +2,7 @@ import { type Hold, isConclaveError, type Semaphore, type WaitOptions } from '..
 import { type Command, command } from '../command.js';
 import { exitStatus, oneLine, usageError } from '../failure.js';
 import { childHelp, holding, holdOptions, runHolding, sharedTokenHelp } from '../exec/hold.js';
-import { defined, pathOfLine } from '../args/option.js';
+import { defined, pathOption } from '../args/option.js';
 import { parseCount } from '../args/option-values.js';
 import { nameOf } from '../io/printing.js';
 
@@ -33,7 +33,7 @@ ${sharedTokenHelp}`,
       excludes: ['permits', 'limit', 'ttl', 'timeout', 'try'],
     },
     ...holdOptions,
-    path: pathOfLine,
+    path: pathOption,
   },
   prepare(args) {
     const { permits, limit = Infinity, resize } = args.options;

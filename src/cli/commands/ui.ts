@@ -50,12 +50,13 @@ it.`,
     { print, signals },
   ) {
     const { isLoopback, serveUi } = await import('../../ui/ui-server.js');
-    const madeToken = token !== undefined || isLoopback(host) ? undefined : randomBytes(24).toString('hex');
+    const generatedToken =
+      token !== undefined || isLoopback(host) ? undefined : randomBytes(24).toString('hex');
     const server = await serveUi(conclave, {
       host,
       port,
       allowChanges,
-      ...defined({ token: token ?? madeToken, namespaces: only }),
+      ...defined({ token: token ?? generatedToken, namespaces: only }),
       beforeChange(action) {
         const at = new Date().toISOString();
         print({ at, action }, `${at} ${jsonOf(action)}`);
@@ -64,7 +65,7 @@ it.`,
       throw error instanceof TypeError ? error : cannotListen(error, host, port);
     });
     const address = server.url.replace(/(?<=\/\/)(0\.0\.0\.0|\[::\])/, hostname());
-    const url = madeToken === undefined ? address : `${address}#token=${madeToken}`;
+    const url = generatedToken === undefined ? address : `${address}#token=${generatedToken}`;
     const toOpen = token === undefined ? url : `${url}#token=TOKEN`;
     await signals.untilStopped(async (signal) => {
       print(
@@ -73,7 +74,7 @@ it.`,
       );
       await once(signal, 'abort');
     });
-    signals.exitAtOnce();
+    signals.exitOnNextSignal();
     await server.close();
   },
 });

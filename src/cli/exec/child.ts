@@ -41,7 +41,7 @@ export interface ChildOptions {
  */
 export async function runChild(
   hold: Hold,
-  { command, signals, noun, ttlMs, input, env, stop: wanted }: ChildOptions,
+  { command, signals, noun, ttlMs, input, env, stop: stopSignal }: ChildOptions,
 ): Promise<number> {
   hold.assertHeld();
   const [program = '', ...args] = command;
@@ -57,30 +57,32 @@ export async function runChild(
   const { child } = processes;
   child.stdin?.on('error', () => {}); // the command does not have to read its input
   child.stdin?.end(input);
-  signals?.handTo((name) => {
+  signals?.forwardTo((name) => {
     if (!processes.isOnTerminal || !comesFromTerminal(name)) processes.kill(name);
   });
   let killer: NodeJS.Timeout | undefined;
   const onLost = (): void => {
     // For a job, a release request also aborts `signal`. That case is not a loss.
     if (hold.releaseRequested.aborted && hold.signal.reason === hold.releaseRequested.reason) return;
-    const patienceMs = isKnownGone(hold.signal.reason) ? 0 : Math.max(ttlMs / 5, 500);
-    const how = patienceMs > 0 ? `SIGTERM (then SIGKILL in ${patienceMs} ms)` : 'SIGKILL';
+    const graceMs = isKnownGone(hold.signal.reason) ? 0 : Math.max(ttlMs / 5, 500);
+    const how = graceMs > 0 ? `SIGTERM (then SIGKILL in ${graceMs} ms)` : 'SIGKILL';
     warn(`lost the ${noun}; sending ${how} to ${program}`);
-    if (wasTakenAway(hold.signal.reason)) processes.killAfterTakeover();
-    else killer = stop(processes, patienceMs);
+    if (wasForceReleased(hold.signal.reason)) processes.killAfterTakeover();
+    else killer = stop(processes, graceMs);
   };
   const onStop = (): void => processes.kill('SIGTERM');
-  if (wanted?.aborted) onStop();
-  wanted?.addEventListener('abort', onStop, { once: true });
+  if (stopSignal?.aborted) onStop();
+  stopSignal?.addEventListener('abort', onStop, { once: true });
   hold.signal.addEventListener('abort', onLost, { once: true });
-  const ignoreRequests = onReleaseRequest(hold, `sending SIGTERM to ${program}`, () => processes.ask());
+  const ignoreRequests = onReleaseRequest(hold, `sending SIGTERM to ${program}`, () =>
+    processes.requestExit(),
+  );
   try {
-    const status = await ending(child, program);
-    await processes.untilAllHaveEnded();
+    const status = await waitForExit(child, program);
+    await processes.waitForDescendants();
     return status;
   } finally {
-    wanted?.removeEventListener('abort', onStop);
+    stopSignal?.removeEventListener('abort', onStop);
     hold.signal.removeEventListener('abort', onLost);
     ignoreRequests();
     clearTimeout(killer);
@@ -88,9 +90,9 @@ export async function runChild(
 }
 
 /** Sends SIGTERM, then SIGKILL after `graceMs`. Sends SIGKILL immediately if `graceMs` is 0. */
-function stop(processes: CommandProcesses, patienceMs: number): NodeJS.Timeout | undefined {
-  processes.kill(patienceMs > 0 ? 'SIGTERM' : 'SIGKILL');
-  return patienceMs > 0 ? setTimeout(() => processes.kill('SIGKILL'), patienceMs) : undefined;
+function stop(processes: CommandProcesses, graceMs: number): NodeJS.Timeout | undefined {
+  processes.kill(graceMs > 0 ? 'SIGTERM' : 'SIGKILL');
+  return graceMs > 0 ? setTimeout(() => processes.kill('SIGKILL'), graceMs) : undefined;
 }
 
 /**
@@ -104,11 +106,11 @@ function isKnownGone(reason: unknown): boolean {
 }
 
 /** Returns whether the ticket was deleted while its session was still alive. */
-function wasTakenAway(reason: unknown): boolean {
+function wasForceReleased(reason: unknown): boolean {
   return !(reason instanceof Error && reason.cause instanceof SessionLostError);
 }
 
-function ending(child: ChildProcess, program: string): Promise<number> {
+function waitForExit(child: ChildProcess, program: string): Promise<number> {
   return new Promise((resolve, reject) => {
     child.once('exit', (status, signal) => {
       resolve(signal === null ? (status ?? exitStatus.internal) : statusOfSignal(signal));

@@ -7,15 +7,15 @@ import { warn } from '../io/printing.js';
  * The signals that go to the whole process group. Other signals have a meaning only for the command itself,
  * and could terminate its descendants.
  */
-const ending: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGKILL'];
+const terminationSignals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGKILL'];
 
 /**
  * The time that `conclave release` gets to print its result when it force-releases the lock that it runs
  * under.
  */
-const lastWordsMs = 100;
+const takeoverGraceMs = 100;
 /** The interval for checking whether the process group has exited. */
-const lookEveryMs = 50;
+const pollIntervalMs = 50;
 
 /**
  * A command and its descendants. Signaling only the command is not enough: the shell in `sh -c 'a; b'` would
@@ -29,7 +29,7 @@ export class CommandProcesses implements Disposable {
   readonly child: ChildProcess;
   readonly #group: number | undefined;
   readonly #guard: ChildProcess | undefined;
-  #isEnding = false;
+  #isTerminating = false;
 
   constructor(program: string, args: readonly string[], options: SpawnOptions) {
     const detached = process.platform !== 'win32' && !hasTerminal();
@@ -52,8 +52,8 @@ export class CommandProcesses implements Disposable {
   }
 
   kill(name: NodeJS.Signals): void {
-    if (this.#group === undefined || !ending.includes(name)) return this.#sendToCommand(name);
-    this.#isEnding = true;
+    if (this.#group === undefined || !terminationSignals.includes(name)) return this.#sendToCommand(name);
+    this.#isTerminating = true;
     send(-this.#group, name);
   }
 
@@ -64,12 +64,12 @@ export class CommandProcesses implements Disposable {
   killAfterTakeover(): void {
     this.#sendToCommand('SIGKILL');
     if (this.#group === undefined) return;
-    this.#isEnding = true;
-    setTimeout(() => this.kill('SIGKILL'), lastWordsMs);
+    this.#isTerminating = true;
+    setTimeout(() => this.kill('SIGKILL'), takeoverGraceMs);
   }
 
   /** Sends SIGTERM to the command only, because one of its descendants may have requested the release. */
-  ask(): void {
+  requestExit(): void {
     this.#sendToCommand('SIGTERM');
   }
 
@@ -83,10 +83,10 @@ export class CommandProcesses implements Disposable {
    * signal killed the command, sends them SIGTERM first. If the command exited normally, processes that it
    * left behind, such as a server, keep running.
    */
-  async untilAllHaveEnded(): Promise<void> {
+  async waitForDescendants(): Promise<void> {
     if (this.#group === undefined) return;
-    if (this.child.signalCode !== null && !this.#isEnding) this.kill('SIGTERM');
-    while (this.#isEnding && isRunning(this.#group)) await delay(lookEveryMs);
+    if (this.child.signalCode !== null && !this.#isTerminating) this.kill('SIGTERM');
+    while (this.#isTerminating && isRunning(this.#group)) await delay(pollIntervalMs);
   }
 
   [Symbol.dispose](): void {

@@ -107,14 +107,14 @@ export async function runHolding(
     if (child.length > 0) return runChild(hold, { command: child, noun: resource.noun, signals, ttlMs: ttl });
     print(hold, `key    ${hold.key}`, `token  ${hold.fencingToken}`);
     await new Promise<void>((resolve, reject) => {
-      signals.handTo(() => resolve());
+      signals.forwardTo(() => resolve());
       onReleaseRequest(hold, 'releasing', resolve);
       hold.signal.addEventListener('abort', () => reject(hold.signal.reason), { once: true });
       hold.assertHeld();
     });
     return exitStatus.ok;
   };
-  const status = await run().finally(() => signals.exitAtOnce());
+  const status = await run().finally(() => signals.exitOnNextSignal());
   await hold.release(); // throws if the hold was lost, which takes precedence over the command's status
   return status;
 }
@@ -125,7 +125,7 @@ async function acquire(resource: Resource, wait: WaitOptions): Promise<Hold> {
   } catch (error) {
     const cause = { cause: error };
     if (wait.timeoutMs === 0 && isConclaveError(error, 'WAIT_TIMEOUT'))
-      throw new Failure(exitStatus.notAcquired, await whyTaken(resource), cause);
+      throw new Failure(exitStatus.notAcquired, await describeHolders(resource), cause);
     if (isConclaveError(error, 'CONFLICT'))
       throw new Failure(
         exitStatus.notAcquired,
@@ -136,7 +136,7 @@ async function acquire(resource: Resource, wait: WaitOptions): Promise<Hold> {
   }
 }
 
-async function whyTaken({ name, holders }: Resource): Promise<string> {
+async function describeHolders({ name, holders }: Resource): Promise<string> {
   const [first, ...others] = await holders();
   // The holder may have released the resource in the meantime.
   const who = first ? ` by ${describeHolder(first.holder)}${first.since ? ` since ${first.since}` : ''}` : '';

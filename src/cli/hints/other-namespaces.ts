@@ -3,7 +3,7 @@ import type { Things } from '../../overview/discover.js';
 import { exitStatus, Failure } from '../failure.js';
 
 /** The maximum number of namespaces to list by name. The rest are only counted. */
-const mostNamed = 3;
+const maxListed = 3;
 
 /**
  * The singular and plural nouns for the key prefixes of a namespace. Other prefixes are not mentioned in
@@ -25,14 +25,14 @@ const nouns: Readonly<Record<string, readonly [string, string]>> = {
  *
  * Never rejects. If the user may not read other namespaces, the hint names only the current one.
  */
-export async function whereabouts({ namespace, store }: Conclave): Promise<string> {
+export async function namespaceHint({ namespace, store }: Conclave): Promise<string> {
   const here = `in namespace ${namespace} at ${store.endpoints.join(', ')}`;
   const { lookAround } = await import('../../overview/discover.js');
   const around = await lookAround(store, { own: namespace }).catch(() => undefined);
   const others = around?.found;
   if (!others || others.size === 0) return here;
-  const named = [...others].slice(0, mostNamed).map(([name, things]) => `${name}${describe(things)}`);
-  const more = others.size > mostNamed ? ` and ${others.size - mostNamed} more` : '';
+  const named = [...others].slice(0, maxListed).map(([name, resources]) => `${name}${describe(resources)}`);
+  const more = others.size > maxListed ? ` and ${others.size - maxListed} more` : '';
   return `${here}. Other namespaces with data: ${named.join(', ')}${more}. Select one with --namespace`;
 }
 
@@ -40,13 +40,13 @@ export async function whereabouts({ namespace, store }: Conclave): Promise<strin
  * Creates the failure for a specific item that does not exist. @param nothing the "not found" part of the
  * message
  */
-export async function missing(conclave: Conclave, nothing: string): Promise<Failure> {
-  return new Failure(exitStatus.missing, `${nothing} ${await whereabouts(conclave)}`);
+export async function notFoundFailure(conclave: Conclave, nothing: string): Promise<Failure> {
+  return new Failure(exitStatus.missing, `${nothing} ${await namespaceHint(conclave)}`);
 }
 
-function describe(things: Things): string {
+function describe(resources: Things): string {
   const counts = Object.entries(nouns).flatMap(([folder, [one, several]]) => {
-    const names = things.get(folder);
+    const names = resources.get(folder);
     if (!names) return [];
     const isMore = names.delete('+');
     return `${names.size}${isMore ? ' or more' : ''} ${names.size === 1 && !isMore ? one : several}`;

@@ -10,16 +10,16 @@ import { warn } from '../io/printing.js';
 export function lookAlikes(names: Iterable<string>): readonly string[] {
   const sets = new Map<string, Set<string>>();
   for (const name of names) {
-    const look = name.normalize();
-    sets.set(look, (sets.get(look) ?? new Set()).add(name));
+    const normalized = name.normalize();
+    sets.set(normalized, (sets.get(normalized) ?? new Set()).add(name));
   }
   return [...sets.values()]
     .filter(({ size }) => size > 1)
-    .map((set) => `${[...set].map(spelled).join(' and ')} look identical but are different names`);
+    .map((set) => `${[...set].map(escapeNonAscii).join(' and ')} look identical but are different names`);
 }
 
 /** Prints a warning to stderr for each set of names that look identical. */
-export function tellLookAlikes(names: Iterable<string>): void {
+export function warnAboutLookAlikes(names: Iterable<string>): void {
   for (const text of lookAlikes(names)) warn(text);
 }
 
@@ -35,7 +35,7 @@ export async function lookAlikesOf(conclave: Conclave, name: string): Promise<re
 }
 
 /** Quotes a name with `\u` escapes, as in JSON and most languages, to make the difference visible. */
-function spelled(name: string): string {
+function escapeNonAscii(name: string): string {
   return JSON.stringify(name).replace(
     /[^\x20-\x7e]/g,
     (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,

@@ -14,11 +14,11 @@ export function parseJson(text: string, what: string, status: number = exitStatu
   try {
     value = JSON.parse(text.trim()); // also removes a byte order mark
   } catch (error) {
-    throw new Failure(status, `${what} is not valid JSON: ${whyNot(text, what) ?? oneLine(error)}`, {
+    throw new Failure(status, `${what} is not valid JSON: ${syntaxHint(text, what) ?? oneLine(error)}`, {
       cause: error,
     });
   }
-  const changed = text.match(parts)?.find((part) => /^[-\d]/.test(part) && !isKept(part));
+  const changed = text.match(parts)?.find((part) => /^[-\d]/.test(part) && !isRepresentable(part));
   if (changed === undefined) return value;
   const advice = 'Put it in double quotes to pass it as a string';
   throw new Failure(
@@ -28,21 +28,21 @@ export function parseJson(text: string, what: string, status: number = exitStatu
 }
 
 /** Returns whether a number survives parsing. Losing precision after the decimal point is accepted. */
-function isKept(number: string): boolean {
+function isRepresentable(number: string): boolean {
   const value = Number(number);
-  const isWhole = /^-?\d+$/.test(number);
-  return Number.isSafeInteger(value) || (isWhole ? String(value) === number : Number.isFinite(value));
+  const isInteger = /^-?\d+$/.test(number);
+  return Number.isSafeInteger(value) || (isInteger ? String(value) === number : Number.isFinite(value));
 }
 
 /** Explains common mistakes that Node's error message does not. */
-function whyNot(text: string, what: string): string | undefined {
+function syntaxHint(text: string, what: string): string | undefined {
   if (what.startsWith('line ') && /^[\s[{]+$/.test(text))
     return "each line must be a complete JSON value. To split an array into lines, use jq -c '.[]'";
-  return what === 'stdin' || what.startsWith('line ') ? undefined : aboutQuotes(text);
+  return what === 'stdin' || what.startsWith('line ') ? undefined : quotingHint(text);
 }
 
 /** Explains mistakes caused by a shell removing or preserving quotes. */
-function aboutQuotes(text: string): string | undefined {
+function quotingHint(text: string): string | undefined {
   if (/^\s*'/.test(text))
     return `it starts with a single quote that the shell did not remove. Use this form: "{\\"to\\":\\"ada\\"}"`;
   if (text.trim() === '' || text.includes('"')) return undefined;

@@ -14,7 +14,7 @@ export interface Terminal extends NodeJS.ReadableStream {
  *
  * @throws Failure if there is no terminal
  */
-export async function askPassword(question: string): Promise<string> {
+export async function promptForPassword(prompt: string): Promise<string> {
   const terminal = process.stderr.isTTY ? openTerminal() : undefined;
   if (!terminal) {
     throw new Failure(
@@ -22,7 +22,7 @@ export async function askPassword(question: string): Promise<string> {
       'cannot prompt for the password without a terminal. Set CONCLAVE_PASSWORD or use --password-file',
     );
   }
-  return readHidden(terminal, question, (text) => process.stderr.write(text));
+  return readHidden(terminal, prompt, (text) => process.stderr.write(text));
 }
 
 function openTerminal(): Terminal | undefined {
@@ -36,10 +36,10 @@ function openTerminal(): Terminal | undefined {
 /** Reads a line in raw mode, and always restores the terminal. @throws Failure on Ctrl-C or Ctrl-D */
 export async function readHidden(
   terminal: Terminal,
-  question: string,
+  prompt: string,
   write: (text: string) => void,
 ): Promise<string> {
-  write(question);
+  write(prompt);
   terminal.setRawMode(true);
   const typed = new TypedLine();
   try {

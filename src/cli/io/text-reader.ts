@@ -6,7 +6,7 @@ import { exitStatus, Failure } from '../failure.js';
 export class TextReader {
   readonly #source: string;
   /** The first bytes, buffered until there are two, which is enough to detect the encoding. */
-  #begin: Uint8Array = new Uint8Array();
+  #head: Uint8Array = new Uint8Array();
   #decoder: TextDecoder | undefined;
   #line = 1;
 
@@ -18,21 +18,21 @@ export class TextReader {
   /** Decodes the next chunk. @throws Failure for any other encoding, which would corrupt the stored text */
   read(bytes: Uint8Array): string {
     if (this.#decoder) return this.#decode(this.#decoder, bytes, { stream: true });
-    this.#begin = Buffer.concat([this.#begin, bytes]);
-    return this.#begin.length < 2 ? '' : this.#decode(this.#start(), this.#begin, { stream: true });
+    this.#head = Buffer.concat([this.#head, bytes]);
+    return this.#head.length < 2 ? '' : this.#decode(this.#start(), this.#head, { stream: true });
   }
 
   /** Returns the remaining text at the end of the input. @throws Failure like `read` */
   end(): string {
     return this.#decoder
       ? this.#decode(this.#decoder, new Uint8Array())
-      : this.#decode(this.#start(), this.#begin);
+      : this.#decode(this.#start(), this.#head);
   }
 
   #start(): TextDecoder {
-    const [first, second] = this.#begin;
+    const [first, second] = this.#head;
     if (first === 0 || second === 0)
-      throw refusal(`${this.#source} appears to be UTF-16 without a byte order mark`, 'utf-16le');
+      throw encodingError(`${this.#source} appears to be UTF-16 without a byte order mark`, 'utf-16le');
     const isUtf16 = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
     const encoding = isUtf16 ? (first === 0xff ? 'utf-16le' : 'utf-16be') : 'utf-8';
     return (this.#decoder = new TextDecoder(encoding, { fatal: true }));
@@ -47,7 +47,7 @@ export class TextReader {
       const lines = Buffer.from(bytes).toString('latin1').split('\n');
       const wrong = lines.findIndex((line) => !isUtf8(Buffer.from(line, 'latin1')));
       const where = `line ${this.#line + Math.max(0, wrong)} of ${this.#source}`;
-      throw refusal(`${where} is not valid ${decoder.encoding.toUpperCase()}`, 'windows-1252', cause);
+      throw encodingError(`${where} is not valid ${decoder.encoding.toUpperCase()}`, 'windows-1252', cause);
     }
   }
 }
@@ -58,7 +58,7 @@ export function readText(bytes: Uint8Array, source: string): string {
   return reader.read(bytes) + reader.end();
 }
 
-function refusal(what: string, encoding: string, cause?: unknown): Failure {
+function encodingError(what: string, encoding: string, cause?: unknown): Failure {
   const advice = `Convert it first, for example with iconv -f ${encoding} -t utf-8`;
   return new Failure(exitStatus.badData, `${what}. ${advice}`, { cause });
 }

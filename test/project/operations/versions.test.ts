@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { releases } from '../../../scripts/etcd-versions.js';
-import { judgeVersion } from '../../../src/cli/commands/doctor/versions.js';
+import { evaluateVersion } from '../../../src/cli/commands/doctor/versions.js';
 import { root } from '../program.js';
 import { idOf } from '../tables.js';
 import { documentedTable } from './document.js';
@@ -34,7 +34,7 @@ it('the doctor knows of the same bugs as docs/operations/versions.md, and of non
       const documented = bugs.filter(
         ({ since, mended }) => patch < (mended.get(line) ?? 0) && (line !== '3.4' || patch >= since),
       );
-      const found = judgeVersion(`${line}.${patch}`, false).filter(({ verdict }) => verdict !== 'ok');
+      const found = evaluateVersion(`${line}.${patch}`, false).filter(({ verdict }) => verdict !== 'ok');
       expect({ version: `${line}.${patch}`, bugs: found.length }).toEqual({
         version: `${line}.${patch}`,
         bugs: documented.length,
@@ -42,7 +42,7 @@ it('the doctor knows of the same bugs as docs/operations/versions.md, and of non
     }
   }
   for (const [what, , , recommended = ''] of documentedTable('version-table').slice(0, 3)) {
-    const verdicts = judgeVersion(recommended, true).map(({ verdict }) => verdict);
+    const verdicts = evaluateVersion(recommended, true).map(({ verdict }) => verdict);
     expect([what, verdicts]).toEqual([what, ['ok']]);
   }
 });

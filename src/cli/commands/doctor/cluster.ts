@@ -1,19 +1,27 @@
 import type { ClusterMember } from '../../../index.js';
 import { oneLine } from '../../failure.js';
-import { type Answered, type CheckContext, type Finding, note, ok, problem, warning } from './finding.js';
+import {
+  type ReachableMember,
+  type CheckContext,
+  type Finding,
+  note,
+  ok,
+  problem,
+  warning,
+} from './finding.js';
 
 /** The default storage quota of etcd (`--quota-backend-bytes`). */
 const defaultQuotaBytes = 2 * 2 ** 30;
 
 /** The result of a status request to one endpoint. */
-export type EndpointAnswer = Answered | { readonly endpoint: string; readonly error: unknown };
+export type EndpointResult = ReachableMember | { readonly endpoint: string; readonly error: unknown };
 
 /** Checks that every endpoint is reachable and that all endpoints belong to the same cluster. */
-export function judgeEndpoints(answers: readonly EndpointAnswer[]): readonly Finding[] {
-  const silent = answers.flatMap((each) => ('error' in each ? [each] : []));
-  const answered = answers.flatMap((each) => ('status' in each ? [each] : []));
-  const clusters = new Set(answered.map(({ status }) => status.header.clusterId));
-  const unwell = silent.map(({ endpoint, error }) =>
+export function evaluateEndpoints(results: readonly EndpointResult[]): readonly Finding[] {
+  const unreachable = results.flatMap((each) => ('error' in each ? [each] : []));
+  const reachable = results.flatMap((each) => ('status' in each ? [each] : []));
+  const clusters = new Set(reachable.map(({ status }) => status.header.clusterId));
+  const problems = unreachable.map(({ endpoint, error }) =>
     problem(
       'endpoints',
       `${endpoint} is unreachable: ${oneLine(error)}`,
@@ -21,11 +29,11 @@ export function judgeEndpoints(answers: readonly EndpointAnswer[]): readonly Fin
     ),
   );
   if (clusters.size > 1) {
-    const ids = answered.map(
+    const ids = reachable.map(
       ({ endpoint, status }) => `${endpoint} (${status.header.clusterId.toString(16)})`,
     );
     return [
-      ...unwell,
+      ...problems,
       problem(
         'endpoints',
         `the endpoints belong to ${clusters.size} different clusters: ${ids.join(', ')}. Two processes could hold the same lock`,
@@ -33,9 +41,9 @@ export function judgeEndpoints(answers: readonly EndpointAnswer[]): readonly Fin
       ),
     ];
   }
-  const [only] = answered;
+  const [only] = reachable;
   const single =
-    answers.length === 1 && only !== undefined
+    results.length === 1 && only !== undefined
       ? [
           note(
             'endpoints',
@@ -43,19 +51,19 @@ export function judgeEndpoints(answers: readonly EndpointAnswer[]): readonly Fin
           ),
         ]
       : [];
-  return [...unwell, ...single, ...(unwell.length === 0 ? [ok('endpoints', describe(answered))] : [])];
+  return [...problems, ...single, ...(problems.length === 0 ? [ok('endpoints', describe(reachable))] : [])];
 }
 
-function describe(answered: readonly Answered[]): string {
-  return answered.length === 1
+function describe(reachable: readonly ReachableMember[]): string {
+  return reachable.length === 1
     ? 'the endpoint is reachable'
-    : `all ${answered.length} endpoints are reachable and belong to the same cluster`;
+    : `all ${reachable.length} endpoints are reachable and belong to the same cluster`;
 }
 
 /** Checks that the cluster has a leader and can tolerate the loss of a member. */
-export function judgeMembers(
+export function evaluateMembers(
   members: readonly ClusterMember[],
-  answered: readonly Answered[],
+  reachable: readonly ReachableMember[],
 ): readonly Finding[] {
   const voters = members.filter(({ isLearner }) => !isLearner);
   const learners = members.length - voters.length;
@@ -73,12 +81,12 @@ export function judgeMembers(
     const text = `${count(unstarted.length, 'member')} added but never started; unstarted members count as failed`;
     findings.push(problem('members', text, 'start or remove each unstarted member'));
   }
-  const leaderless = answered.filter(({ status }) => status.leader === 0n);
+  const leaderless = reachable.filter(({ status }) => status.leader === 0n);
   for (const { endpoint } of leaderless)
     findings.push(
       problem('members', `${endpoint} has no leader`, 'check that a majority of the members is running'),
     );
-  for (const { endpoint, status } of answered)
+  for (const { endpoint, status } of reachable)
     if (status.isLearner)
       findings.push(
         problem(
@@ -98,8 +106,8 @@ export function judgeMembers(
 }
 
 /** Checks for active alarms and for a database that is close to the quota. */
-export function judgeSpace(answered: readonly Answered[]): readonly Finding[] {
-  const errors = [...new Set(answered.flatMap(({ status }) => status.errors))];
+export function evaluateSpace(reachable: readonly ReachableMember[]): readonly Finding[] {
+  const errors = [...new Set(reachable.flatMap(({ status }) => status.errors))];
   const raised = errors.map((error) =>
     problem(
       'space',
@@ -109,9 +117,9 @@ export function judgeSpace(answered: readonly Answered[]): readonly Finding[] {
         : 'check the etcd logs',
     ),
   );
-  const sizes = answered.map(({ status }) => Number(status.dbSizeBytes));
+  const sizes = reachable.map(({ status }) => Number(status.dbSizeBytes));
   const largest = Math.max(0, ...sizes);
-  const inUse = Math.max(0, ...answered.map(({ status }) => Number(status.dbSizeInUseBytes)));
+  const inUse = Math.max(0, ...reachable.map(({ status }) => Number(status.dbSizeInUseBytes)));
   const text = `the database size is ${mebibytes(largest)}, with ${mebibytes(inUse)} in use`;
   if (largest > defaultQuotaBytes * 0.8) {
     const advice = `compact and defragment, or make sure that --quota-backend-bytes is much larger`;
@@ -125,9 +133,9 @@ export function judgeSpace(answered: readonly Answered[]): readonly Finding[] {
   return [...raised, ok('space', `${text}; the quota cannot be queried (the default is 2 GiB)`)];
 }
 
-export async function checkMembers({ conclave, answered }: CheckContext): Promise<readonly Finding[]> {
+export async function checkMembers({ conclave, reachable }: CheckContext): Promise<readonly Finding[]> {
   const { members } = await conclave.store.cluster.list();
-  return judgeMembers(members, answered);
+  return evaluateMembers(members, reachable);
 }
 
 function count(number: number, noun: string): string {

@@ -2,24 +2,24 @@ import { type Conclave, isConclaveError, UnavailableError } from '../../../index
 import { type Command, command } from '../../command.js';
 import { exitStatus, oneLine, withAdvice } from '../../failure.js';
 import { parseDuration } from '../../args/option-values.js';
-import { checkMembers, type EndpointAnswer, judgeEndpoints, judgeSpace } from './cluster.js';
+import { checkMembers, type EndpointResult, evaluateEndpoints, evaluateSpace } from './cluster.js';
 import { type CheckContext, type Finding, note, problem, type Verdict } from './finding.js';
 import { aboutClocks, checkDelays, checkHistory, checkPermissions, checkTtl } from './store.js';
 import { checkNames } from './names.js';
-import { judgeVersions } from './versions.js';
+import { evaluateVersions } from './versions.js';
 
 /** The name of the only member that `conclave dev` reports. */
 const devMember = 'conclave-dev';
 
 /** The timeout of a status request. */
-const statusMs = 3_000;
+const statusTimeoutMs = 3_000;
 
 type Check = (context: CheckContext) => readonly Finding[] | Promise<readonly Finding[]>;
 
 const checks: Readonly<Record<string, Check>> = {
-  versions: ({ answered, hasLogin }) => judgeVersions(answered, hasLogin),
+  versions: ({ reachable, hasLogin }) => evaluateVersions(reachable, hasLogin),
   members: checkMembers,
-  space: ({ answered }) => judgeSpace(answered),
+  space: ({ reachable }) => evaluateSpace(reachable),
   permissions: checkPermissions,
   delays: checkDelays,
   ttl: checkTtl,
@@ -29,7 +29,7 @@ const checks: Readonly<Record<string, Check>> = {
 };
 
 /** The checks that apply only to a real etcd cluster, and are skipped for `conclave dev`. */
-const checksOfEtcd: readonly string[] = ['versions', 'members', 'space', 'history'];
+const clusterOnlyChecks: readonly string[] = ['versions', 'members', 'space', 'history'];
 
 export const doctor: Command = command({
   name: 'doctor',
@@ -59,21 +59,23 @@ The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it
         print(finding, lineOf(finding));
       }
     };
-    const answers = await Promise.all(conclave.store.endpoints.map((endpoint) => ask(conclave, endpoint)));
-    const answered = answers.flatMap((each) => ('status' in each ? [each] : []));
-    if (answered.length === 0) throw reasonOf(answers);
+    const results = await Promise.all(
+      conclave.store.endpoints.map((endpoint) => requestStatus(conclave, endpoint)),
+    );
+    const reachable = results.flatMap((each) => ('status' in each ? [each] : []));
+    if (reachable.length === 0) throw reasonOf(results);
     const isDev = await isDevServer(conclave);
-    report(isDev ? [aboutDevServer()] : judgeEndpoints(answers));
-    const context = { conclave, answered, hasLogin: username !== undefined, sessionTtlMs };
+    report(isDev ? [aboutDevServer()] : evaluateEndpoints(results));
+    const context = { conclave, answered: reachable, hasLogin: username !== undefined, sessionTtlMs };
     for (const [name, check] of Object.entries(checks))
-      if (!isDev || !checksOfEtcd.includes(name)) report(await examine(name, check, context));
+      if (!isDev || !clusterOnlyChecks.includes(name)) report(await runCheck(name, check, context));
     return verdicts.has('problem') ? exitStatus.problemFound : exitStatus.ok;
   },
 });
 
-async function ask({ store }: Conclave, endpoint: string): Promise<EndpointAnswer> {
+async function requestStatus({ store }: Conclave, endpoint: string): Promise<EndpointResult> {
   try {
-    return { endpoint, status: await store.maintenance.status({ endpoint, timeoutMs: statusMs }) };
+    return { endpoint, status: await store.maintenance.status({ endpoint, timeoutMs: statusTimeoutMs }) };
   } catch (error) {
     return { endpoint, error };
   }
@@ -81,7 +83,7 @@ async function ask({ store }: Conclave, endpoint: string): Promise<EndpointAnswe
 
 async function isDevServer({ store }: Conclave): Promise<boolean> {
   try {
-    const { members } = await store.cluster.list({ timeoutMs: statusMs });
+    const { members } = await store.cluster.list({ timeoutMs: statusTimeoutMs });
     return members.some(({ name }) => name === devMember);
   } catch (error) {
     if (isConclaveError(error)) return false; // another check will report the error
@@ -100,13 +102,13 @@ function aboutDevServer(): Finding {
 }
 
 /** Returns the error to report when no endpoint responded: the error of the first endpoint. */
-function reasonOf(answers: readonly EndpointAnswer[]): unknown {
-  const [first] = answers;
+function reasonOf(results: readonly EndpointResult[]): unknown {
+  const [first] = results;
   return first && 'error' in first ? first.error : new UnavailableError('no endpoints are configured');
 }
 
 /** Runs a check and turns a library error into a finding, so that the remaining checks still run. */
-async function examine(name: string, check: Check, context: CheckContext): Promise<readonly Finding[]> {
+async function runCheck(name: string, check: Check, context: CheckContext): Promise<readonly Finding[]> {
   try {
     return await check(context);
   } catch (error) {

@@ -21,7 +21,7 @@ export interface Finding {
 }
 
 /** A member that responded, and the configured endpoint at which it was reached. */
-export interface Answered {
+export interface ReachableMember {
   readonly endpoint: string;
   readonly status: MemberStatus;
 }
@@ -29,7 +29,7 @@ export interface Answered {
 /** The inputs that all checks share. */
 export interface CheckContext {
   readonly conclave: Conclave;
-  readonly answered: readonly Answered[];
+  readonly reachable: readonly ReachableMember[];
   /** Whether the client authenticates with a user name and password. */
   readonly hasLogin: boolean;
   /** The session TTL that applications will use with this cluster. */

@@ -76,10 +76,10 @@ export async function checkDelays(context: CheckContext): Promise<readonly Findi
   } finally {
     await store.lease.revoke(id).catch(() => {}); // the lease expires anyway
   }
-  return judgeDelays({ reads, writes }, context.sessionTtlMs);
+  return evaluateDelays({ reads, writes }, context.sessionTtlMs);
 }
 
-export function judgeDelays({ reads, writes }: Delays, sessionTtlMs: number): readonly Finding[] {
+export function evaluateDelays({ reads, writes }: Delays, sessionTtlMs: number): readonly Finding[] {
   const worst = Math.max(...reads, ...writes);
   const text = `median latency is ${spread(reads)} for reads and ${spread(writes)} for writes, over ${writes.length} requests each`;
   const third = sessionTtlMs / 3;
@@ -111,11 +111,11 @@ export async function checkTtl({ conclave, sessionTtlMs }: CheckContext): Promis
   const delayMs = await timed(() => store.get(probeKey(conclave)));
   const { id, ttlSeconds } = await store.lease.grant({ ttlSeconds: tinyTtlSeconds });
   await store.lease.revoke(id);
-  return judgeTtl(sessionTtlMs, ttlSeconds, delayMs);
+  return evaluateTtl(sessionTtlMs, ttlSeconds, delayMs);
 }
 
 /** @param shortestTtlSeconds the minimum TTL that etcd grants: 1.5 election timeouts, rounded up */
-export function judgeTtl(
+export function evaluateTtl(
   sessionTtlMs: number,
   shortestTtlSeconds: number,
   delayMs: number,
@@ -150,7 +150,7 @@ export async function checkHistory({ conclave }: CheckContext): Promise<readonly
   const { store } = conclave;
   const key = probeKey(conclave);
   const { header } = await store.get(key);
-  return judgeHistory(header.revision, await compactRevisionOf(conclave, key));
+  return evaluateHistory(header.revision, await compactRevisionOf(conclave, key));
 }
 
 /**
@@ -174,7 +174,7 @@ async function compactRevisionOf(conclave: Conclave, key: string): Promise<bigin
 }
 
 /** @param compactRevision the oldest retained revision, or 0n if the history was never compacted */
-export function judgeHistory(revision: bigint, compactRevision: bigint): readonly Finding[] {
+export function evaluateHistory(revision: bigint, compactRevision: bigint): readonly Finding[] {
   const kept = revision - compactRevision;
   const advice = 'set --auto-compaction-retention (off by default), or compact periodically';
   if (kept > longHistory)

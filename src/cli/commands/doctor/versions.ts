@@ -1,4 +1,4 @@
-import { type Finding, ok, problem, type Answered, warning } from './finding.js';
+import { type Finding, ok, problem, type ReachableMember, warning } from './finding.js';
 
 /** A parsed version number. */
 type Version = readonly [major: number, minor: number, patch: number];
@@ -94,8 +94,11 @@ const bugs: readonly Bug[] = [
 const oldest: Version = [3, 4, 0];
 
 /** Checks the version of each member against the known bugs. Returns one finding per bug. */
-export function judgeVersions(answered: readonly Answered[], hasLogin: boolean): readonly Finding[] {
-  const versions = [...new Set(answered.map(({ status }) => status.version))].sort();
+export function evaluateVersions(
+  reachable: readonly ReachableMember[],
+  hasLogin: boolean,
+): readonly Finding[] {
+  const versions = [...new Set(reachable.map(({ status }) => status.version))].sort();
   const differing =
     versions.length > 1
       ? [
@@ -106,10 +109,10 @@ export function judgeVersions(answered: readonly Answered[], hasLogin: boolean):
           ),
         ]
       : [];
-  return [...differing, ...versions.flatMap((version) => judgeVersion(version, hasLogin))];
+  return [...differing, ...versions.flatMap((version) => evaluateVersion(version, hasLogin))];
 }
 
-export function judgeVersion(text: string, hasLogin: boolean): readonly Finding[] {
+export function evaluateVersion(text: string, hasLogin: boolean): readonly Finding[] {
   const version = parseVersion(text);
   if (!version)
     return [
@@ -121,7 +124,7 @@ export function judgeVersion(text: string, hasLogin: boolean): readonly Finding[
     ];
   if (compare(version, oldest) < 0)
     return [problem('version', `etcd ${text} is not supported`, 'upgrade to 3.4 or newer')];
-  const found = bugs.filter((bug) => isIn(version, bug));
+  const found = bugs.filter((bug) => isAffected(version, bug));
   if (found.length === 0) return [ok('version', `etcd ${text} has no known bugs that affect Conclave`)];
   return found.map(({ what, onlyWithLogin = false, fixedIn }) => {
     const isHarmful = onlyWithLogin && hasLogin;
@@ -130,7 +133,7 @@ export function judgeVersion(text: string, hasLogin: boolean): readonly Finding[
   });
 }
 
-function isIn(version: Version, { fixedIn, since }: Bug): boolean {
+function isAffected(version: Version, { fixedIn, since }: Bug): boolean {
   if (since && compare(version, since) < 0) return false;
   const fix = fixedIn.find(([major, minor]) => major === version[0] && minor === version[1]);
   return fix !== undefined && compare(version, fix) < 0;

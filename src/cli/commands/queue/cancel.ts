@@ -1,5 +1,5 @@
 import { type Command, command } from '../../command.js';
-import { missing } from '../../hints/other-namespaces.js';
+import { notFoundFailure } from '../../hints/other-namespaces.js';
 
 export const queueCancel: Command = command({
   name: 'queue cancel',
@@ -13,7 +13,7 @@ command receives SIGTERM. If the job still succeeds, it counts as completed.`,
   statuses: { 66: 'job not found, or already finished' },
   async run(conclave, { operands: [name, id] }, { print }) {
     const was = await conclave.queue(name).cancel(id);
-    if (!was) throw await missing(conclave, `no waiting or running job ${JSON.stringify(id)}`);
+    if (!was) throw await notFoundFailure(conclave, `no waiting or running job ${JSON.stringify(id)}`);
     print({ id, was }, was === 'waiting' ? 'cancelled' : 'told to stop');
   },
 });

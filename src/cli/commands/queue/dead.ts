@@ -2,7 +2,7 @@ import type { Conclave } from '../../../index.js';
 import { type Command, command, type Context } from '../../command.js';
 import { oneLine } from '../../failure.js';
 import { printJson, printTable } from '../../io/printing.js';
-import { missing } from '../../hints/other-namespaces.js';
+import { notFoundFailure } from '../../hints/other-namespaces.js';
 
 const statuses = { 66: 'dead-letter job not found' };
 
@@ -47,11 +47,15 @@ async function settle(
   { print }: Context,
 ): Promise<void> {
   if (!(await conclave.queue(name).deadLetters[did](id)))
-    throw await missing(conclave, `dead-letter job ${JSON.stringify(id)} not found`);
+    throw await notFoundFailure(conclave, `dead-letter job ${JSON.stringify(id)} not found`);
   print({ id, did }, did === 'retry' ? 'put back' : 'dropped');
 }
 
-async function list(conclave: Conclave, name: string, { isJson, tellWhere }: Context): Promise<void> {
+async function list(
+  conclave: Conclave,
+  name: string,
+  { isJson, reportEmpty: tellWhere }: Context,
+): Promise<void> {
   const rows: (readonly string[])[] = [];
   for await (const letter of conclave.queue(name).deadLetters.list()) {
     const { id, reason, attempts, diedAt, error = '' } = letter;

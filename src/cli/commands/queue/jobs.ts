@@ -4,7 +4,7 @@ import { oneLine } from '../../failure.js';
 import { defined } from '../../args/option.js';
 import { oneOf, parseCount } from '../../args/option-values.js';
 import { describeHolder, printJson, printLine, printTable, warn } from '../../io/printing.js';
-import { missing } from '../../hints/other-namespaces.js';
+import { notFoundFailure } from '../../hints/other-namespaces.js';
 import { remaining } from './observe-state.js';
 import { summary } from './stat.js';
 
@@ -26,7 +26,11 @@ Jobs are listed in queue order. To list dead-letter jobs, use "conclave queue de
     group: { value: 'GROUP', description: 'list only the jobs in this group' },
     limit: { value: 'N', description: 'maximum number of jobs to list (default 20)', parse: parseCount },
   },
-  async run(conclave, { operands: [name], options: { state, group, limit = 20 } }, { isJson, tellWhere }) {
+  async run(
+    conclave,
+    { operands: [name], options: { state, group, limit = 20 } },
+    { isJson, reportEmpty: tellWhere },
+  ) {
     const queue = conclave.queue(name);
     const found: JobInfo[] = [];
     let after: string | undefined;
@@ -68,7 +72,8 @@ the outcome for as long as it is retained.`,
   statuses: { 66: 'job not found, or its outcome is no longer retained' },
   async run(conclave, { operands: [name, id] }, { isJson }) {
     const job = await conclave.queue(name).get(id);
-    if (!job) throw await missing(conclave, `no job or retained outcome with ID ${JSON.stringify(id)}`);
+    if (!job)
+      throw await notFoundFailure(conclave, `no job or retained outcome with ID ${JSON.stringify(id)}`);
     if (isJson) {
       printJson({ id, ...job });
       return;

@@ -9,7 +9,7 @@ Each row shows the number of waiting, running and dead-letter jobs, and the numb
   examples: ['conclave queue list'],
   operands: [],
   options: {},
-  async run(conclave, _, { isJson, tellWhere }) {
+  async run(conclave, _, { isJson, reportEmpty: tellWhere }) {
     const rows: (readonly string[])[] = [];
     for await (const name of conclave.queues()) {
       const state = await conclave.queue(name).inspect();

@@ -8,9 +8,9 @@ export interface QueueView {
 }
 
 /** The minimum interval between reads, however many events arrive. */
-const leastMs = 100;
+const minIntervalMs = 100;
 /** The maximum interval between reads. Some changes, such as a delayed job becoming due, emit no event. */
-const mostMs = 2_000;
+const maxIntervalMs = 2_000;
 
 /**
  * Yields the state of a queue, initially and after each change. Keeps running while etcd is unavailable, and
@@ -22,27 +22,27 @@ export async function* observeQueue(
   queue: Queue,
   signal: AbortSignal,
 ): AsyncGenerator<QueueView, void, undefined> {
-  const over = new AbortController();
-  const told = { ended: 0, wake: (): void => {}, error: undefined as unknown };
-  const onAbort = (): void => over.abort();
+  const stop = new AbortController();
+  const observed = { ended: 0, wake: (): void => {}, error: undefined as unknown };
+  const onAbort = (): void => stop.abort();
   signal.addEventListener('abort', onAbort, { once: true });
   if (signal.aborted) onAbort();
-  const reading = readEvents(queue, told, over.signal);
+  const reading = readEvents(queue, observed, stop.signal);
   try {
-    while (!over.signal.aborted) {
-      const woken = new Promise<void>((resolve) => (told.wake = resolve));
+    while (!stop.signal.aborted) {
+      const woken = new Promise<void>((resolve) => (observed.wake = resolve));
       const state = await queue.inspect().catch((error: unknown) => {
         if (!isConclaveError(error, 'UNAVAILABLE')) throw error;
       });
-      if (state) yield { state, ended: told.ended };
-      if (told.error !== undefined) throw told.error;
-      const pause = { signal: over.signal, ref: true };
-      await delay(leastMs, undefined, pause).catch(() => {});
-      await Promise.race([woken, delay(mostMs, undefined, pause).catch(() => {})]);
+      if (state) yield { state, ended: observed.ended };
+      if (observed.error !== undefined) throw observed.error;
+      const timerOptions = { signal: stop.signal, ref: true };
+      await delay(minIntervalMs, undefined, timerOptions).catch(() => {});
+      await Promise.race([woken, delay(maxIntervalMs, undefined, timerOptions).catch(() => {})]);
     }
   } finally {
     signal.removeEventListener('abort', onAbort);
-    over.abort();
+    stop.abort();
     await reading;
   }
 }
@@ -50,17 +50,17 @@ export async function* observeQueue(
 /** Counts finished jobs and wakes the observer on each event. Never rejects. */
 async function readEvents(
   queue: Queue,
-  told: { ended: number; wake: () => void; error: unknown },
+  observed: { ended: number; wake: () => void; error: unknown },
   signal: AbortSignal,
 ): Promise<void> {
   try {
     for await (const { kind } of queue.events({ signal })) {
-      if (kind === 'completed' || kind === 'cancelled' || kind === 'dead') told.ended++;
-      told.wake();
+      if (kind === 'completed' || kind === 'cancelled' || kind === 'dead') observed.ended++;
+      observed.wake();
     }
   } catch (error) {
-    if (!signal.aborted) told.error = error;
-    told.wake();
+    if (!signal.aborted) observed.error = error;
+    observed.wake();
   }
 }
 

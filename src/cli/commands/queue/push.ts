@@ -51,11 +51,11 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
   prepare({ operands: [name, text = ''], options: { as, delay, ...others } }) {
     if (text === '-' && others.id !== undefined)
       throw usageError('--id applies to a single job and cannot be used when VALUE is -');
-    let isTold = as !== undefined;
+    let skipJsonWarning = as !== undefined;
     const read = (line: string, what: string): unknown => {
       if (as === 'json') return parseJson(line, what);
-      if (!isTold && looksLikeObject(line)) {
-        isTold = true;
+      if (!skipJsonWarning && looksLikeObject(line)) {
+        skipJsonWarning = true;
         warn(
           `${what} looks like JSON but will be enqueued as a string. Use --as json to enqueue an object, or --as text to silence this warning`,
         );
@@ -75,11 +75,11 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
     if (value === undefined) return pushLines(queue, jobFor, context);
     const enqueued = await queue.enqueue(value, jobFor.options);
     context.print(enqueued, enqueued.id);
-    if (enqueued.reason) warn(`job not enqueued: ${why[enqueued.reason]}`);
+    if (enqueued.reason) warn(`job not enqueued: ${duplicateMessages[enqueued.reason]}`);
   },
 });
 
-const why: Readonly<Record<NonNullable<Enqueued['reason']>, string>> = {
+const duplicateMessages: Readonly<Record<NonNullable<Enqueued['reason']>, string>> = {
   waiting: 'a job with this ID is already waiting',
   running: 'a job with this ID is already running',
   dead: 'a job with this ID is in the dead-letter queue. Retry or drop that job',

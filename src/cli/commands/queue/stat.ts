@@ -23,7 +23,7 @@ The counts include dead-letter jobs. Each running job is listed with its worker,
     const state = await queue.inspect();
     context.print({ name, ...state }, summary(name, state));
     if (remaining(state) + state.dead + state.workers === 0)
-      await context.tellWhere(`queue ${JSON.stringify(name)} has no jobs or workers`);
+      await context.reportEmpty(`queue ${JSON.stringify(name)} has no jobs or workers`);
     if (context.isJson || state.running.length === 0) return;
     const columns = ['JOB', 'ATTEMPT', 'WORKER', 'SINCE', 'PROGRESS'];
     printTable(columns, state.running.map(cellsOf), ['PROGRESS']);
@@ -71,6 +71,7 @@ export function summary(name: string, state: QueueState): string {
 
 function cellsOf({ id, attempt, holder, since = '', progress, isOrphan }: RunningJob): readonly string[] {
   const who = describeHolder(holder);
-  const told = typeof progress === 'string' || progress === undefined ? progress : JSON.stringify(progress);
-  return [id, String(attempt), isOrphan ? `${who}, lost` : who, since, told ?? ''];
+  const progressText =
+    typeof progress === 'string' || progress === undefined ? progress : JSON.stringify(progress);
+  return [id, String(attempt), isOrphan ? `${who}, lost` : who, since, progressText ?? ''];
 }

@@ -1,7 +1,7 @@
 import { type Command, command } from '../../command.js';
 import { parseDuration } from '../../args/option-values.js';
 import { printJson, printTable } from '../../io/printing.js';
-import { missing } from '../../hints/other-namespaces.js';
+import { notFoundFailure } from '../../hints/other-namespaces.js';
 
 export const queuePause: Command = command({
   name: 'queue pause',
@@ -55,7 +55,7 @@ export const queueSchedules: Command = command({
   examples: ['conclave queue schedules reports'],
   operands: ['NAME'],
   options: {},
-  async run(conclave, { operands: [name] }, { isJson, tellWhere }) {
+  async run(conclave, { operands: [name] }, { isJson, reportEmpty: tellWhere }) {
     const schedules = await conclave.queue(name).schedules();
     if (schedules.length === 0) await tellWhere(`queue ${JSON.stringify(name)} has no schedules`);
     if (isJson) {
@@ -83,7 +83,7 @@ Jobs that the schedule has already enqueued are kept.`,
   statuses: { 66: 'schedule not found' },
   async run(conclave, { operands: [name, schedule] }, { print }) {
     if (!(await conclave.queue(name).unschedule(schedule)))
-      throw await missing(conclave, `schedule ${JSON.stringify(schedule)} not found`);
+      throw await notFoundFailure(conclave, `schedule ${JSON.stringify(schedule)} not found`);
     print({ name, schedule }, 'ended');
   },
 });

@@ -79,7 +79,7 @@ class Work {
   readonly #queue: Queue;
   readonly #options: WorkOptions;
   /** Aborts when the workers should stop claiming jobs. */
-  readonly #enough = new AbortController();
+  readonly #draining = new AbortController();
   /** Aborts when the running commands should be terminated. */
   readonly #stop = new AbortController();
   /** The first signal received. */
@@ -92,10 +92,10 @@ class Work {
   }
 
   async run(signals: Signals): Promise<void> {
-    signals.handTo((name) => this.#onSignal(name));
-    const workers = Array.from({ length: this.#options.concurrency }, () => this.#workInTurn());
+    signals.forwardTo((name) => this.#onSignal(name));
+    const workers = Array.from({ length: this.#options.concurrency }, () => this.#workLoop());
     // If one worker fails, the others stop claiming jobs. All of them are still awaited.
-    for (const worker of workers) worker.catch(() => this.#enough.abort());
+    for (const worker of workers) worker.catch(() => this.#draining.abort());
     if (this.#options.isUntilEmpty) await this.#untilEmpty();
     const ends = await Promise.allSettled(workers);
     for (const end of ends) if (end.status === 'rejected') throw end.reason;
@@ -105,34 +105,34 @@ class Work {
 
   #onSignal(name: NodeJS.Signals): void {
     if (this.#stop.signal.aborted) process.exit(statusOfSignal(name));
-    if (this.#enough.signal.aborted) return this.#stop.abort();
+    if (this.#draining.signal.aborted) return this.#stop.abort();
     this.#signal = name;
-    this.#enough.abort();
+    this.#draining.abort();
   }
 
   async #untilEmpty(): Promise<void> {
     using status = new StatusLine();
     try {
-      for await (const view of observeQueue(this.#queue, this.#enough.signal)) {
+      for await (const view of observeQueue(this.#queue, this.#draining.signal)) {
         status.show(barOf(view));
         if (remaining(view.state) === 0) return;
       }
     } finally {
-      this.#enough.abort();
+      this.#draining.abort();
     }
   }
 
-  async #workInTurn(): Promise<void> {
-    const { signal } = this.#enough;
-    const isOver = (): boolean => signal.aborted;
+  async #workLoop(): Promise<void> {
+    const { signal } = this.#draining;
+    const isDraining = (): boolean => signal.aborted;
     let failures = 0;
-    while (!isOver()) {
+    while (!isDraining()) {
       try {
         const delivery = await this.#queue.receive({ signal });
         failures = 0;
         await this.#workOn(delivery);
       } catch (error) {
-        if (isOver()) return;
+        if (isDraining()) return;
         if (!isConclaveError(error, 'RESOURCE_EXHAUSTED') && !isConclaveError(error, 'UNAVAILABLE'))
           throw error;
         warn(error);
@@ -153,7 +153,7 @@ class Work {
       await delivery[Symbol.asyncDispose](); // does nothing if the delivery is already settled
       if (error instanceof Failure) {
         this.#failure = error;
-        this.#enough.abort();
+        this.#draining.abort();
       } else warn(`job ${JSON.stringify(delivery.id)}: ${oneLine(error)}`);
     }
   }
@@ -177,10 +177,10 @@ class Work {
   }
 
   async #settle(delivery: Delivery, status: number): Promise<void> {
-    const isLate = this.#enough.signal.aborted && !delivery.isCancelled;
+    const isShuttingDown = this.#draining.signal.aborted && !delivery.isCancelled;
     if (status === exitStatus.ok) await delivery.ack();
     else if (status === exitStatus.badData) await delivery.fail(describe(status));
-    else if (isLate) await delivery.release();
+    else if (isShuttingDown) await delivery.release();
     else await delivery.retry({ error: describe(status) });
   }
 }

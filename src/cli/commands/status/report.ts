@@ -5,13 +5,13 @@ import { numberText, type Table, tablesOf } from './tables.js';
 export type Home = Extract<View, { readonly view: 'home' }>;
 
 /** The available space in characters and lines, or Infinity if the output is not a terminal. */
-export interface Room {
+export interface Viewport {
   readonly width: number;
   readonly height: number;
 }
 
 /** The minimum width of a truncated cell, which fits `23 h 59 m`. */
-const narrowestCell = 10;
+const minCellWidth = 10;
 
 /**
  * Returns the lines of `conclave status`, with control characters escaped. Items that do not fit are shown as
@@ -20,7 +20,7 @@ const narrowestCell = 10;
  * @param now the wall-clock time. Ages are frozen while etcd is unavailable, because a lock may have been
  *   released since.
  */
-export function reportOf(home: Home, now: number, { width, height }: Room): readonly string[] {
+export function reportOf(home: Home, now: number, { width, height }: Viewport): readonly string[] {
   const { summary } = home;
   const tables = tablesOf(home, summary.store.isAnswering ? now : Date.parse(summary.store.asOf));
   const longest = Math.max(0, ...tables.map(({ rows }) => rows.length));
@@ -62,32 +62,32 @@ function headline({ store, namespaces }: Summary, now: number): string {
 
 function problemLines(
   { problems, problemCount, namespaces }: Summary,
-  { problems: most, advised }: Extent,
+  { problems: limit, advised }: Extent,
   width: number,
 ): string[] {
   if (problemCount === 0) return ['No problems found.'];
-  const linesOf = ({ severity, about, text, advice }: Problem, place: number): string[] => {
+  const linesOf = ({ severity, about, text, advice }: Problem, index: number): string[] => {
     const label = (severity === 'critical' ? 'CRITICAL' : 'warning').padEnd(10);
     const where = about && namespaces.length > 1 ? `[${about.namespace}] ` : '';
-    return [where + text, ...(place < advised ? [advice] : [])]
+    return [where + text, ...(index < advised ? [advice] : [])]
       .flatMap((sentence) => wrap(sentence, width - label.length))
       .map((line, i) => (i === 0 ? label : ' '.repeat(label.length)) + line);
   };
-  return ['', ...problems.slice(0, most).flatMap(linesOf), ...more(problemCount - most)];
+  return ['', ...problems.slice(0, limit).flatMap(linesOf), ...more(problemCount - limit)];
 }
 
 /** Formats a table, truncating the longest cells until it fits. */
-function tableLines({ header, rows, count }: Table, most: number, width: number): readonly string[] {
-  const shown = rows.slice(0, most).map((row) => row.map(escapeControls));
+function tableLines({ header, rows, count }: Table, limit: number, width: number): readonly string[] {
+  const shown = rows.slice(0, limit).map((row) => row.map(escapeControls));
   const cutTo = (cell: number): readonly string[] =>
     tableOf(
       header,
-      shown.map((row) => row.map((text) => cut(text, cell))),
+      shown.map((row) => row.map((text) => truncate(text, cell))),
       header,
     );
   let cell = Math.min(width, Math.max(...shown.flat().map(({ length }) => length)));
-  while (cell > narrowestCell && cutTo(cell).some(({ length }) => length > width)) cell--;
-  return ['', ...cutTo(cell).map((line) => cut(line, width)), ...more(count - shown.length)];
+  while (cell > minCellWidth && cutTo(cell).some(({ length }) => length > width)) cell--;
+  return ['', ...cutTo(cell).map((line) => truncate(line, width)), ...more(count - shown.length)];
 }
 
 /** Returns the totals that replace the tables when no rows are shown. */
@@ -103,7 +103,7 @@ function more(count: number): readonly string[] {
 }
 
 /** Truncates text in the middle, because names often differ only at the end. */
-function cut(text: string, width: number): string {
+function truncate(text: string, width: number): string {
   if (text.length <= width) return text;
   const end = Math.floor((width - 1) / 2);
   return `${text.slice(0, width - 1 - end)}…${text.slice(text.length - end)}`.toWellFormed();
@@ -114,7 +114,7 @@ function wrap(text: string, width: number): readonly string[] {
   for (const word of escapeControls(text).split(' ')) {
     const last = lines.at(-1);
     if (last !== undefined && last.length + word.length < width) lines[lines.length - 1] = `${last} ${word}`;
-    else lines.push(cut(word, Math.max(narrowestCell, width)));
+    else lines.push(truncate(word, Math.max(minCellWidth, width)));
   }
   return lines;
 }

@@ -4,7 +4,7 @@ import { type Command, command, type Context } from '../../command.js';
 import { exitStatus } from '../../failure.js';
 import { onlyNamespaces } from '../../args/option.js';
 import { Screen } from '../../io/screen.js';
-import { type Home, reportOf, type Room } from './report.js';
+import { type Home, reportOf, type Viewport } from './report.js';
 
 export const status: Command = command({
   name: 'status',
@@ -30,7 +30,7 @@ closed gates, across all namespaces. A user who cannot read the entire keyspace 
 
 async function printOnce(overview: Overview, { print }: Context): Promise<number> {
   const home = homeIn(await overview.read({ view: 'home' }));
-  print(home, ...reportOf(home, Date.now(), room()));
+  print(home, ...reportOf(home, Date.now(), viewport()));
   const { store, problems } = home.summary;
   if (!store.isAnswering) return exitStatus.unavailable;
   return problems.some(({ severity }) => severity === 'critical') ? exitStatus.problemFound : exitStatus.ok;
@@ -40,7 +40,7 @@ async function printOnce(overview: Overview, { print }: Context): Promise<number
 async function watch(overview: Overview, { isJson, print, signals }: Context): Promise<number> {
   const screen = process.stdout.isTTY && !isJson ? new Screen(process.stdout) : undefined;
   let home: Home | undefined;
-  const draw = (): void => home && screen?.show(reportOf(home, Date.now(), room()));
+  const draw = (): void => home && screen?.show(reportOf(home, Date.now(), viewport()));
   // Ages advance between changes. The timer also keeps the process alive while etcd is unavailable.
   const ticker = setInterval(draw, 1_000);
   try {
@@ -48,7 +48,7 @@ async function watch(overview: Overview, { isJson, print, signals }: Context): P
       for await (const view of overview.watch({ view: 'home' }, signal)) {
         home = homeIn(view);
         if (screen) draw();
-        else print(home, ...reportOf(home, Date.now(), room()), '');
+        else print(home, ...reportOf(home, Date.now(), viewport()), '');
       }
     });
   } finally {
@@ -63,7 +63,7 @@ function homeIn(view: View): Home {
 }
 
 /** Returns the space that a `Screen` can use. Some terminals do not know their size and report 0. */
-function room(): Room {
+function viewport(): Viewport {
   const { isTTY, columns, rows } = process.stdout;
   if (!isTTY) return { width: Infinity, height: Infinity };
   return { width: (columns > 0 ? columns : 80) - 1, height: (rows > 0 ? rows : 24) - 2 };
