@@ -6,7 +6,7 @@ import { type StandardSchema, validate, validateMaybeSync } from '../base/schema
 import type { KeyValue } from '../store/model/results.js';
 
 /** A value that passed validation. */
-export interface GoodValue<T> {
+export interface ValidValue<T> {
   /** The frozen output of the schema. */
   readonly value: T;
   /** The value in its stored form. */
@@ -27,7 +27,7 @@ export class Codec<T> {
   }
 
   /** @throws InvalidValueError if the value is not JSON or the schema rejects it */
-  async read(kv: KeyValue): Promise<GoodValue<T>> {
+  async read(kv: KeyValue): Promise<ValidValue<T>> {
     const storedAt = { key: toText(kv.key), revision: kv.modRevision };
     const what = `${this.#title} (${storedAt.key}, revision ${storedAt.revision})`;
     try {
@@ -54,15 +54,15 @@ export class Codec<T> {
    *
    * @throws the same errors as `encode`, synchronously or as a rejection
    */
-  fallback(value: unknown): GoodValue<T> | Promise<GoodValue<T>> {
+  fallback(value: unknown): ValidValue<T> | Promise<ValidValue<T>> {
     const json = JSON.parse(textOf(value)) as unknown;
-    const good = (output: unknown): GoodValue<T> => ({ ...frozen<T>(output, json), revision: 0n });
+    const good = (output: unknown): ValidValue<T> => ({ ...frozen<T>(output, json), revision: 0n });
     if (!this.#schema) return good(json);
     const output = validateMaybeSync(this.#schema, structuredClone(json), `the fallback of ${this.#title}`);
     return output instanceof Promise ? output.then(good) : good(output);
   }
 
-  async #check(json: unknown, what: string): Promise<Omit<GoodValue<T>, 'revision'>> {
+  async #check(json: unknown, what: string): Promise<Omit<ValidValue<T>, 'revision'>> {
     // Pass a copy, because the schema may mutate its input and the JSON is compared later.
     const value = this.#schema ? await validate(this.#schema, structuredClone(json), what) : json;
     return frozen(value, json);
@@ -73,7 +73,7 @@ export class Codec<T> {
 const maxLevels = 500;
 
 /** Checks whether two values have the same JSON, ignoring whitespace and key order. */
-export function isSame(one: GoodValue<unknown>, other: GoodValue<unknown>): boolean {
+export function isSame(one: ValidValue<unknown>, other: ValidValue<unknown>): boolean {
   return one === other || isDeepStrictEqual(one.json, other.json);
 }
 
@@ -105,7 +105,7 @@ function located(error: unknown, what: string, storedAt: StoredAt): InvalidValue
   });
 }
 
-function frozen<T>(value: unknown, json: unknown): Omit<GoodValue<T>, 'revision'> {
+function frozen<T>(value: unknown, json: unknown): Omit<ValidValue<T>, 'revision'> {
   return { value: freeze(value) as T, json: freeze(json) };
 }
 

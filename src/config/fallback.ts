@@ -1,8 +1,8 @@
-import type { Codec, GoodValue } from './codec.js';
+import type { Codec, ValidValue } from './codec.js';
 
 /** The value that applies while none is stored. It is also validated by the schema. */
 export class Fallback<T> {
-  #state: { readonly good?: GoodValue<T> | undefined; readonly refusal?: unknown } = {};
+  #state: { readonly good?: ValidValue<T> | undefined; readonly validationError?: unknown } = {};
   #checking: Promise<unknown> | undefined;
 
   /**
@@ -18,7 +18,7 @@ export class Fallback<T> {
     }
     this.#checking = good.then(
       (checked) => (this.#state = { good: checked }),
-      (refusal: unknown) => (this.#state = { refusal }),
+      (validationError: unknown) => (this.#state = { validationError }),
     );
   }
 
@@ -27,8 +27,8 @@ export class Fallback<T> {
    *
    * @throws InvalidValueError if the schema rejected it
    */
-  get now(): GoodValue<T> | undefined {
-    if (this.#state.refusal) throw this.#state.refusal;
+  get now(): ValidValue<T> | undefined {
+    if (this.#state.validationError) throw this.#state.validationError;
     return this.#state.good;
   }
 
@@ -37,7 +37,7 @@ export class Fallback<T> {
    *
    * @throws InvalidValueError if the schema rejected it
    */
-  async settled(): Promise<GoodValue<T> | undefined> {
+  async settled(): Promise<ValidValue<T> | undefined> {
     await this.#checking;
     return this.now;
   }

@@ -17,11 +17,11 @@ import { checkReadOptions, type ReadOptions } from './options.js';
 const retryDelayMs = 5_000;
 
 /** A state that has been processed. */
-interface Seen {
+interface ProcessedState {
   readonly revision: bigint;
 }
 
-export interface FollowerSpec {
+export interface ConfigWatcherSpec {
   /** The key or range to watch. */
   readonly target: RangeLike;
   /** The key or key prefix, for diagnostics. */
@@ -31,7 +31,7 @@ export interface FollowerSpec {
   /** Awaited before the first read. If it rejects, the watch does not start. */
   readonly prepare?: () => Promise<unknown>;
   /** Called with each change, one at a time. Must not reject. */
-  readonly take: (change: RangeChange) => Promise<void>;
+  readonly onChange: (change: RangeChange) => Promise<void>;
   /**
    * The broadcasts whose readers get the error when etcd cannot be read, and the reason when the watcher
    * closes.
@@ -40,16 +40,16 @@ export interface FollowerSpec {
 }
 
 /** Watches a key or range from the first `ready` or `read` until `close`. All readers share one watch. */
-export class Follower {
+export class ConfigWatcher {
   /** Aborts when the watcher closes. */
   readonly signal: AbortSignal;
   readonly #connection: Connection;
-  readonly #spec: FollowerSpec;
+  readonly #spec: ConfigWatcherSpec;
   /** Broadcasts each state after `onChange` has processed it. */
-  readonly #states = new Broadcast<Seen>(1);
-  readonly #over = new AbortController();
+  readonly #states = new Broadcast<ProcessedState>(1);
+  readonly #controller = new AbortController();
   #running: Promise<void> | undefined;
-  #seen: Seen | undefined;
+  #seen: ProcessedState | undefined;
   /** The last observed mod revision of each key. */
   #modRevisions = new Map<KeyText, bigint>();
   /** The `store.generation` in which the last state was observed. */
@@ -57,15 +57,15 @@ export class Follower {
   #confirmedAt = -Infinity;
 
   /** Performs no I/O. */
-  constructor(connection: Connection, spec: FollowerSpec) {
+  constructor(connection: Connection, spec: ConfigWatcherSpec) {
     this.#connection = connection;
     this.#spec = spec;
-    this.signal = this.#over.signal;
+    this.signal = this.#controller.signal;
     setMaxListeners(0, this.signal); // every reader adds a listener, so many listeners are not a leak
   }
 
   /** The state that `onChange` processed last. */
-  get seen(): Seen | undefined {
+  get seen(): ProcessedState | undefined {
     return this.#seen;
   }
 
@@ -92,7 +92,7 @@ export class Follower {
    */
   async ready(options: WaitOptions): Promise<void> {
     await withWait(this.#connection, options, `${this.#spec.title}: ready`, async (wait) => {
-      await wait.race(this.#begin());
+      await wait.race(this.#start());
       const states = this.#states.read(wait.signal);
       await states.next();
       await states.return();
@@ -111,8 +111,8 @@ export class Follower {
     verb: string,
   ): AsyncGenerator<T, void, undefined> {
     const signal = checkReadOptions(options, `${this.#spec.title}: ${verb}`);
-    const begun = this.#begin();
-    await (signal ? raceSignal(begun, signal) : begun);
+    const started = this.#start();
+    await (signal ? raceSignal(started, signal) : started);
     yield* broadcast.read(signal);
   }
 
@@ -120,10 +120,10 @@ export class Follower {
   async until(revision: bigint): Promise<void> {
     if (!this.#running || this.signal.aborted) return;
     const options = { timeoutMs: this.#connection.store.timeoutMs };
-    const taken = withWait(this.#connection, options, this.#spec.title, async ({ signal }) => {
+    const processed = withWait(this.#connection, options, this.#spec.title, async ({ signal }) => {
       for await (const state of this.#states.read(signal)) if (state.revision >= revision) return;
     });
-    await taken.catch(() => {}); // The write succeeded even if the watch has not reported it.
+    await processed.catch(() => {}); // The write succeeded even if the watch has not reported it.
   }
 
   /** Stops the watch. Idempotent, and never rejects. */
@@ -132,7 +132,7 @@ export class Follower {
     await this.#running;
   }
 
-  async #begin(): Promise<void> {
+  async #start(): Promise<void> {
     const { closing } = this.#connection;
     const prepared = this.#spec.prepare?.(); // async validation may never settle
     if (prepared) await raceSignal(raceSignal(prepared, this.signal), closing);
@@ -147,7 +147,7 @@ export class Follower {
     const forget = whenAborted(closing, () => this.#end(closing.reason));
     while (!this.#hasEnded()) {
       try {
-        await this.#follow();
+        await this.#watch();
       } catch (error) {
         if (this.#hasEnded()) break;
         report('conclave:config-failed', () => ({ key, error }));
@@ -158,7 +158,7 @@ export class Follower {
     forget();
   }
 
-  async #follow(): Promise<void> {
+  async #watch(): Promise<void> {
     const onConfirmed = (readAt: number): void => void (this.#confirmedAt = readAt);
     const { store } = this.#connection;
     const states = follow(store, this.#spec.target, { signal: this.signal, onConfirmed });
@@ -169,14 +169,14 @@ export class Follower {
         this.#seen = undefined;
         this.#generation = store.generation;
       }
-      await raceSignal(this.#spec.take(state), this.signal); // async validation may never settle
-      this.#see(state);
+      await raceSignal(this.#spec.onChange(state), this.signal); // async validation may never settle
+      this.#record(state);
       if (state.readAt !== undefined) onConfirmed(state.readAt);
       this.#states.send({ revision: state.revision });
     }
   }
 
-  #see({ revision, events, kvs }: RangeChange): void {
+  #record({ revision, events, kvs }: RangeChange): void {
     this.#seen = { revision };
     if (!events) this.#modRevisions = new Map([...kvs].map(([key, { modRevision }]) => [key, modRevision]));
     for (const { type, kv } of events ?? []) {
@@ -191,7 +191,7 @@ export class Follower {
 
   #end(reason: unknown): void {
     if (this.#hasEnded()) return;
-    this.#over.abort(reason);
+    this.#controller.abort(reason);
     for (const each of [this.#states, ...this.#spec.broadcasts]) each.end(reason);
   }
 }

@@ -9,11 +9,11 @@ import type { RangeChange } from '../store/read/mirror.js';
 import { prefix } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { Broadcast } from './broadcast.js';
-import { Codec, type GoodValue, isSame } from './codec.js';
-import { Follower } from './follower.js';
+import { Codec, type ValidValue, isSame } from './codec.js';
+import { ConfigWatcher } from './follower.js';
 import { checkConfigOptions, type ReadOptions, type SettingsOptions } from './options.js';
 import { Snapshot } from './snapshot.js';
-import { type SetOptions, Writer } from './writer.js';
+import { type SetOptions, ConfigWriter } from './writer.js';
 
 /** A change reported by `LiveSettings.changes`. */
 export interface SettingsChange<Value> {
@@ -31,7 +31,7 @@ interface Difference {
   readonly removed: readonly string[];
 }
 
-type GoodValues<Value> = Snapshot<GoodValue<Value>>;
+type GoodValues<Value> = Snapshot<ValidValue<Value>>;
 
 /** The valid settings at one revision. */
 class TreeState<Value> implements Difference {
@@ -69,16 +69,16 @@ class TreeState<Value> implements Difference {
 interface Entry<Value> {
   readonly modRevision: bigint;
   /** The last valid value since the key was created. */
-  readonly good: GoodValue<Value> | undefined;
+  readonly good: ValidValue<Value> | undefined;
   readonly problem: InvalidValueError | undefined;
 }
 
 /** A setting's name and current key-value pair. The pair is undefined if the key was deleted. */
 type Touched = readonly [name: string, kv: KeyValue | undefined];
-type Found<Value> = readonly [name: string, entry: Entry<Value> | undefined];
+type ValidatedSetting<Value> = readonly [name: string, entry: Entry<Value> | undefined];
 
 /** The maximum number of changes buffered per reader. */
-const maxWaiting = 64;
+const maxBuffered = 64;
 
 /** The type returned by `conclave.settings()`. Use it as `Settings<number>` or `Settings<typeof schema>`. */
 export type Settings<T = unknown> = LiveSettings<OutputOf<T>, InputOf<T>>;
@@ -98,10 +98,10 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   readonly prefix: string;
   readonly #title: string;
   readonly #codec: Codec<Value>;
-  readonly #follower: Follower;
-  readonly #writer: Writer;
-  readonly #changes = new Broadcast<TreeState<Value>>(maxWaiting);
-  readonly #problems = new Broadcast<InvalidValueError>(maxWaiting);
+  readonly #watcher: ConfigWatcher;
+  readonly #writer: ConfigWriter;
+  readonly #changes = new Broadcast<TreeState<Value>>(maxBuffered);
+  readonly #problems = new Broadcast<InvalidValueError>(maxBuffered);
   readonly #entries = new Map<string, Entry<Value>>();
   #invalid = new Snapshot<InvalidValueError>();
   #state = new TreeState<Value>(0n, new Snapshot());
@@ -115,14 +115,14 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     this.prefix = `${configKey(connection.namespace, place)}/`;
     checkConfigOptions(options, ['schema'], this.#title);
     this.#codec = new Codec(options.schema, this.#title);
-    this.#follower = new Follower(connection, {
+    this.#watcher = new ConfigWatcher(connection, {
       target: prefix(this.prefix),
       key: this.prefix,
       title: this.#title,
-      take: (state) => this.#take(state),
+      onChange: (state) => this.#applyChange(state),
       broadcasts: [this.#changes, this.#problems],
     });
-    this.#writer = new Writer(connection, this.#follower, this.#title);
+    this.#writer = new ConfigWriter(connection, this.#watcher, this.#title);
   }
 
   /**
@@ -141,7 +141,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
 
   /** An upper bound on how long `current` has been out of date, in milliseconds. See `LiveValue.staleMs`. */
   get staleMs(): number {
-    return this.#follower.staleMs;
+    return this.#watcher.staleMs;
   }
 
   /**
@@ -152,7 +152,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
    *   options
    */
   async ready(options: WaitOptions = {}): Promise<void> {
-    await this.#follower.ready(options);
+    await this.#watcher.ready(options);
   }
 
   /**
@@ -162,7 +162,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
    */
   async *changes(options: ReadOptions = {}): AsyncGenerator<SettingsChange<Value>, void, undefined> {
     let last: TreeState<Value> | undefined;
-    for await (const state of this.#follower.read(this.#changes, options, 'changes')) {
+    for await (const state of this.#watcher.read(this.#changes, options, 'changes')) {
       const isNext = state.number - 1 === last?.number;
       const { changed, removed } = isNext ? state : differenceBetween(last?.good, state.good);
       const { revision } = state;
@@ -186,7 +186,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
    * @throws the same errors as `changes`
    */
   errors(options: ReadOptions = {}): AsyncGenerator<InvalidValueError, void, undefined> {
-    return this.#follower.read(this.#problems, options, 'errors');
+    return this.#watcher.read(this.#problems, options, 'errors');
   }
 
   /**
@@ -232,7 +232,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
    * never rejects.
    */
   async close(): Promise<void> {
-    await this.#follower.close();
+    await this.#watcher.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -246,13 +246,13 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     return this.prefix + name;
   }
 
-  async #take(change: RangeChange): Promise<void> {
-    const found = await Promise.all(this.#touchedBy(change).map((touched) => this.#look(touched)));
-    if (this.#follower.signal.aborted) return; // closed during validation
-    found.sort(([one], [other]) => (one < other ? -1 : 1));
-    this.#tellProblems(found);
-    this.#adopt(change.revision, found);
-    for (const [name, entry] of found) {
+  async #applyChange(change: RangeChange): Promise<void> {
+    const validated = await Promise.all(this.#touchedBy(change).map((touched) => this.#validate(touched)));
+    if (this.#watcher.signal.aborted) return; // closed during validation
+    validated.sort(([one], [other]) => (one < other ? -1 : 1));
+    this.#reportProblems(validated);
+    this.#adopt(change.revision, validated);
+    for (const [name, entry] of validated) {
       if (entry) this.#entries.set(name, entry);
       else this.#entries.delete(name);
     }
@@ -267,11 +267,11 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     return [...present, ...gone.map((name) => [name, undefined] as const)];
   }
 
-  async #look([name, kv]: Touched): Promise<Found<Value>> {
+  async #validate([name, kv]: Touched): Promise<ValidatedSetting<Value>> {
     if (!kv) return [name, undefined];
     const { modRevision } = kv;
     const known = this.#entries.get(name);
-    if (this.#follower.seen && known?.modRevision === modRevision) return [name, known];
+    if (this.#watcher.seen && known?.modRevision === modRevision) return [name, known];
     // If the key was deleted and re-created, the old value does not apply.
     const last = known && known.modRevision >= kv.createRevision ? known.good : undefined;
     try {
@@ -284,8 +284,8 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     }
   }
 
-  #tellProblems(found: readonly Found<Value>[]): void {
-    const affected = found.filter(([name, entry]) => entry?.problem !== this.#entries.get(name)?.problem);
+  #reportProblems(validated: readonly ValidatedSetting<Value>[]): void {
+    const affected = validated.filter(([name, entry]) => entry?.problem !== this.#entries.get(name)?.problem);
     if (affected.length === 0) return;
     for (const [name, entry] of affected) this.#invalid = this.#invalid.with(name, entry?.problem);
     const present = [...this.#invalid.toMap((problem) => problem).values()];
@@ -298,11 +298,11 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     }
   }
 
-  #adopt(revision: bigint, found: readonly Found<Value>[]): void {
+  #adopt(revision: bigint, validated: readonly ValidatedSetting<Value>[]): void {
     let { good } = this.#state;
     const changed: string[] = [];
     const removed: string[] = [];
-    for (const [name, entry] of found) {
+    for (const [name, entry] of validated) {
       const [last, now] = [good.get(name), entry?.good];
       if (last === now || (last && now && isSame(last, now))) continue;
       good = good.with(name, now);
@@ -319,7 +319,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
 
 /** Computes the difference for a reader that missed intermediate states or has not seen any state. */
 function differenceBetween<Value>(before: GoodValues<Value> | undefined, now: GoodValues<Value>): Difference {
-  const last = before?.toMap((good) => good) ?? new Map<string, GoodValue<Value>>();
+  const last = before?.toMap((good) => good) ?? new Map<string, ValidValue<Value>>();
   const present = now.toMap((good) => good);
   const isChanged = (name: string): boolean => {
     const [known, good] = [last.get(name), present.get(name)];

@@ -7,17 +7,17 @@ import type { Connection } from '../hold/client-context.js';
 import type { RangeChange } from '../store/read/mirror.js';
 import type { KeyValue } from '../store/model/results.js';
 import { Broadcast } from './broadcast.js';
-import { Codec, type GoodValue, isSame } from './codec.js';
+import { Codec, type ValidValue, isSame } from './codec.js';
 import { Fallback } from './fallback.js';
-import { Follower } from './follower.js';
+import { ConfigWatcher } from './follower.js';
 import { checkConfigOptions, type ConfigOptions, type ReadOptions } from './options.js';
-import { type SetOptions, Writer } from './writer.js';
+import { type SetOptions, ConfigWriter } from './writer.js';
 
 /** A problem with the stored value: it is invalid, or it is missing and there is no fallback. */
 export type ConfigProblem = InvalidValueError | NotFoundError;
 
 /** The maximum number of changes buffered per reader. */
-const maxWaiting = 64;
+const maxBuffered = 64;
 
 /**
  * The type returned by `conclave.config()`. Use it to declare a field, as in `flags: Config<Flags>` or
@@ -52,11 +52,11 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   readonly #title: string;
   readonly #codec: Codec<Value>;
   readonly #fallback: Fallback<Value>;
-  readonly #follower: Follower;
-  readonly #writer: Writer;
-  readonly #changes = new Broadcast<GoodValue<Value>>(maxWaiting);
-  readonly #problems = new Broadcast<ConfigProblem>(maxWaiting);
-  #good: GoodValue<Value> | undefined;
+  readonly #watcher: ConfigWatcher;
+  readonly #writer: ConfigWriter;
+  readonly #changes = new Broadcast<ValidValue<Value>>(maxBuffered);
+  readonly #problems = new Broadcast<ConfigProblem>(maxBuffered);
+  #good: ValidValue<Value> | undefined;
 
   /**
    * @internal Performs no I/O.
@@ -68,15 +68,15 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
     checkConfigOptions(options, ['schema', 'fallback'], this.#title);
     this.#codec = new Codec(options.schema, this.#title);
     this.#fallback = new Fallback(this.#codec, options.fallback);
-    this.#follower = new Follower(connection, {
+    this.#watcher = new ConfigWatcher(connection, {
       target: this.key,
       key: this.key,
       title: this.#title,
       prepare: () => this.#fallback.settled(),
-      take: (state) => this.#take(state),
+      onChange: (state) => this.#applyChange(state),
       broadcasts: [this.#changes, this.#problems],
     });
-    this.#writer = new Writer(connection, this.#follower, this.#title);
+    this.#writer = new ConfigWriter(connection, this.#watcher, this.#title);
   }
 
   /**
@@ -103,7 +103,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    * reported all changes.
    */
   get staleMs(): number {
-    return this.#follower.staleMs;
+    return this.#watcher.staleMs;
   }
 
   /**
@@ -117,7 +117,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    *   options
    */
   async ready(options: WaitOptions = {}): Promise<void> {
-    await this.#follower.ready(options);
+    await this.#watcher.ready(options);
     const [problem] = this.#problems.present;
     if (!this.#good && problem) throw problem;
   }
@@ -131,8 +131,8 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    *   from there
    */
   async *changes(options: ReadOptions = {}): AsyncGenerator<Value, void, undefined> {
-    let last: GoodValue<Value> | undefined;
-    for await (const good of this.#follower.read(this.#changes, options, 'changes')) {
+    let last: ValidValue<Value> | undefined;
+    for await (const good of this.#watcher.read(this.#changes, options, 'changes')) {
       // A slow reader may have missed the value between two equal values.
       if (!last || !isSame(last, good)) yield good.value;
       last = good;
@@ -148,7 +148,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    * @throws the same errors as `changes`
    */
   errors(options: ReadOptions = {}): AsyncGenerator<ConfigProblem, void, undefined> {
-    return this.#follower.read(this.#problems, options, 'errors');
+    return this.#watcher.read(this.#problems, options, 'errors');
   }
 
   /**
@@ -178,7 +178,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   async update(change: (value: Value) => Input | Promise<Input>, options: WaitOptions = {}): Promise<bigint> {
     return this.#writer.update(this.key, options, async (kv) => {
       const good = kv ? await this.#codec.read(kv) : await this.#fallback.settled();
-      if (!good) throw this.#nothing();
+      if (!good) throw this.#notFoundError();
       return this.#codec.encode(await change(good.value));
     });
   }
@@ -198,25 +198,25 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    * never rejects.
    */
   async close(): Promise<void> {
-    await this.#follower.close();
+    await this.#watcher.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  async #take({ kvs, revision }: RangeChange): Promise<void> {
+  async #applyChange({ kvs, revision }: RangeChange): Promise<void> {
     const [kv] = kvs.values();
     // The same value was read again, for example after a compaction.
-    if (this.#follower.seen && this.#follower.seenAt(this.key) === (kv?.modRevision ?? 0n)) return;
-    const found = await this.#look(kv, revision);
-    if (this.#follower.signal.aborted) return; // closed during validation
-    if (found instanceof Error) this.#refuse(found);
+    if (this.#watcher.seen && this.#watcher.seenAt(this.key) === (kv?.modRevision ?? 0n)) return;
+    const found = await this.#validate(kv, revision);
+    if (this.#watcher.signal.aborted) return; // closed during validation
+    if (found instanceof Error) this.#reportProblem(found);
     else this.#adopt(found, []);
   }
 
-  async #look(kv: KeyValue | undefined, revision: bigint): Promise<GoodValue<Value> | ConfigProblem> {
-    if (!kv) return (await this.#fallback.settled()) ?? this.#nothing(revision);
+  async #validate(kv: KeyValue | undefined, revision: bigint): Promise<ValidValue<Value> | ConfigProblem> {
+    if (!kv) return (await this.#fallback.settled()) ?? this.#notFoundError(revision);
     try {
       return await this.#codec.read(kv);
     } catch (error) {
@@ -224,7 +224,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
     }
   }
 
-  #refuse(problem: ConfigProblem): void {
+  #reportProblem(problem: ConfigProblem): void {
     report('conclave:config-failed', () => ({ key: this.key, error: problem }));
     this.#problems.send(problem);
     // If there has been no valid value yet, the fallback applies.
@@ -232,7 +232,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
     if (fallback) this.#adopt(fallback, [problem]);
   }
 
-  #adopt(good: GoodValue<Value>, problems: readonly ConfigProblem[]): void {
+  #adopt(good: ValidValue<Value>, problems: readonly ConfigProblem[]): void {
     this.#problems.present = problems;
     const last = this.#good;
     if (last && isSame(last, good)) {
@@ -244,7 +244,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
     report('conclave:config-changed', () => ({ key: this.key, revision: good.revision }));
   }
 
-  #nothing(revision?: bigint): NotFoundError {
+  #notFoundError(revision?: bigint): NotFoundError {
     const when = revision === undefined ? '' : ` at revision ${revision}`;
     return new NotFoundError(
       `${this.#title}: no value is stored at ${this.key}${when}, and there is no fallback`,

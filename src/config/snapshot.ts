@@ -14,18 +14,18 @@ export class Snapshot<T extends object> {
   }
 
   get(name: string): T | undefined {
-    return this.#parts[this.#placeOf(name)]?.find(([each]) => each === name)?.[1];
+    return this.#parts[this.#partIndexOf(name)]?.find(([each]) => each === name)?.[1];
   }
 
   /** @param value the new value, or undefined to remove the name */
   with(name: string, value: T | undefined): Snapshot<T> {
-    const place = this.#placeOf(name);
-    const part = this.#parts[place] ?? [];
+    const partIndex = this.#partIndexOf(name);
+    const part = this.#parts[partIndex] ?? [];
     const next = part.findIndex(([each]) => each >= name);
     const at = next < 0 ? part.length : next;
     const known = part[at]?.[0] === name ? 1 : 0;
     const changed = part.toSpliced(at, known, ...(value ? [[name, value] as const] : []));
-    return new Snapshot(this.#parts.toSpliced(place, 1, ...split(changed)));
+    return new Snapshot(this.#parts.toSpliced(partIndex, 1, ...split(changed)));
   }
 
   /** Returns all entries in order. */
@@ -36,7 +36,7 @@ export class Snapshot<T extends object> {
   }
 
   /** Returns the index of the part that contains the name, or would contain it. */
-  #placeOf(name: string): number {
+  #partIndexOf(name: string): number {
     const next = this.#parts.findIndex(([first]) => first !== undefined && first[0] > name);
     return Math.max(0, (next < 0 ? this.#parts.length : next) - 1);
   }

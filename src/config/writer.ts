@@ -7,7 +7,7 @@ import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { compare, type Compare, get, type Op, put, remove } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { retry, tryAgain } from '../store/request/retry.js';
-import type { Follower } from './follower.js';
+import type { ConfigWatcher } from './follower.js';
 
 /**
  * Controls which value a write may overwrite. By default, it overwrites only the value that this object last
@@ -35,16 +35,16 @@ interface OwnWrite {
  * Writes configuration values. Each write is applied at most once and, by default, never overwrites a change
  * that this object has not seen.
  */
-export class Writer {
+export class ConfigWriter {
   readonly #connection: Connection;
-  readonly #follower: Follower;
+  readonly #watcher: ConfigWatcher;
   readonly #title: string;
   /** This object's writes that its watch has not reported yet, by key. */
   readonly #own = new Map<string, OwnWrite>();
 
-  constructor(connection: Connection, follower: Follower, title: string) {
+  constructor(connection: Connection, watcher: ConfigWatcher, title: string) {
     this.#connection = connection;
-    this.#follower = follower;
+    this.#watcher = watcher;
     this.#title = title;
   }
 
@@ -59,9 +59,9 @@ export class Writer {
     const expected = this.#expected(key, options, 'set');
     const text = await encode();
     const guard = expected === undefined ? [] : [compare.modRevision(key, '=', expected)];
-    const { isDone, revision, found } = await this.#once(key, guard, put(key, text), 'set');
+    const { isDone, revision, found } = await this.#commitOnce(key, guard, put(key, text), 'set');
     if (!isDone) throw this.#conflict(key, found, options);
-    return this.#wrote(key, revision, revision);
+    return this.#recordWrite(key, revision, revision);
   }
 
   /**
@@ -71,10 +71,10 @@ export class Writer {
    */
   async remove(key: string, options: SetOptions): Promise<void> {
     const expected = this.#expected(key, options, 'delete');
-    const isMeant = compare.modRevision(key, expected === undefined ? '!=' : '=', expected ?? 0n);
-    const { isDone, revision, found } = await this.#once(key, [isMeant], remove(key), 'delete');
+    const isExpected = compare.modRevision(key, expected === undefined ? '!=' : '=', expected ?? 0n);
+    const { isDone, revision, found } = await this.#commitOnce(key, [isExpected], remove(key), 'delete');
     if (found && expected !== undefined) throw this.#conflict(key, found, options);
-    if (isDone && expected !== 0n) await this.#wrote(key, revision, 0n);
+    if (isDone && expected !== 0n) await this.#recordWrite(key, revision, 0n);
   }
 
   /**
@@ -93,12 +93,12 @@ export class Writer {
         const kv = await this.#read(key, signal);
         const text = await wait.race(next(kv));
         const guard = [compare.modRevision(key, '=', kv?.modRevision ?? 0n)];
-        const { isDone, revision } = await this.#once(key, guard, put(key, text), 'update', signal);
+        const { isDone, revision } = await this.#commitOnce(key, guard, put(key, text), 'update', signal);
         if (isDone) return revision;
         throw wait.immediate ? wait.timeout() : tryAgain;
       };
       const revision = await retry(this.#connection.runtime, attempt, { signal, maxDelayMs: 200 });
-      return this.#wrote(key, revision, revision);
+      return this.#recordWrite(key, revision, revision);
     });
   }
 
@@ -111,7 +111,7 @@ export class Writer {
     });
   }
 
-  async #once(
+  async #commitOnce(
     key: string,
     guard: readonly Compare[],
     op: Op,
@@ -153,19 +153,19 @@ export class Writer {
    * was never read.
    */
   #knownRevision(key: string): bigint {
-    const { seen } = this.#follower;
+    const { seen } = this.#watcher;
     const own = this.#own.get(key);
     const isOfThisStore = own?.generation === this.#connection.store.generation;
     if (own && isOfThisStore && (!seen || seen.revision < own.revision)) return own.modRevision;
     this.#own.delete(key);
-    return this.#follower.seenAt(key);
+    return this.#watcher.seenAt(key);
   }
 
   /** Records a write, and resolves once the watch has reported it. */
-  async #wrote(key: string, revision: bigint, modRevision: bigint): Promise<bigint> {
+  async #recordWrite(key: string, revision: bigint, modRevision: bigint): Promise<bigint> {
     const { generation } = this.#connection.store;
     this.#own.set(key, { revision, modRevision, generation });
-    await this.#follower.until(revision);
+    await this.#watcher.until(revision);
     return revision;
   }
 
@@ -177,7 +177,7 @@ export class Writer {
   #expectation(ifRevision: bigint | undefined): string {
     if (ifRevision === 0n) return 'expected no value';
     if (ifRevision !== undefined) return `expected revision ${ifRevision}`;
-    if (this.#follower.seen) return 'the key has changed since this object last saw it';
+    if (this.#watcher.seen) return 'the key has changed since this object last saw it';
     return 'this object has not read the key yet. Call ready() first, or pass ifRevision or force';
   }
 }

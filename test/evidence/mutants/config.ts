@@ -26,7 +26,7 @@ export const configMutants: readonly Mutant[] = [
   {
     name: 'settings: an old problem is told again',
     file: 'src/config/live-settings.ts',
-    find: 'if (this.#follower.seen && known?.modRevision === modRevision) return [name, known];',
+    find: 'if (this.#watcher.seen && known?.modRevision === modRevision) return [name, known];',
     replace: '',
     test: 'config-5',
   },
@@ -47,7 +47,7 @@ export const configMutants: readonly Mutant[] = [
   {
     name: 'config: what is read again is told again',
     file: 'src/config/live-value.ts',
-    find: 'if (this.#follower.seen && this.#follower.seenAt(this.key) === (kv?.modRevision ?? 0n)) return;',
+    find: 'if (this.#watcher.seen && this.#watcher.seenAt(this.key) === (kv?.modRevision ?? 0n)) return;',
     replace: '',
     test: 'config-7',
   },
