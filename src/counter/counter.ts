@@ -3,7 +3,7 @@ import { counterKey } from '../base/keys.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import type { Connection } from '../hold/client-context.js';
 import { observe } from '../hold/observe.js';
-import { checkInteger, isInRange, readNumber } from './number-value.js';
+import { toInt64, isInRange, readNumber } from './number-value.js';
 import { StoredNumber } from './stored-number.js';
 
 /** The value of a counter at one etcd revision. */
@@ -58,7 +58,7 @@ export class Counter {
    * @throws TypeError, RangeError for an invalid amount
    */
   async add(amount: bigint | number = 1n): Promise<bigint> {
-    const checked = checkInteger(amount, 'amount');
+    const checked = toInt64(amount, 'amount');
     return new Promise((resolve, reject) => {
       this.#waiting.push({ amount: checked, resolve, reject });
       if (!this.#isBusy) void this.#drain();
@@ -82,9 +82,9 @@ export class Counter {
    * @throws the same errors as `add`
    */
   async compareAndSet(expected: bigint | number, value: bigint | number): Promise<boolean> {
-    const [from, to] = [checkInteger(expected, 'expected'), checkInteger(value, 'value')];
+    const [from, to] = [toInt64(expected, 'expected'), toInt64(value, 'value')];
     return withStoreTimeout(this.#connection, `${this.#number.title}: compareAndSet`, (wait) =>
-      this.#number.replace((present) => (present === from ? to : undefined), wait),
+      this.#number.replace((current) => (current === from ? to : undefined), wait),
     );
   }
 
@@ -94,7 +94,7 @@ export class Counter {
    * @throws the same errors as `add`
    */
   async set(value: bigint | number): Promise<void> {
-    const checked = checkInteger(value, 'value');
+    const checked = toInt64(value, 'value');
     const what = `${this.#number.title}: set`;
     return withStoreTimeout(this.#connection, what, (wait) => this.#number.overwrite(checked, wait));
   }

@@ -4,7 +4,7 @@ import { checkIntegerRange } from '../base/numbers.js';
 import { checkOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import type { Connection } from '../hold/client-context.js';
-import { largest } from './number-value.js';
+import { maxInt64 } from './number-value.js';
 import { StoredNumber } from './stored-number.js';
 
 export interface IdsOptions {
@@ -29,7 +29,7 @@ interface Waiting {
   readonly reject: (error: unknown) => void;
 }
 
-const maxAtOnce = 1_000_000;
+const maxBatchSize = 1_000_000;
 
 /**
  * A generator of unique integer IDs, starting at 1 and shared by every process that uses the same name.
@@ -63,7 +63,7 @@ export class Ids {
     const key = idsKey(connection.namespace, name);
     checkOptions(options, ['block'], title);
     this.#connection = connection;
-    this.#block = checkIntegerRange(options.block ?? 100, 'block', { max: maxAtOnce });
+    this.#block = checkIntegerRange(options.block ?? 100, 'block', { max: maxBatchSize });
     this.#number = new StoredNumber(connection, key, title);
   }
 
@@ -86,7 +86,7 @@ export class Ids {
    * @throws RangeError for an invalid count, and the same errors as `next`
    */
   async nextMany(count: number): Promise<bigint[]> {
-    checkIntegerRange(count, 'count', { max: maxAtOnce });
+    checkIntegerRange(count, 'count', { max: maxBatchSize });
     this.#connection.closing.throwIfAborted();
     return new Promise((resolve, reject) => {
       this.#waiting.push({ count, resolve, reject });
@@ -122,12 +122,12 @@ export class Ids {
   async #reserve(): Promise<void> {
     this.#isReserving = true;
     await Promise.resolve(); // let other calls from this tick join the batch
-    const asked = this.#waiting.reduce((sum, { count }) => sum + count, 0);
-    const size = BigInt(Math.max(asked - this.#left(), this.#block));
+    const requested = this.#waiting.reduce((sum, { count }) => sum + count, 0);
+    const size = BigInt(Math.max(requested - this.#left(), this.#block));
     let first = 0n;
     const after = (value: bigint): bigint => {
       first = value < 1n ? 1n : value;
-      if (first + size <= largest) return first + size;
+      if (first + size <= maxInt64) return first + size;
       throw new ConflictError(`${this.#number.title}: the 64-bit ID range is exhausted`);
     };
     const { title } = this.#number;

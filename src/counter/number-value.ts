@@ -6,11 +6,11 @@ import type { KeyValue } from '../store/model/results.js';
  * The largest signed 64-bit integer. Staying within this range lets clients in other languages read the
  * value.
  */
-export const largest: bigint = 2n ** 63n - 1n;
-const smallest = -(2n ** 63n);
+export const maxInt64: bigint = 2n ** 63n - 1n;
+const minInt64 = -(2n ** 63n);
 
 export function isInRange(value: bigint): boolean {
-  return smallest <= value && value <= largest;
+  return minInt64 <= value && value <= maxInt64;
 }
 
 /**
@@ -32,7 +32,7 @@ export function readNumber(kv: KeyValue | undefined, title: string): bigint {
  * @throws TypeError unless the value is a bigint or a number; RangeError unless it is an integer that fits in
  *   signed 64 bits
  */
-export function checkInteger(value: bigint | number, what: string): bigint {
+export function toInt64(value: bigint | number, what: string): bigint {
   if (typeof value === 'number' && !Number.isSafeInteger(value))
     throw new RangeError(`${what} must be a safe integer or a bigint, got ${value}`);
   if (typeof value !== 'number' && typeof value !== 'bigint')

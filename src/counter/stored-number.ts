@@ -42,7 +42,7 @@ export class StoredNumber {
   async read(): Promise<{ readonly value: bigint; readonly revision: bigint }> {
     this.#connection.closing.throwIfAborted();
     const { kvs, header } = await this.#connection.store.get(this.key);
-    return { value: this.#learn(kvs[0]).value, revision: header.revision };
+    return { value: this.#remember(kvs[0]).value, revision: header.revision };
   }
 
   /**
@@ -53,12 +53,12 @@ export class StoredNumber {
    * @returns true if the value was replaced
    */
   async replace(next: Next, wait: Wait): Promise<boolean> {
-    let refusals = 0;
+    let conflicts = 0;
     return retry(this.#connection.runtime, () => this.#attempt(next, wait.signal), {
       ...{ signal: wait.signal, minDelayMs: 4, maxDelayMs: 200 },
       again: (error) => {
-        if (error !== refused) return false;
-        wait.waitReason = `; conflicts with concurrent updates: ${++refusals}`;
+        if (error !== conflict) return false;
+        wait.waitReason = `; conflicts with concurrent updates: ${++conflicts}`;
         return !wait.signal.aborted;
       },
     });
@@ -77,7 +77,7 @@ export class StoredNumber {
   async #attempt(next: Next, signal: AbortSignal): Promise<boolean> {
     // A change since the last call does not indicate contention, so the second attempt skips the backoff.
     const isReplaced = (await this.#try(next, signal)) ?? (await this.#try(next, signal));
-    if (isReplaced === undefined) throw refused;
+    if (isReplaced === undefined) throw conflict;
     return isReplaced;
   }
 
@@ -91,7 +91,7 @@ export class StoredNumber {
     if (value === undefined) {
       // The cached value may be stale.
       const { kvs } = await store.get(this.key, { signal });
-      ({ value: before, modRevision } = this.#learn(kvs[0]));
+      ({ value: before, modRevision } = this.#remember(kvs[0]));
       value = next(before);
       if (value === undefined) return false;
     }
@@ -110,12 +110,12 @@ export class StoredNumber {
       // The cached value was wrong, even if it looks newer than the response. etcd may have been restored
       // from a snapshot.
       if (this.#known.modRevision === modRevision) this.#known = absent;
-      this.#learn(kvsOf(result.responses)[0]);
+      this.#remember(kvsOf(result.responses)[0]);
     }
     return result.isDone ? true : undefined;
   }
 
-  #learn(kv: KeyValue | undefined): Known {
+  #remember(kv: KeyValue | undefined): Known {
     const known = { value: readNumber(kv, this.title), modRevision: kv?.modRevision ?? 0n };
     // Responses may arrive out of order.
     if (known.modRevision >= this.#known.modRevision || kv === undefined) this.#known = known;
@@ -124,4 +124,4 @@ export class StoredNumber {
 }
 
 /** Thrown to retry with the current value. */
-const refused = new Error('the value was changed concurrently');
+const conflict = new Error('the value was changed concurrently');
