@@ -183,16 +183,16 @@ export class Election {
       const [ticket] = this.#line.stateOf(revision, kvs).tickets;
       const leader = ticket && this.#leaderOf(ticket);
       // A leader also uses its ticket to send messages to waiting candidates. Observers ignore those updates.
-      const isNews = leader?.key !== last?.leader?.key || leader?.value !== last?.leader?.value;
-      if (!last || isNews) yield (last = { leader, revision });
+      const hasChanged = leader?.key !== last?.leader?.key || leader?.value !== last?.leader?.value;
+      if (!last || hasChanged) yield (last = { leader, revision });
     }
   }
 
   #candidateOf(ticket: KeyValue): Candidate {
     const value = this.#format.valueOf(ticket);
     const priority = this.#format.priorityOf(ticket);
-    const who = this.#format === namedFormat ? readTicket(ticket) : keyOf(ticket);
-    return { ...who, value, ...(priority !== undefined && { priority }) };
+    const info = this.#format === namedFormat ? readTicket(ticket) : keyOf(ticket);
+    return { ...info, value, ...(priority !== undefined && { priority }) };
   }
 
   #leaderOf(ticket: KeyValue): Leader {

@@ -17,7 +17,7 @@ export interface LeadOptions extends WheneverHeldOptions {
 const knownOptions = ['value', 'signal', 'priority', 'drainTimeoutMs', 'pauseMs', 'onError'];
 
 /** The part of an election that `lead` depends on. */
-export interface Contest {
+export interface Campaigner {
   readonly title: string;
   campaign(
     value: string,
@@ -28,15 +28,15 @@ export interface Contest {
 /** Implements `Election.lead`. */
 export async function lead(
   connection: Connection,
-  contest: Contest,
+  election: Campaigner,
   work: (leadership: Leadership) => unknown,
   options: LeadOptions,
 ): Promise<void> {
-  const title = `${contest.title}: lead`;
+  const title = `${election.title}: lead`;
   checkOptions(options, knownOptions, title);
   const { priority, value = connection.options.holder.name, ...others } = options;
   checkWheneverHeld(work, others, 'lead');
   const acquire = (signal: AbortSignal): Promise<Leadership> =>
-    contest.campaign(value, { signal, ...(priority !== undefined && { priority }) });
+    election.campaign(value, { signal, ...(priority !== undefined && { priority }) });
   await wheneverHeld(connection, { title, acquire, work }, others);
 }

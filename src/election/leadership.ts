@@ -21,7 +21,7 @@ export class Leadership extends Hold {
     this.#format = format;
     this.#fields = fields;
     this.#rewriter = new TicketWriter(grant.ticket);
-    const { key, taken } = this.#spot;
+    const { key, taken } = this.#entry;
     const mine = taken.tickets.find((ticket) => toText(ticket.key) === key);
     // Rewriting the ticket must preserve the time at which the candidate joined.
     this.#since = (mine && format.sinceOf(mine)) ?? grant.ticket.session.options.runtime.wallNow();
@@ -82,7 +82,7 @@ export class Leadership extends Hold {
     try {
       this.assertHeld();
       wait.abortOn(this.signal);
-      await this.#askToLetPass(key, wait);
+      await this.#requestYield(key, wait);
     } finally {
       wait.end();
     }
@@ -91,7 +91,7 @@ export class Leadership extends Hold {
   }
 
   /** Asks the other candidates to yield, and withdraws the request if the transfer fails. */
-  async #askToLetPass(key: string, wait: Wait): Promise<void> {
+  async #requestYield(key: string, wait: Wait): Promise<void> {
     try {
       await wait.race(this.#write({ ...this.#fields, transferTo: key }));
       await this.#untilNext(key, wait);
@@ -105,7 +105,7 @@ export class Leadership extends Hold {
 
   async #untilNext(key: string, wait: Wait): Promise<void> {
     const { session, request } = this.grant.ticket;
-    const { line } = this.#spot;
+    const { line } = this.#entry;
     const seen = { leads: true, place: -1 };
     await untilLine({ store: session.store, views: request.views }, line, wait, ({ tickets }) => {
       seen.leads = tickets[0]?.createRevision === this.fencingToken;
@@ -130,9 +130,9 @@ export class Leadership extends Hold {
     }
   }
 
-  get #spot(): Spot {
-    const [spot] = this.grant.ticket.spots;
-    if (!spot) throw new TypeError('the ticket has no wait queue');
-    return spot;
+  get #entry(): Spot {
+    const [entry] = this.grant.ticket.spots;
+    if (!entry) throw new TypeError('the ticket has no wait queue');
+    return entry;
   }
 }

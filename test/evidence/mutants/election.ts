@@ -46,22 +46,22 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'observers are told of wishes',
     file: 'src/election/election.ts',
-    find: 'if (!last || isNews) yield',
-    replace: 'if (!last || isNews || revision > 0n) yield',
+    find: 'if (!last || hasChanged) yield',
+    replace: 'if (!last || hasChanged || revision > 0n) yield',
     test: 'election-25',
   },
   {
     name: 'an observer is told of the same leader again',
     file: 'src/election/election.ts',
-    find: 'if (!last || isNews) yield (last = { leader, revision });',
+    find: 'if (!last || hasChanged) yield (last = { leader, revision });',
     replace: 'yield (last = { leader, revision });',
     simulation: { workload: 'election', size: 'micro', seed: 1, rule: 'I7' },
   },
   {
     name: 'an observer is not told that nobody leads',
     file: 'src/election/election.ts',
-    find: 'if (!last || isNews) yield (last = { leader, revision });',
-    replace: 'if (!last || (leader && isNews)) yield (last = { leader, revision });',
+    find: 'if (!last || hasChanged) yield (last = { leader, revision });',
+    replace: 'if (!last || (leader && hasChanged)) yield (last = { leader, revision });',
     simulation: { workload: 'election', size: 'micro', seed: 1, rule: 'I7' },
   },
   {
