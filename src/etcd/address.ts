@@ -29,7 +29,7 @@ const attemptMs = 1_000;
 const maxPathBytes = 107;
 
 /** Returns whether the endpoint uses TLS. */
-export function isSafe(endpoint: string): boolean {
+export function usesTls(endpoint: string): boolean {
   return /^(https|unixs):/.test(endpoint);
 }
 
@@ -38,10 +38,10 @@ export function addressOf(endpoint: string): Address {
   if (path !== undefined) return { host: 'localhost', path };
   const { protocol, hostname, port } = new URL(endpoint);
   // `URL` omits the port if it is the default port of the scheme.
-  const usualPort = protocol === 'http:' ? 80 : 443;
+  const defaultPort = protocol === 'http:' ? 80 : 443;
   return {
     host: hostname.replace(/^\[(.*)\]$/, '$1'),
-    port: port === '' ? usualPort : Number(port),
+    port: port === '' ? defaultPort : Number(port),
     noDelay: true,
     autoSelectFamilyAttemptTimeout: attemptMs,
   };
@@ -65,16 +65,16 @@ export function socketPath(endpoint: string): string | undefined {
 
 /** @throws TypeError if the path is empty, ambiguous or too long */
 export function checkSocketPath(endpoint: string, path: string): void {
-  const named = endpointText(endpoint);
-  if (path === '') throw new TypeError(`${named} has no socket path: expected unix:///path/to/socket`);
+  const quoted = endpointText(endpoint);
+  if (path === '') throw new TypeError(`${quoted} has no socket path: expected unix:///path/to/socket`);
   // etcd's clients treat this form as a relative path, but users usually mean an absolute one.
   if (/^unixs?:\/\/[^/]+\//.test(endpoint))
     throw new TypeError(
-      `${named} is ambiguous: use unix:///${path} for the absolute path /${path}, or unix:${path} for a path relative to the working directory`,
+      `${quoted} is ambiguous: use unix:///${path} for the absolute path /${path}, or unix:${path} for a path relative to the working directory`,
     );
   const bytes = Buffer.byteLength(path);
   if (bytes > maxPathBytes)
     throw new TypeError(
-      `${named} is too long: a socket path must be at most ${maxPathBytes} bytes, got ${bytes}`,
+      `${quoted} is too long: a socket path must be at most ${maxPathBytes} bytes, got ${bytes}`,
     );
 }

@@ -10,7 +10,7 @@ export interface Tokens {
   /** Returns a new token, which cannot have expired on the server yet. */
   freshToken(): Promise<Token>;
   /** Returns a replacement for a token that the server rejected, or undefined if no login is configured. */
-  renewedToken(refused: Token): Promise<Token>;
+  renewedToken(rejected: Token): Promise<Token>;
 }
 
 /** Sends a request. If the server rejects the token, retries once with a new token. */
@@ -33,7 +33,7 @@ export async function authenticated<T>(tokens: Tokens, send: (token: Token) => P
 export class Authenticator {
   readonly #login: () => Promise<Token>;
   #latest: Promise<Token> | undefined;
-  #underWay = false;
+  #isLoggingIn = false;
 
   constructor(login: () => Promise<Token>) {
     this.#login = login;
@@ -49,10 +49,10 @@ export class Authenticator {
    * tokens.
    */
   fresh(): Promise<Token> {
-    if (this.#latest && this.#underWay) return this.#latest;
-    this.#underWay = true;
+    if (this.#latest && this.#isLoggingIn) return this.#latest;
+    this.#isLoggingIn = true;
     const latest = this.#login().finally(() => {
-      this.#underWay = false;
+      this.#isLoggingIn = false;
     });
     this.#latest = latest;
     latest.catch(() => {
@@ -65,8 +65,8 @@ export class Authenticator {
    * Returns a replacement for a rejected token. A late rejection of an old token does not discard a newer
    * token.
    */
-  async renewed(refused: Token): Promise<Token> {
+  async renewed(rejected: Token): Promise<Token> {
     const latest = await this.token();
-    return latest === refused ? this.fresh() : latest;
+    return latest === rejected ? this.fresh() : latest;
   }
 }

@@ -21,22 +21,22 @@ export interface Cancellable {
  * takes effect, so they need no coordination.
  */
 export class ActiveCall {
-  readonly #underWay: LinkedList<ActiveCall>;
+  readonly #inFlight: LinkedList<ActiveCall>;
   readonly #link: Link<ActiveCall>;
   readonly #failed: (error: TransportError) => void;
   #cleanups: readonly (() => void)[] = [];
   #rpc: Cancellable | undefined;
-  #over = false;
+  #isDone = false;
 
   /** @param inFlight the list that contains this call until it is done */
-  constructor(underWay: LinkedList<ActiveCall>, failed: (error: TransportError) => void) {
-    this.#underWay = underWay;
+  constructor(inFlight: LinkedList<ActiveCall>, failed: (error: TransportError) => void) {
+    this.#inFlight = inFlight;
     this.#failed = failed;
-    this.#link = underWay.add(this);
+    this.#link = inFlight.add(this);
   }
 
-  get over(): boolean {
-    return this.#over;
+  get isDone(): boolean {
+    return this.#isDone;
   }
 
   /**
@@ -45,23 +45,24 @@ export class ActiveCall {
    * @throws TransportError if the call ended while its connection was being prepared
    */
   start<R extends Cancellable>(open: () => R): R {
-    if (this.#over) throw new TransportError('cancelled', 'aborted before it was sent', { neverSent: true });
+    if (this.#isDone)
+      throw new TransportError('cancelled', 'aborted before it was sent', { neverSent: true });
     const rpc = open();
     this.#rpc = rpc;
     return rpc;
   }
 
   /** Calls `cleanup` when the call is done, or immediately if it is already done. */
-  whenOver(cleanup: () => void): void {
-    if (this.#over) cleanup();
+  onDone(cleanup: () => void): void {
+    if (this.#isDone) cleanup();
     else this.#cleanups = [...this.#cleanups, cleanup];
   }
 
   /** Marks the call as done without an error. Returns false if it was already done. */
   finish(): boolean {
-    if (this.#over) return false;
-    this.#over = true;
-    this.#underWay.remove(this.#link);
+    if (this.#isDone) return false;
+    this.#isDone = true;
+    this.#inFlight.remove(this.#link);
     for (const cleanup of this.#cleanups) cleanup();
     return true;
   }
@@ -86,11 +87,11 @@ export class ActiveCall {
 
 /** Tracks the calls of a transport by endpoint, so that they can be aborted together. */
 export class ActiveCalls {
-  readonly #underWay = new Map<string, LinkedList<ActiveCall>>();
+  readonly #inFlight = new Map<string, LinkedList<ActiveCall>>();
 
   begin(endpoint: string, failed: (error: TransportError) => void): ActiveCall {
-    const calls = this.#underWay.get(endpoint) ?? new LinkedList<ActiveCall>();
-    this.#underWay.set(endpoint, calls);
+    const calls = this.#inFlight.get(endpoint) ?? new LinkedList<ActiveCall>();
+    this.#inFlight.set(endpoint, calls);
     return new ActiveCall(calls, failed);
   }
 
@@ -118,12 +119,12 @@ export class ActiveCalls {
         new TransportError('cancelled', cancelled, { neverSent: true, cause: signal.reason }),
       );
     return this.run(endpoint, (call) => {
-      call.whenOver(whenAborted(signal, () => call.abort('cancelled', cancelled, signal.reason)));
+      call.onDone(whenAborted(signal, () => call.abort('cancelled', cancelled, signal.reason)));
       return work(call);
     });
   }
 
   abort(endpoint: string, status: TransportStatus, detail: string): void {
-    this.#underWay.get(endpoint)?.forEach((call) => call.abort(status, detail));
+    this.#inFlight.get(endpoint)?.forEach((call) => call.abort(status, detail));
   }
 }

@@ -16,7 +16,7 @@ import { loginRpc, type RpcDefinition, toFrame } from './wire/rpcs.js';
  * A single connection to one endpoint, together with its login. A failed connection is discarded instead of
  * reconnected, and its replacement re-reads the certificates and the password.
  */
-export class Connection implements Tokens {
+export class EtcdConnection implements Tokens {
   readonly endpoint: string;
   readonly #settings: Settings;
   readonly #calls: ActiveCalls;
@@ -71,23 +71,23 @@ export class Connection implements Tokens {
       const text = `the request of ${frame.length} bytes exceeds the limit of ${maxRequestBytes} bytes`;
       throw new TransportError('invalid-argument', text, { neverSent: true });
     }
-    const http2 = await this.#dialled();
-    const answer = await new Promise<Uint8Array>((resolve, reject) => {
-      let answered: Uint8Array | undefined;
+    const http2 = await this.#connect();
+    const responseBytes = await new Promise<Uint8Array>((resolve, reject) => {
+      let firstMessage: Uint8Array | undefined;
       const rpc = this.#start(http2, call, definition.path, headers, {
         message: (message) => {
-          if (answered) reject(new TransportError('internal', 'the server sent more than one response'));
-          answered = message;
+          if (firstMessage) reject(new TransportError('internal', 'the server sent more than one response'));
+          firstMessage = message;
         },
         ended: (error) => {
           if (error) reject(error);
-          else if (answered) resolve(answered);
+          else if (firstMessage) resolve(firstMessage);
           else reject(new TransportError('internal', 'the server completed the call without a response'));
         },
       });
       rpc.end(frame);
     });
-    return definition.read(answer);
+    return definition.read(responseBytes);
   }
 
   /** Opens a stream. The call fails when the server closes the stream. */
@@ -97,10 +97,10 @@ export class Connection implements Tokens {
     headers: RequestHeaders,
     received: (message: Message) => void,
   ): Promise<GrpcCall> {
-    const http2 = await this.#dialled();
+    const http2 = await this.#connect();
     return this.#start(http2, call, definition.path, headers, {
       message: (bytes) => {
-        if (call.over) return;
+        if (call.isDone) return;
         let message: Message;
         try {
           message = definition.read(bytes);
@@ -150,9 +150,9 @@ export class Connection implements Tokens {
   }
 
   /** Connects lazily on the first call, because administration without a login never uses this connection. */
-  #dialled(): Promise<Http2Connection> {
+  #connect(): Promise<Http2Connection> {
     if (!this.#http2) {
-      this.#http2 = this.#dialling('connecting', () => this.#open());
+      this.#http2 = this.#withDialTimeout('connecting', () => this.#open());
       this.#http2.catch(this.#onDown); // even if no call is waiting for the connection
     }
     return this.#http2;
@@ -190,7 +190,7 @@ export class Connection implements Tokens {
 
   async #logIn({ username, password }: Login): Promise<Token> {
     try {
-      return await this.#dialling('authentication', async (call) => {
+      return await this.#withDialTimeout('authentication', async (call) => {
         const given = await secret('password', password);
         const logIn = (text: string): Promise<Token> =>
           this.unary(
@@ -202,9 +202,9 @@ export class Connection implements Tokens {
         // Passwords from files and environment variables often have a leading byte order mark or a trailing
         // newline. Try the trimmed value first, then the original, because those characters may be part of
         // the password.
-        const typed = given.replace(/^\ufeff|\r?\n$/g, '');
-        return logIn(typed).catch((error: unknown) => {
-          if (typed !== given && isWrongPassword(error)) return logIn(given);
+        const trimmed = given.replace(/^\ufeff|\r?\n$/g, '');
+        return logIn(trimmed).catch((error: unknown) => {
+          if (trimmed !== given && isWrongPassword(error)) return logIn(given);
           throw error;
         });
       });
@@ -219,13 +219,14 @@ export class Connection implements Tokens {
    * Runs a setup step (connecting or logging in) with `dialTimeoutMs` as its timeout. Every error is marked
    * `neverSent`, because the requests that wait for the step have not been sent.
    */
-  async #dialling<T>(what: string, work: (call: ActiveCall) => Promise<T>): Promise<T> {
+  async #withDialTimeout<T>(step: string, work: (call: ActiveCall) => Promise<T>): Promise<T> {
     const { runtime, dialTimeoutMs } = this.#settings;
     try {
       return await this.#calls.run(this.endpoint, (call) => {
-        const giveUp = (): void => call.abort('unavailable', `${what} timed out after ${dialTimeoutMs} ms`);
-        const timer = runtime.setTimer(dialTimeoutMs, giveUp, { isLimit: true });
-        call.whenOver(() => timer.cancel());
+        const onTimeout = (): void =>
+          call.abort('unavailable', `${step} timed out after ${dialTimeoutMs} ms`);
+        const timer = runtime.setTimer(dialTimeoutMs, onTimeout, { isLimit: true });
+        call.onDone(() => timer.cancel());
         return work(call);
       });
     } catch (cause) {

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions as NodeTls } from 'node:tls';
 
-import { addressOf, isSafe } from './address.js';
+import { addressOf, usesTls } from './address.js';
 import type { ConnectionOptions } from './grpc-options.js';
 import { proxyFor, tunnel } from './proxy.js';
 import { type TlsOptions, toBuffer } from './tls.js';
@@ -19,7 +19,7 @@ export interface DialOptions {
 /** Returns a socket to an endpoint. The socket may still be connecting. */
 export function dial(endpoint: string, { tls, connection, signal, proxied }: DialOptions): Socket {
   const address = addressOf(endpoint);
-  if (!isSafe(endpoint)) return proxied ?? connect({ ...address, signal });
+  if (!usesTls(endpoint)) return proxied ?? connect({ ...address, signal });
   const { ca, cert, key } = tls;
   const serverName = connection.serverName ?? tls.serverName;
   // SNI does not allow IP addresses. The certificate is still verified against the address.

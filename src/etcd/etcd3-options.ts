@@ -16,7 +16,7 @@ export interface Etcd3Options {
 }
 
 /** Options that are rejected instead of ignored, because each would break a guarantee of this library. */
-const refused: Readonly<Record<string, string>> = {
+const unsupportedOptions: Readonly<Record<string, string>> = {
   faultHandling: 'a retry policy can apply a write twice; Conclave handles retries itself',
   dialTimeout: 'etcd3 ignores it; use dialTimeoutMs',
   defaultCallOptions:
@@ -36,7 +36,7 @@ interface FromEtcd3 {
 /** @throws TypeError for an unsupported option; the message includes its name */
 export function fromEtcd3(options: Etcd3Options): FromEtcd3 {
   for (const name of Object.keys(options)) {
-    const reason = refused[name];
+    const reason = unsupportedOptions[name];
     if (reason !== undefined) throw new TypeError(`etcd3.${name} is not supported: ${reason}`);
     if (!known.includes(name)) throw new TypeError(`etcd3.${name} is not supported`);
   }

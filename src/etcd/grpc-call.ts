@@ -27,7 +27,7 @@ export class GrpcCall implements StreamReceiver {
   readonly #listener: GrpcCallListener;
   readonly #messages: Splitter;
   readonly #stream: Http2Stream;
-  #isOver = false;
+  #isDone = false;
 
   constructor(connection: Http2Connection, options: GrpcCallOptions, listener: GrpcCallListener) {
     const { path, token, requireLeader, userAgent, maxAnswerBytes } = options;
@@ -47,23 +47,23 @@ export class GrpcCall implements StreamReceiver {
   }
 
   send(frame: Uint8Array): void {
-    if (!this.#isOver) this.#stream.send(frame);
+    if (!this.#isDone) this.#stream.send(frame);
   }
 
   /** Sends the client's last (or only) message. */
   end(frame: Uint8Array): void {
-    if (!this.#isOver) this.#stream.end(frame);
+    if (!this.#isDone) this.#stream.end(frame);
   }
 
   /** Cancels the call. The listener is not called again. */
   cancel(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isDone) return;
+    this.#isDone = true;
     this.#stream.reset();
   }
 
   headers(fields: ReceivedFields): void {
-    if (this.#isOver) return;
+    if (this.#isDone) return;
     const status = fields['grpc-status'];
     if (status !== undefined) this.#ended(Number(status), decoded(fields['grpc-message']));
     else if (!String(fields['content-type']).startsWith(contentType)) {
@@ -76,7 +76,7 @@ export class GrpcCall implements StreamReceiver {
   }
 
   data(bytes: Uint8Array): void {
-    for (const message of this.#complete(bytes)) if (!this.#isOver) this.#listener.message(message);
+    for (const message of this.#complete(bytes)) if (!this.#isDone) this.#listener.message(message);
   }
 
   closed({ wasRefused, why }: StreamEnd): void {
@@ -84,7 +84,7 @@ export class GrpcCall implements StreamReceiver {
   }
 
   #complete(bytes: Uint8Array): readonly Uint8Array[] {
-    if (this.#isOver) return [];
+    if (this.#isDone) return [];
     try {
       return this.#messages.push(bytes);
     } catch (cause) {
@@ -95,7 +95,7 @@ export class GrpcCall implements StreamReceiver {
   }
 
   #ended(code: number, text: string): void {
-    this.#isOver = true;
+    this.#isDone = true;
     this.#stream.leave();
     if (code !== 0) this.#listener.ended(new TransportError(statuses[code] ?? 'unknown', text));
     else if (this.#messages.isWithinMessage)
@@ -108,7 +108,7 @@ export class GrpcCall implements StreamReceiver {
     detail: string,
     options: { neverSent?: boolean; cause?: unknown } = {},
   ): void {
-    if (this.#isOver) return;
+    if (this.#isDone) return;
     this.cancel();
     this.#listener.ended(new TransportError(status, detail, options));
   }

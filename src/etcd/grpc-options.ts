@@ -24,7 +24,7 @@ const minKeepaliveMs = 5_000;
  * The upper limit on message size, larger than any usable response. A message that declares more is rejected
  * unread.
  */
-const mostBytes = 1024 ** 3;
+const maxMessageBytes = 1024 ** 3;
 
 /** @throws RangeError for an invalid value; the message includes the name of the option */
 export function fromGrpcOptions(options: GrpcOptions): ConnectionOptions {
@@ -51,17 +51,17 @@ export function fromGrpcOptions(options: GrpcOptions): ConnectionOptions {
  * Warns once about each option that this transport does not implement. Such options affect only
  * administration, which uses grpc-js.
  */
-export function warnOfOthers(options: GrpcOptions): void {
-  const others = Object.keys(options).filter((name) => !known.includes(name) && !warnedOf.has(name));
+export function warnAboutUnsupported(options: GrpcOptions): void {
+  const others = Object.keys(options).filter((name) => !known.includes(name) && !alreadyWarned.has(name));
   if (others.length === 0) return;
-  for (const name of others) warnedOf.add(name);
+  for (const name of others) alreadyWarned.add(name);
   process.emitWarning(
     `etcd3.grpcOptions: ${others.join(', ')}: ignored for locks, watches and other requests, which do not use grpc-js; only cluster administration is affected`,
     'ConclaveWarning',
   );
 }
 
-const warnedOf = new Set<string>();
+const alreadyWarned = new Set<string>();
 const known: readonly string[] = [
   'grpc.keepalive_time_ms',
   'grpc.keepalive_timeout_ms',
@@ -81,5 +81,5 @@ function textOf(option: string | number | undefined): string | undefined {
 /** Parses a message size limit. -1 means no limit. */
 function limitOf(option: string | number | undefined): number {
   const bytes = Number(option ?? -1);
-  return bytes < 0 ? mostBytes : Math.min(bytes, mostBytes);
+  return bytes < 0 ? maxMessageBytes : Math.min(bytes, maxMessageBytes);
 }

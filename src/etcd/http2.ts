@@ -142,30 +142,30 @@ class NodeHttp2 implements Http2Connection {
     if (!stream) return this.#refused(receiver);
     if (this.#openStreams++ === 0) {
       this.#session.ref();
-      this.#pingLater();
+      this.#schedulePing();
     }
     // Cleared when the call ends, because Node retains a stream and everything it references until the next
     // full garbage collection.
-    let told: StreamReceiver | undefined = receiver;
+    let activeReceiver: StreamReceiver | undefined = receiver;
     let why: string | undefined;
-    stream.on('response', (fields: ReceivedFields) => told?.headers(fields));
-    stream.on('data', (bytes: Buffer) => told?.data(bytes));
-    stream.on('trailers', (fields: ReceivedFields) => told?.headers(fields));
+    stream.on('response', (fields: ReceivedFields) => activeReceiver?.headers(fields));
+    stream.on('data', (bytes: Buffer) => activeReceiver?.data(bytes));
+    stream.on('trailers', (fields: ReceivedFields) => activeReceiver?.headers(fields));
     stream.on('error', (error: Error) => (why = error.message)); // 'close' is emitted as well
     stream.on('close', () => {
       const wasRefused = stream.rstCode === constants.NGHTTP2_REFUSED_STREAM && !this.#hasEndedAsRefused;
-      told?.closed({ wasRefused, why: this.#why ?? why });
-      if (--this.#openStreams === 0) this.#rest();
+      activeReceiver?.closed({ wasRefused, why: this.#why ?? why });
+      if (--this.#openStreams === 0) this.#onIdle();
     });
     return {
       send: (bytes) => void stream.write(bytes),
       end: (bytes) => void stream.end(bytes),
       reset: () => {
-        told = undefined;
+        activeReceiver = undefined;
         stream.close(constants.NGHTTP2_CANCEL);
       },
       leave: () => {
-        told = undefined;
+        activeReceiver = undefined;
         // Avoid unnecessary resets: many servers treat a thousand of them as an attack and close the
         // connection.
         if (!stream.writableFinished) stream.close(constants.NGHTTP2_CANCEL);
@@ -175,7 +175,7 @@ class NodeHttp2 implements Http2Connection {
 
   finish(): void {
     this.#isFinishing = true;
-    if (this.#openStreams === 0) this.#rest();
+    if (this.#openStreams === 0) this.#onIdle();
   }
 
   destroy(why: string): void {
@@ -185,7 +185,7 @@ class NodeHttp2 implements Http2Connection {
   }
 
   /** Called when no streams are open. */
-  #rest(): void {
+  #onIdle(): void {
     if (this.#isFinishing) this.destroy('the connection is closed');
     else this.#session.unref(); // an idle connection must not keep the process alive
   }
@@ -211,7 +211,7 @@ class NodeHttp2 implements Http2Connection {
    * Schedules the next ping. Pings are sent only while streams are open, because etcd treats pings on an idle
    * connection as abuse and closes the connection.
    */
-  #pingLater(): void {
+  #schedulePing(): void {
     const { runtime, keepalive } = this.#options;
     this.#timer?.cancel();
     this.#timer = runtime.setTimer(keepalive.everyMs, () => this.#ping(), { background: true });
@@ -221,15 +221,15 @@ class NodeHttp2 implements Http2Connection {
     if (this.#openStreams === 0 || this.#session.destroyed) return;
     const { runtime, keepalive } = this.#options;
     const { bytesRead } = this.#socket;
-    const judge = (): void => {
+    const checkAlive = (): void => {
       // Any received data shows that the peer is alive. The ping acknowledgment may be queued behind a large
       // response.
-      if (this.#socket.bytesRead > bytesRead) this.#pingLater();
+      if (this.#socket.bytesRead > bytesRead) this.#schedulePing();
       else this.destroy(`no response to a ping within ${keepalive.timeoutMs} ms`);
     };
-    this.#timer = runtime.setTimer(keepalive.timeoutMs, judge, { background: true, isLimit: true });
+    this.#timer = runtime.setTimer(keepalive.timeoutMs, checkAlive, { background: true, isLimit: true });
     this.#session.ping((error) => {
-      if (!error) this.#pingLater();
+      if (!error) this.#schedulePing();
     });
   }
 }

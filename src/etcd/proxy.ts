@@ -25,7 +25,7 @@ export function proxyFor(host: string, environment: Environment): Proxy | undefi
   const address = variable !== undefined && environment[variable];
   if (!address || !URL.canParse(address)) return undefined;
   const { protocol, hostname, port, username, password } = new URL(address);
-  if (protocol !== 'http:' || isExcepted(host, environment)) return undefined;
+  if (protocol !== 'http:' || isExcluded(host, environment)) return undefined;
   const user = password ? `${username}:${password}` : username;
   return {
     host: hostname.replace(/^\[(.*)\]$/, '$1'),
@@ -40,7 +40,7 @@ export function isLoopback(host: string): boolean {
 }
 
 /** Returns whether `no_proxy` excludes the host by name suffix, address, or network (such as 10.0.0.0/8). */
-function isExcepted(host: string, environment: Environment): boolean {
+function isExcluded(host: string, environment: Environment): boolean {
   const exceptions = (environment['no_grpc_proxy'] || environment['no_proxy'] || '').split(',');
   return exceptions
     .map((each) => each.trim())

@@ -1,9 +1,14 @@
 import { normalizeAddresses } from '../base/addresses.js';
 import type { Runtime } from '../base/runtime.js';
 import { endpointText } from '../store/request/endpoints.js';
-import { checkSocketPath, isSafe, socketPath } from './address.js';
+import { checkSocketPath, usesTls, socketPath } from './address.js';
 import { fromEtcd3 } from './etcd3-options.js';
-import { type ConnectionOptions, fromGrpcOptions, type GrpcOptions, warnOfOthers } from './grpc-options.js';
+import {
+  type ConnectionOptions,
+  fromGrpcOptions,
+  type GrpcOptions,
+  warnAboutUnsupported,
+} from './grpc-options.js';
 import type { EtcdTransportOptions } from './options.js';
 import { checkedTls, type TlsOptions } from './tls.js';
 
@@ -39,7 +44,7 @@ export function toSettings(options: EtcdTransportOptions): Settings {
   if (!(options.dialTimeoutMs > 0)) throw new RangeError('dialTimeoutMs must be greater than 0');
   const grpcOptions = options.etcd3?.grpcOptions ?? {};
   const connection = fromGrpcOptions(grpcOptions);
-  warnOfOthers(grpcOptions);
+  warnAboutUnsupported(grpcOptions);
   return {
     endpoints: [...endpoints],
     login: toLogin(username, password),
@@ -76,7 +81,7 @@ export function checkEndpoint(endpoint: string, withTls: boolean): void {
   if (path !== undefined) checkSocketPath(endpoint, path);
   else checkHost(endpoint);
   // The user configured certificates and expects encryption, which this endpoint would not provide.
-  if (withTls && !isSafe(endpoint))
+  if (withTls && !usesTls(endpoint))
     throw new TypeError(`tls is set, but ${endpoint} does not use ${path === undefined ? 'https' : 'unixs'}`);
 }
 

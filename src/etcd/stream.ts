@@ -7,7 +7,7 @@ import { type RpcDefinition, toFrame } from './wire/rpcs.js';
 export class EtcdStream<Command> implements Stream<Command> {
   readonly #call: ActiveCall;
   readonly #definition: RpcDefinition<Command, unknown>;
-  readonly #early: Command[] = [];
+  readonly #buffered: Command[] = [];
   #rpc: GrpcCall | undefined;
 
   constructor(call: ActiveCall, definition: RpcDefinition<Command, unknown>, open: () => Promise<GrpcCall>) {
@@ -16,15 +16,15 @@ export class EtcdStream<Command> implements Stream<Command> {
     open()
       .then((rpc) => {
         this.#rpc = rpc;
-        for (const command of this.#early.splice(0)) this.send(command);
+        for (const command of this.#buffered.splice(0)) this.send(command);
       })
       .catch((error: unknown) => call.fail(error));
   }
 
   send(command: Command): void {
-    if (this.#call.over) return;
+    if (this.#call.isDone) return;
     if (this.#rpc) this.#rpc.send(toFrame(this.#definition, command));
-    else this.#early.push(command);
+    else this.#buffered.push(command);
   }
 
   close(): void {

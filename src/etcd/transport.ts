@@ -16,7 +16,7 @@ import {
 import { EtcdAdmin } from './admin/transport.js';
 import { authenticated } from './authenticator.js';
 import { ActiveCalls } from './calls.js';
-import { Connection } from './connection.js';
+import { EtcdConnection } from './connection.js';
 import type { EtcdTransportOptions } from './options.js';
 import { asTransportError, isConnectionFailure } from './transport-error.js';
 import { checkEndpoint, type Settings, toSettings } from './settings.js';
@@ -41,7 +41,7 @@ export class EtcdTransport implements Transport {
   readonly #admitted: Set<string>;
   readonly #settings: Settings;
   readonly #calls = new ActiveCalls();
-  readonly #connections = new Map<string, Connection>();
+  readonly #connections = new Map<string, EtcdConnection>();
   readonly #admin: EtcdAdmin;
   #isClosed = false;
 
@@ -130,7 +130,7 @@ export class EtcdTransport implements Transport {
     definition: RpcDefinition<Command, Message>,
     listener: StreamListener<Message>,
   ): Stream<Command> {
-    let connection: Connection | undefined;
+    let connection: EtcdConnection | undefined;
     const call = this.#calls.begin(endpoint, (error) => {
       if (connection && isConnectionFailure(error)) this.#drop(connection);
       listener.ended(error);
@@ -145,15 +145,15 @@ export class EtcdTransport implements Transport {
     });
   }
 
-  #connection(endpoint: string): Connection {
+  #connection(endpoint: string): EtcdConnection {
     if (this.#isClosed) throw new TransportError('cancelled', 'the transport is closed', { neverSent: true });
     if (!this.#admitted.has(endpoint))
       throw new TransportError('invalid-argument', `${endpoint} is not an endpoint of this transport`, {
         neverSent: true,
       });
-    const present = this.#connections.get(endpoint);
-    if (present) return present;
-    const connection: Connection = new Connection(endpoint, this.#settings, this.#calls, () =>
+    const existing = this.#connections.get(endpoint);
+    if (existing) return existing;
+    const connection: EtcdConnection = new EtcdConnection(endpoint, this.#settings, this.#calls, () =>
       this.#drop(connection),
     );
     this.#connections.set(endpoint, connection);
@@ -161,7 +161,7 @@ export class EtcdTransport implements Transport {
   }
 
   /** Retires a connection. Its calls in flight continue, and the next call opens a new connection. */
-  #drop(connection: Connection): void {
+  #drop(connection: EtcdConnection): void {
     connection.finish();
     if (this.#connections.get(connection.endpoint) === connection)
       this.#connections.delete(connection.endpoint);

@@ -18,7 +18,7 @@ export class Channel {
   readonly #pool: Promise<ConnectionPool>;
   readonly #clients = new Set<Client>();
   readonly #sockets = new Sockets();
-  #underWay = 0;
+  #inFlight = 0;
   #closed = false;
 
   constructor(etcd3: Etcd3, endpoint: string, { tls, grpcOptions }: Settings) {
@@ -74,7 +74,7 @@ export class Channel {
       (pool) => pool.close(),
       () => {},
     );
-    this.#endSockets();
+    this.#closeSocketsIfIdle();
   }
 
   async #prepare(service: Service, headers: RequestHeaders): Promise<{ client: Client; metadata: Metadata }> {
@@ -101,16 +101,16 @@ export class Channel {
    */
   #start<R extends Cancellable>(call: ActiveCall, open: () => R): R {
     if (this.#closed) throw closed();
-    this.#underWay += 1;
-    call.whenOver(() => {
-      this.#underWay -= 1;
-      this.#endSockets();
+    this.#inFlight += 1;
+    call.onDone(() => {
+      this.#inFlight -= 1;
+      this.#closeSocketsIfIdle();
     });
     return call.start(open);
   }
 
-  #endSockets(): void {
-    if (this.#closed && this.#underWay === 0) this.#sockets.close();
+  #closeSocketsIfIdle(): void {
+    if (this.#closed && this.#inFlight === 0) this.#sockets.close();
   }
 }
 

@@ -5,7 +5,7 @@ import { ActiveCalls } from '../calls.js';
 import { asTransportError, isConnectionFailure } from '../transport-error.js';
 import type { Settings } from '../settings.js';
 import { Channel } from './channel.js';
-import { adminMethods, type Exchange } from './methods.js';
+import { adminMethods, type RpcCodec } from './methods.js';
 import type { Etcd3 } from './pool.js';
 import { snapshotPieces } from './snapshot-stream.js';
 
@@ -37,22 +37,22 @@ export class AdminConnections {
     request: AdminCalls[M]['request'],
     { signal, requireLeader }: UnaryOptions,
   ): Promise<AdminCalls[M]['response']> {
-    const { rpc, encode, decode }: Exchange<AdminCalls[M]['request'], AdminCalls[M]['response']> =
+    const { rpc, encode, decode }: RpcCodec<AdminCalls[M]['request'], AdminCalls[M]['response']> =
       adminMethods[method];
     return this.#calls.runUntil(signal, endpoint, (call) =>
-      this.#connected(endpoint, async (channel) => {
+      this.#withChannel(endpoint, async (channel) => {
         const message = encode(request);
-        const answer = await authenticated(this.#options.loginAt(endpoint), (token) =>
+        const result = await authenticated(this.#options.loginAt(endpoint), (token) =>
           channel.unary(call, rpc, message, { token, requireLeader }),
         );
-        return decode(answer as never); // the RPC definition determines the type of the response
+        return decode(result as never); // the RPC definition determines the type of the response
       }),
     );
   }
 
   snapshot(endpoint: string, signal: AbortSignal): AsyncGenerator<SnapshotPiece, void, undefined> {
     return snapshotPieces(this.#calls, endpoint, signal, (call) =>
-      this.#connected(endpoint, async (channel) => {
+      this.#withChannel(endpoint, async (channel) => {
         // Use a fresh token, because this stream would not detect that a stale token was rejected.
         const token = await this.#options.loginAt(endpoint).freshToken();
         return channel.serverStream(call, ['Maintenance', 'snapshot'], {}, { token, requireLeader: false });
@@ -68,7 +68,7 @@ export class AdminConnections {
   }
 
   /** Runs `work` on the channel of an endpoint, and discards the channel if the connection failed. */
-  async #connected<T>(endpoint: string, work: (channel: Channel) => Promise<T>): Promise<T> {
+  async #withChannel<T>(endpoint: string, work: (channel: Channel) => Promise<T>): Promise<T> {
     this.#options.loginAt(endpoint); // throws for an unknown endpoint
     const channel =
       this.#channels.get(endpoint) ?? new Channel(this.#etcd3, endpoint, this.#options.settings);

@@ -35,7 +35,7 @@ export type Client = Readonly<
     (
       request: object,
       metadata: Metadata,
-      answered: (error: RpcError | null, response: unknown) => void,
+      callback: (error: RpcError | null, response: unknown) => void,
     ) => Cancellable
   > &
     Record<ReadMethod, (request: object, metadata: Metadata) => ServerStream>

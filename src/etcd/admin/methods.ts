@@ -34,7 +34,7 @@ import { toBuffer } from '../tls.js';
 import type { Service, UnaryMethod } from './grpc.js';
 
 /** Maps a request and its response to one of etcd's RPCs. */
-export interface Exchange<Request, Response> {
+export interface RpcCodec<Request, Response> {
   readonly rpc: readonly [Service, UnaryMethod];
   readonly encode: (request: Request) => object;
   readonly decode: (response: never) => Response;
@@ -46,9 +46,9 @@ export interface Exchange<Request, Response> {
  * by their effect.
  */
 export const adminMethods: {
-  readonly [M in AdminMethod]: Exchange<AdminCalls[M]['request'], AdminCalls[M]['response']>;
+  readonly [M in AdminMethod]: RpcCodec<AdminCalls[M]['request'], AdminCalls[M]['response']>;
 } = {
-  'cluster.list': { rpc: ['Cluster', 'memberList'], encode: asItIs, decode: decodeMembers },
+  'cluster.list': { rpc: ['Cluster', 'memberList'], encode: identity, decode: decodeMembers },
   'cluster.add': {
     rpc: ['Cluster', 'memberAdd'],
     encode: ({ peerUrls, isLearner }) => ({ peerURLs: peerUrls, isLearner }),
@@ -65,11 +65,11 @@ export const adminMethods: {
   },
   'cluster.remove': { rpc: ['Cluster', 'memberRemove'], encode: encodeId, decode: decodeMembers },
 
-  'auth.enable': { rpc: ['Auth', 'authEnable'], encode: asItIs, decode: withHeader },
-  'auth.disable': { rpc: ['Auth', 'authDisable'], encode: asItIs, decode: withHeader },
+  'auth.enable': { rpc: ['Auth', 'authEnable'], encode: identity, decode: withHeader },
+  'auth.disable': { rpc: ['Auth', 'authDisable'], encode: identity, decode: withHeader },
   'auth.status': {
     rpc: ['Auth', 'authStatus'],
-    encode: asItIs,
+    encode: identity,
     decode: (response: IAuthStatusResponse) => ({
       ...withHeader(response),
       authRevision: BigInt(response.authRevision),
@@ -81,17 +81,21 @@ export const adminMethods: {
       password === undefined ? { name, options: { no_password: true } } : { name, password },
     decode: withHeader,
   },
-  'auth.users.remove': { rpc: ['Auth', 'userDelete'], encode: asItIs, decode: withHeader },
-  'auth.users.get': { rpc: ['Auth', 'userGet'], encode: asItIs, decode: withHeader<IAuthUserGetResponse> },
-  'auth.users.list': { rpc: ['Auth', 'userList'], encode: asItIs, decode: withHeader<IAuthUserListResponse> },
-  'auth.users.changePassword': { rpc: ['Auth', 'userChangePassword'], encode: asItIs, decode: withHeader },
+  'auth.users.remove': { rpc: ['Auth', 'userDelete'], encode: identity, decode: withHeader },
+  'auth.users.get': { rpc: ['Auth', 'userGet'], encode: identity, decode: withHeader<IAuthUserGetResponse> },
+  'auth.users.list': {
+    rpc: ['Auth', 'userList'],
+    encode: identity,
+    decode: withHeader<IAuthUserListResponse>,
+  },
+  'auth.users.changePassword': { rpc: ['Auth', 'userChangePassword'], encode: identity, decode: withHeader },
   'auth.users.grantRole': {
     rpc: ['Auth', 'userGrantRole'],
     encode: ({ name, role }) => ({ user: name, role }),
     decode: withHeader,
   },
-  'auth.users.revokeRole': { rpc: ['Auth', 'userRevokeRole'], encode: asItIs, decode: withHeader },
-  'auth.roles.add': { rpc: ['Auth', 'roleAdd'], encode: asItIs, decode: withHeader },
+  'auth.users.revokeRole': { rpc: ['Auth', 'userRevokeRole'], encode: identity, decode: withHeader },
+  'auth.roles.add': { rpc: ['Auth', 'roleAdd'], encode: identity, decode: withHeader },
   'auth.roles.remove': { rpc: ['Auth', 'roleDelete'], encode: encodeRole, decode: withHeader },
   'auth.roles.get': {
     rpc: ['Auth', 'roleGet'],
@@ -101,7 +105,11 @@ export const adminMethods: {
       permissions: perm.map(decodePermission),
     }),
   },
-  'auth.roles.list': { rpc: ['Auth', 'roleList'], encode: asItIs, decode: withHeader<IAuthRoleListResponse> },
+  'auth.roles.list': {
+    rpc: ['Auth', 'roleList'],
+    encode: identity,
+    decode: withHeader<IAuthRoleListResponse>,
+  },
   'auth.roles.grantPermission': {
     rpc: ['Auth', 'roleGrantPermission'],
     encode: ({ name, permission }) => ({ name, perm: encodePermission(permission) }),
@@ -113,7 +121,7 @@ export const adminMethods: {
     decode: withHeader,
   },
 
-  'maintenance.status': { rpc: ['Maintenance', 'status'], encode: asItIs, decode: decodeStatus },
+  'maintenance.status': { rpc: ['Maintenance', 'status'], encode: identity, decode: decodeStatus },
   'maintenance.alarms': {
     rpc: ['Maintenance', 'alarm'],
     encode: (): IAlarmRequest => ({ action: 'Get', alarm: 'None' }),
@@ -131,7 +139,7 @@ export const adminMethods: {
     }),
     decode: maybeHeader,
   },
-  'maintenance.defragment': { rpc: ['Maintenance', 'defragment'], encode: asItIs, decode: () => ({}) },
+  'maintenance.defragment': { rpc: ['Maintenance', 'defragment'], encode: identity, decode: () => ({}) },
   'maintenance.hash': {
     rpc: ['Maintenance', 'hashKv'],
     encode: ({ revision }) => ({ revision: revision.toString() }),
@@ -148,7 +156,7 @@ export const adminMethods: {
   },
 };
 
-function asItIs<Request>(request: Request): Request {
+function identity<Request>(request: Request): Request {
   return request;
 }
 

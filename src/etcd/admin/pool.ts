@@ -1,6 +1,6 @@
 import type { ConnectionPool } from 'etcd3/lib/connection-pool.js';
 
-import { addressOf, isSafe, socketPath } from '../address.js';
+import { addressOf, usesTls, socketPath } from '../address.js';
 import { isLoopback } from '../proxy.js';
 import { type TlsOptions, toBuffer } from '../tls.js';
 import type * as etcd3 from './etcd3.js';
@@ -21,7 +21,7 @@ export function openPool(
   const path = socketPath(endpoint);
   return new ConnectionPool({
     hosts: path === undefined ? endpoint : `unix:${path}`, // the only form that grpc-js parses the same way as etcd
-    ...(isSafe(endpoint) && { credentials: toCredentials(tls) }),
+    ...(usesTls(endpoint) && { credentials: toCredentials(tls) }),
     grpcOptions: { ...channelDefaults, ...toServerName(tls), ...grpcOptions, ...channelRules(endpoint) },
     faultHandling: { host: () => noop, global: noop },
   });

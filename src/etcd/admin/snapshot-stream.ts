@@ -25,7 +25,7 @@ export async function* snapshotPieces(
     end.error = error;
     fail(error);
   });
-  call.whenOver(whenAborted(signal, () => call.abort('cancelled', 'canceled by the caller', signal.reason)));
+  call.onDone(whenAborted(signal, () => call.abort('cancelled', 'canceled by the caller', signal.reason)));
   try {
     const stream = await Promise.race([open(call), ended]); // the login may hang
     for await (const message of stream) {

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import type { ConnectionPool } from 'etcd3/lib/connection-pool.js';
 
 /** The private fields of etcd3's pool that this file uses. */
-interface Opened {
+interface PoolInternals {
   readonly hosts: readonly { readonly channelCredentials: ChannelCredentials }[];
 }
 
@@ -33,7 +33,7 @@ export class Sockets {
 
   /** Starts tracking the sockets of a pool. Call it before the pool is used. */
   watch(pool: ConnectionPool): void {
-    for (const { channelCredentials } of (pool as unknown as Opened).hosts) {
+    for (const { channelCredentials } of (pool as unknown as PoolInternals).hosts) {
       const create = channelCredentials._createSecureConnector?.bind(channelCredentials);
       if (create) channelCredentials._createSecureConnector = (...target) => this.#watched(create(...target));
     }
@@ -48,11 +48,11 @@ export class Sockets {
   #watched(connector: Connector): Connector {
     return {
       waitForReady: async () => {
-        this.#refuseIfClosed();
+        this.#throwIfClosed();
         await connector.waitForReady();
       },
       connect: async (socket) => {
-        this.#refuseIfClosed();
+        this.#throwIfClosed();
         this.#open.add(socket);
         socket.once('close', () => this.#open.delete(socket));
         return connector.connect(socket);
@@ -62,7 +62,7 @@ export class Sockets {
     };
   }
 
-  #refuseIfClosed(): void {
+  #throwIfClosed(): void {
     if (this.#closed) throw new Error('the connection is closed');
   }
 }

@@ -21,7 +21,7 @@ import { MalformedMessage, Reader } from './reader.js';
  * Decodes a top-level response with `read` and adds its header. Results nested in a transaction have no
  * header.
  */
-export function readAnswer<T extends object>(message: Uint8Array, read: (from: Reader) => T): Answer<T> {
+export function readResponse<T extends object>(message: Uint8Array, read: (from: Reader) => T): Answer<T> {
   return Object.assign(read(new Reader(message)), { header: readHeaderOf(message) });
 }
 

@@ -68,11 +68,11 @@ export class Reader {
 
   /** Reads bytes as a copy. With a view, even a small key would keep the whole message in memory. */
   bytes(): Uint8Array {
-    return new Uint8Array(this.#window());
+    return new Uint8Array(this.#view());
   }
 
   text(): string {
-    return decoder.decode(this.#window());
+    return decoder.decode(this.#view());
   }
 
   /** Reads the nested message in the current field with `read`. */
@@ -110,11 +110,11 @@ export class Reader {
   }
 
   /** Returns a view of a length-delimited value. */
-  #window(): Uint8Array {
+  #view(): Uint8Array {
     const end = this.#endOfValue();
-    const window = this.#bytes.subarray(this.#at, end);
+    const view = this.#bytes.subarray(this.#at, end);
     this.#at = end;
-    return window;
+    return view;
   }
 
   /** Consumes the length prefix of a value and returns the offset at which the value ends. */

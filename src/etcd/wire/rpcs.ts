@@ -7,7 +7,7 @@ import type {
   WatchMessage,
 } from '../../store/transport.js';
 import {
-  readAnswer,
+  readResponse,
   readGet,
   readHeaderOf,
   readLease,
@@ -33,14 +33,18 @@ export interface RpcDefinition<Request, Response> {
 
 export const unaryRpcs: { readonly [M in Method]: RpcDefinition<Calls[M]['request'], Calls[M]['response']> } =
   {
-    get: { path: '/etcdserverpb.KV/Range', write: writeGet, read: (message) => readAnswer(message, readGet) },
-    put: { path: '/etcdserverpb.KV/Put', write: writePut, read: (message) => readAnswer(message, readPut) },
+    get: {
+      path: '/etcdserverpb.KV/Range',
+      write: writeGet,
+      read: (message) => readResponse(message, readGet),
+    },
+    put: { path: '/etcdserverpb.KV/Put', write: writePut, read: (message) => readResponse(message, readPut) },
     remove: {
       path: '/etcdserverpb.KV/DeleteRange',
       write: writeRemove,
-      read: (message) => readAnswer(message, readRemove),
+      read: (message) => readResponse(message, readRemove),
     },
-    txn: { path: '/etcdserverpb.KV/Txn', write: writeTxn, read: (message) => readAnswer(message, readTxn) },
+    txn: { path: '/etcdserverpb.KV/Txn', write: writeTxn, read: (message) => readResponse(message, readTxn) },
     compact: {
       path: '/etcdserverpb.KV/Compact',
       write: (to, { revision, physical }) => {
@@ -71,7 +75,7 @@ export const unaryRpcs: { readonly [M in Method]: RpcDefinition<Calls[M]['reques
         to.flag(2, keys);
         to.integer(1, id);
       },
-      read: (message) => readAnswer(message, readTimeToLive),
+      read: (message) => readResponse(message, readTimeToLive),
     },
     leaseList: {
       path: '/etcdserverpb.Lease/LeaseLeases',
@@ -81,7 +85,7 @@ export const unaryRpcs: { readonly [M in Method]: RpcDefinition<Calls[M]['reques
     status: {
       path: '/etcdserverpb.Maintenance/Status',
       write: () => {},
-      read: (message) => readAnswer(message, readStatus),
+      read: (message) => readResponse(message, readStatus),
     },
   };
 

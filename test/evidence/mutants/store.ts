@@ -11,8 +11,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'etcd: a connection that takes no more calls does not wait for those under way',
     file: 'src/etcd/http2.ts',
-    find: 'if (this.#openStreams === 0) this.#rest();\n  }',
-    replace: 'this.#rest();\n  }',
+    find: 'if (this.#openStreams === 0) this.#onIdle();\n  }',
+    replace: 'this.#onIdle();\n  }',
     test: 'etcd-10',
   },
   {
@@ -46,8 +46,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'etcd: a key keeps the whole answer in memory, and changes with it',
     file: 'src/etcd/wire/reader.ts',
-    find: 'return new Uint8Array(this.#window());',
-    replace: 'return this.#window();',
+    find: 'return new Uint8Array(this.#view());',
+    replace: 'return this.#view();',
     test: 'etcd-1',
   },
   {
@@ -60,7 +60,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'etcd: the connection of an administrator does not wait for the calls under way',
     file: 'src/etcd/admin/channel.ts',
-    find: 'if (this.#closed && this.#underWay === 0) this.#sockets.close();',
+    find: 'if (this.#closed && this.#inFlight === 0) this.#sockets.close();',
     replace: 'if (this.#closed) this.#sockets.close();',
     test: 'etcd-9',
   },
