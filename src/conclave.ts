@@ -3,7 +3,7 @@ import { checkNamespace, type Place } from './base/keys.js';
 import { keepProcessAlive, type Runtime } from './base/runtime.js';
 import { checkNumber } from './base/numbers.js';
 import { checkOptions, checkTimeout } from './base/wait.js';
-import { type CloseOptions, Connection } from './hold/client-context.js';
+import { type CloseOptions, ClientContext } from './hold/client-context.js';
 import {
   forceRelease,
   type ForceReleaseOptions,
@@ -101,7 +101,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
     const holder = { name, host, pid, ns: namespace };
     const thread = threadFor(store, options, watchHeartbeatMs);
     thread?.start();
-    const connection = new Connection(store, { runtime, namespace, ttlMs: sessionTtlMs, holder, thread });
+    const connection = new ClientContext(store, { runtime, namespace, ttlMs: sessionTtlMs, holder, thread });
     const processKeepAlive = options.keepsAlive ? keepProcessAlive(runtime) : undefined;
     return new Conclave(connection, async () => {
       if (thread) await thread.close();
@@ -110,7 +110,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
     });
   }
 
-  protected constructor(connection: Connection, closeStore: () => Promise<void>) {
+  protected constructor(connection: ClientContext, closeStore: () => Promise<void>) {
     super(connection);
     this.store = connection.store;
     this.#closeStore = closeStore;
@@ -235,7 +235,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
   async close(options: CloseOptions = {}): Promise<void> {
     checkOptions(options, ['drainTimeoutMs'], 'close');
     this.#closed ??= this.connection.close(options).then(() => this.#closeStore());
-    const others = this.connection.closedButForCallers();
+    const others = this.connection.closedExceptCallers();
     return others ? Promise.race([this.#closed, others]) : this.#closed;
   }
 
@@ -254,7 +254,7 @@ export class SessionConclave extends Conclave {
   readonly signal: AbortSignal;
   readonly #session: Session;
 
-  constructor(connection: Connection, session: Session) {
+  constructor(connection: ClientContext, session: Session) {
     super(connection, async () => {});
     this.#session = session;
     this.leaseId = session.leaseId;

@@ -29,7 +29,7 @@ import { RecipeQueue } from './queue/go/recipe-queue.js';
 import type { InferInput, InferOutput, StandardSchema } from './base/schema.js';
 import type { AtomicOptions } from './store/atomically/atomically.js';
 import type { Transaction } from './store/atomically/staged.js';
-import type { Connection } from './hold/client-context.js';
+import type { ClientContext } from './hold/client-context.js';
 
 /**
  * The factory methods for all primitives. They only construct objects; I/O starts when you call a method on
@@ -37,14 +37,14 @@ import type { Connection } from './hold/client-context.js';
  */
 export abstract class Primitives {
   /** @internal */
-  protected readonly connection: Connection;
+  protected readonly connection: ClientContext;
 
   /** @internal For primitives that have their own package entry point. */
-  static connectionOf(primitives: Primitives): Connection {
+  static connectionOf(primitives: Primitives): ClientContext {
     return primitives.connection;
   }
 
-  protected constructor(connection: Connection) {
+  protected constructor(connection: ClientContext) {
     this.connection = connection;
   }
 

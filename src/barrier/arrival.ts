@@ -1,7 +1,7 @@
 import { BrokenBarrierError, ConflictError } from '../base/errors.js';
 import type { Place } from '../base/keys.js';
 import { raceSignal, type Wait, type WaitOptions, withGrace } from '../base/wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { observe, type ObserveOptions } from '../hold/observe.js';
 import { sessionForWait } from '../hold/session-for-wait.js';
 import { withWait } from '../hold/with-wait.js';
@@ -42,13 +42,13 @@ export interface TrippedArrival {
  * keys behind.
  */
 export class Arrival {
-  readonly connection: Connection;
+  readonly connection: ClientContext;
   readonly keys: BarrierKeys;
   readonly rules: BarrierRules;
 
   /** @throws TypeError, RangeError for an invalid name or path */
   constructor(
-    connection: Connection,
+    connection: ClientContext,
     place: Place,
     { kind, parties }: { readonly kind: BarrierKind; readonly parties: number },
   ) {

@@ -1,5 +1,5 @@
 import type { Wait } from '../base/wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { Line } from '../line/line.js';
 import { noOlderTicket } from '../line/rules.js';
 import type { Ticket, TicketRequest } from '../line/ticket.js';
@@ -28,19 +28,19 @@ export interface BarrierLineSpec {
  * waits get the state from its view. If each party read for itself, 1,000 parties in one process would read
  * 1,000 tickets each.
  */
-const readers = new WeakMap<Connection, Map<string, BarrierLine>>();
+const readers = new WeakMap<ClientContext, Map<string, BarrierLine>>();
 
 /**
  * A barrier's wait queue, as used by one ticket. All parties arrive through one wait queue, and each round
  * has a separate one for leaving.
  */
 export class BarrierLine {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #keys: BarrierKeys;
   readonly #line: Line;
   #seen: BarrierState | undefined;
 
-  constructor(connection: Connection, keys: BarrierKeys, { ticketPrefix, opsToLeave }: BarrierLineSpec) {
+  constructor(connection: ClientContext, keys: BarrierKeys, { ticketPrefix, opsToLeave }: BarrierLineSpec) {
     this.#connection = connection;
     this.#keys = keys;
     this.#line = new Line({

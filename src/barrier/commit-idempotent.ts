@@ -1,6 +1,6 @@
 import { isConclaveError, type OutcomeUnknownError } from '../base/errors.js';
 import type { Wait } from '../base/wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import type { Compare, Op } from '../store/model/operations.js';
 import { retry } from '../store/request/retry.js';
 
@@ -11,7 +11,7 @@ import { retry } from '../store/request/retry.js';
  *   applied; the error from etcd if etcd rejects it
  */
 export async function commitIdempotent(
-  { runtime, store }: Connection,
+  { runtime, store }: ClientContext,
   parts: { readonly if: readonly Compare[]; readonly then: readonly Op[] },
   { signal }: Wait,
 ): Promise<void> {

@@ -1,6 +1,6 @@
 import type { WaitOptions } from '../base/wait.js';
 import type { Place } from '../base/keys.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { leaveLine } from '../line/remove-ticket.js';
 import { type BarrierProgress, Arrival } from './arrival.js';
 import { type BarrierOptions, checkParties } from './options.js';
@@ -39,7 +39,7 @@ export class CyclicBarrier {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
-  constructor(connection: Connection, place: Place, options: BarrierOptions) {
+  constructor(connection: ClientContext, place: Place, options: BarrierOptions) {
     this.#arrival = new Arrival(connection, place, {
       kind: 'cyclic barrier',
       parties: checkParties(options),

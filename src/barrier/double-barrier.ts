@@ -1,6 +1,6 @@
 import type { WaitOptions } from '../base/wait.js';
 import type { Place } from '../base/keys.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { type BarrierProgress, Arrival } from './arrival.js';
 import { type BarrierOptions, checkParties } from './options.js';
 import { BarrierEntry } from './barrier-entry.js';
@@ -31,7 +31,7 @@ export class DoubleBarrier {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or number of parties
    */
-  constructor(connection: Connection, place: Place, options: BarrierOptions) {
+  constructor(connection: ClientContext, place: Place, options: BarrierOptions) {
     this.#arrival = new Arrival(connection, place, {
       kind: 'double barrier',
       parties: checkParties(options),

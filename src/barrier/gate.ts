@@ -4,7 +4,7 @@ import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
 import { untilLine } from '../hold/observe.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { Line } from '../line/line.js';
 import {
   commitExactlyOnce,
@@ -47,7 +47,7 @@ export interface CloseGateOptions {
  * than its TTL.
  */
 export class Gate {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #key: string;
   readonly #isShared: boolean;
   readonly #line: Line;
@@ -56,7 +56,7 @@ export class Gate {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or path
    */
-  constructor(connection: Connection, place: Place) {
+  constructor(connection: ClientContext, place: Place) {
     this.#connection = connection;
     this.#key = gateKey(connection.namespace, place);
     this.#isShared = typeof place !== 'string';

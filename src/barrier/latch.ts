@@ -4,7 +4,7 @@ import { checkIntegerRange } from '../base/numbers.js';
 import { encodeName, linePrefix, type Place, placeText } from '../base/keys.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { Line, type LineState } from '../line/line.js';
 import { observe, untilLine } from '../hold/observe.js';
 import { withWait } from '../hold/with-wait.js';
@@ -48,7 +48,7 @@ export type Latch = CountDownLatch;
  * `reset`.
  */
 export class CountDownLatch {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #count: number;
   readonly #line: Line;
   readonly #countKey: string;
@@ -59,7 +59,7 @@ export class CountDownLatch {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or count
    */
-  constructor(connection: Connection, place: Place, options: LatchOptions) {
+  constructor(connection: ClientContext, place: Place, options: LatchOptions) {
     const start = linePrefix(connection.namespace, 'latch', place);
     const title = `latch ${placeText(place)}`;
     checkOptions(options, ['count'], title);

@@ -5,7 +5,7 @@ import { ClosedError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
 import { raceSignal, type WaitOptions } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { withWait } from '../hold/with-wait.js';
 import { type KeyText, keyText } from '../store/model/key-text.js';
 import { follow, type RangeChange } from '../store/read/mirror.js';
@@ -43,7 +43,7 @@ export interface ConfigWatcherSpec {
 export class ConfigWatcher {
   /** Aborts when the watcher closes. */
   readonly signal: AbortSignal;
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #spec: ConfigWatcherSpec;
   /** Broadcasts each state after `onChange` has processed it. */
   readonly #states = new Broadcast<ProcessedState>(1);
@@ -57,7 +57,7 @@ export class ConfigWatcher {
   #confirmedAt = -Infinity;
 
   /** Performs no I/O. */
-  constructor(connection: Connection, spec: ConfigWatcherSpec) {
+  constructor(connection: ClientContext, spec: ConfigWatcherSpec) {
     this.#connection = connection;
     this.#spec = spec;
     this.signal = this.#controller.signal;

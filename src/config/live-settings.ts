@@ -4,7 +4,7 @@ import type { InvalidValueError } from '../base/errors.js';
 import { configKey, type Place, placeText } from '../base/keys.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
 import type { WaitOptions } from '../base/wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import type { RangeChange } from '../store/read/mirror.js';
 import { prefix } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
@@ -110,7 +110,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name, path or option
    */
-  constructor(connection: Connection, place: Place, options: SettingsOptions = {}) {
+  constructor(connection: ClientContext, place: Place, options: SettingsOptions = {}) {
     this.#title = `settings ${placeText(place)}`;
     this.prefix = `${configKey(connection.namespace, place)}/`;
     checkConfigOptions(options, ['schema'], this.#title);

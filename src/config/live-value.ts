@@ -3,7 +3,7 @@ import { type InvalidValueError, NotFoundError } from '../base/errors.js';
 import { configKey, type Place, placeText } from '../base/keys.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
 import type { WaitOptions } from '../base/wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import type { RangeChange } from '../store/read/mirror.js';
 import type { KeyValue } from '../store/model/results.js';
 import { Broadcast } from './broadcast.js';
@@ -62,7 +62,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name, path or option
    */
-  constructor(connection: Connection, place: Place, options: ConfigOptions = {}) {
+  constructor(connection: ClientContext, place: Place, options: ConfigOptions = {}) {
     this.#title = `config ${placeText(place)}`;
     this.key = configKey(connection.namespace, place);
     checkConfigOptions(options, ['schema', 'fallback'], this.#title);

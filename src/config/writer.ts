@@ -2,7 +2,7 @@ import { ConflictError } from '../base/errors.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { compare, type Compare, get, type Op, put, remove } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
@@ -36,13 +36,13 @@ interface OwnWrite {
  * that this object has not seen.
  */
 export class ConfigWriter {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #watcher: ConfigWatcher;
   readonly #title: string;
   /** This object's writes that its watch has not reported yet, by key. */
   readonly #own = new Map<string, OwnWrite>();
 
-  constructor(connection: Connection, watcher: ConfigWatcher, title: string) {
+  constructor(connection: ClientContext, watcher: ConfigWatcher, title: string) {
     this.#connection = connection;
     this.#watcher = watcher;
     this.#title = title;

@@ -1,7 +1,7 @@
 import { ConflictError } from '../base/errors.js';
 import { counterKey } from '../base/keys.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { observe } from '../hold/observe.js';
 import { toInt64, isInRange, readNumber } from './number-value.js';
 import { StoredNumber } from './stored-number.js';
@@ -33,13 +33,13 @@ interface Addition {
  * still gets its own result.
  */
 export class Counter {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #number: StoredNumber;
   #waiting: Addition[] = [];
   #isBusy = false;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name */
-  constructor(connection: Connection, name: string) {
+  constructor(connection: ClientContext, name: string) {
     this.#connection = connection;
     const key = counterKey(connection.namespace, name);
     this.#number = new StoredNumber(connection, key, `counter ${JSON.stringify(name)}`);

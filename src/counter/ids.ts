@@ -3,7 +3,7 @@ import { idsKey } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { checkOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { maxInt64 } from './number-value.js';
 import { StoredNumber } from './stored-number.js';
 
@@ -50,7 +50,7 @@ const maxBatchSize = 1_000_000;
  * `next` rarely waits.
  */
 export class Ids {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #block: number;
   readonly #number: StoredNumber;
   #blocks: Block[] = [];
@@ -58,7 +58,7 @@ export class Ids {
   #isReserving = false;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
-  constructor(connection: Connection, name: string, options: IdsOptions = {}) {
+  constructor(connection: ClientContext, name: string, options: IdsOptions = {}) {
     const title = `ids ${JSON.stringify(name)}`;
     const key = idsKey(connection.namespace, name);
     checkOptions(options, ['block'], title);

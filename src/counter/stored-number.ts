@@ -1,4 +1,4 @@
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { compare, get, put } from '../store/model/operations.js';
 import { kvsOf } from '../store/model/results.js';
@@ -27,12 +27,12 @@ type Next = (value: bigint) => bigint | undefined;
 export class StoredNumber {
   readonly key: string;
   readonly title: string;
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   #known = absent;
   /** The `store.generation` in which `#known` was read. */
   #generation = 0;
 
-  constructor(connection: Connection, key: string, title: string) {
+  constructor(connection: ClientContext, key: string, title: string) {
     this.#connection = connection;
     this.key = key;
     this.title = title;

@@ -5,7 +5,7 @@ import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { get, prefix } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { Acquirer } from '../hold/acquirer.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
 import { observe } from '../hold/observe.js';
 import type { Line } from '../line/line.js';
@@ -71,13 +71,13 @@ export interface Observation {
  * also the same.
  */
 export class Election {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #line: Line;
   readonly #format: CandidateFormat;
   readonly #acquirer: Acquirer;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name */
-  constructor(connection: Connection, place: Place) {
+  constructor(connection: ClientContext, place: Place) {
     this.#connection = connection;
     this.#line = lineOf(connection.namespace, 'election', place);
     this.#format = typeof place === 'string' ? namedFormat : pathFormat;

@@ -1,5 +1,5 @@
 import { checkOptions } from '../base/wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../hold/whenever-held.js';
 import type { Leadership } from './leadership.js';
 
@@ -27,7 +27,7 @@ export interface Campaigner {
 
 /** Implements `Election.lead`. */
 export async function lead(
-  connection: Connection,
+  connection: ClientContext,
   election: Campaigner,
   work: (leadership: Leadership) => unknown,
   options: LeadOptions,

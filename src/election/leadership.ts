@@ -86,7 +86,8 @@ export class Leadership extends Hold {
     } finally {
       wait.end();
     }
-    if (this.hasBody) this.tellToStop(new Error(`the leadership of ${title} is being transferred to ${key}`));
+    if (this.hasBody)
+      this.requestStop(new Error(`the leadership of ${title} is being transferred to ${key}`));
     else await this.release();
   }
 

@@ -2,7 +2,7 @@ import { Activity, type LockFacts } from '../base/activity.js';
 import { AlreadyHeldError, UnavailableError, WaitTimeoutError } from '../base/errors.js';
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
 import { prefix } from '../store/model/operations.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 import type { TicketSpec } from '../line/ticket-spec.js';
 import { untilAdmitted } from '../line/admission.js';
 import { leaveLine, removeTicket, requeueTicket } from '../line/remove-ticket.js';
@@ -10,8 +10,8 @@ import { Grant } from './grant.js';
 import type { Hold } from './hold.js';
 import type { Line, LineState } from '../line/line.js';
 import type { LineViews } from '../line/line-view.js';
-import { alone, type LocalQueue, type LocalTurn, type LocalWait } from './local-queue.js';
-import { describeOlder, hintFor, noAnswer } from './wait-messages.js';
+import { soloTurn, type LocalQueue, type LocalTurn, type LocalWait } from './local-queue.js';
+import { describeBlockers, hintFor, noResponse } from './wait-messages.js';
 import { untilLockDelaysPass } from './until-lock-delays-pass.js';
 import { heldInContext } from './callback-context.js';
 import type { Session } from '../session/session.js';
@@ -41,12 +41,12 @@ export interface AcquirerOptions {
 export type TryOptions = Pick<WaitOptions, 'signal'>;
 
 /** A hold of an enclosing callback that overlaps the requested wait queues. */
-interface HeldHere {
+interface EnclosingHold {
   readonly ticket: Ticket;
   /** True if the hold has the same names and the same mode as the request. */
-  readonly isAsAsked: boolean;
+  readonly isSameRequest: boolean;
   /** The grant to share. Set only if the lock is reentrant and the request is the same. */
-  readonly again: Grant | undefined;
+  readonly reentrantGrant: Grant | undefined;
 }
 
 /** Creates the `Hold` subclass that a primitive returns. */
@@ -54,13 +54,13 @@ export type MakeHold<H extends Hold> = (grant: Grant) => H;
 
 /** Turns an acquire call into a hold. A failed attempt leaves nothing behind. */
 export class Acquirer {
-  readonly connection: Connection;
+  readonly connection: ClientContext;
   readonly #options: AcquirerOptions;
   /** Describes the primitive and its key prefixes in messages. */
   readonly #what: string;
   readonly #lock: LockFacts | undefined;
 
-  constructor(connection: Connection, options: AcquirerOptions) {
+  constructor(connection: ClientContext, options: AcquirerOptions) {
     this.connection = connection;
     this.#options = options;
     this.#lock = options.lock && { namespace: connection.namespace, ...options.lock };
@@ -105,8 +105,8 @@ export class Acquirer {
     try {
       const turning = this.connection.runtime.untilLoopTurns?.();
       if (turning) await wait.race(turning);
-      const held = this.#heldHere(spec);
-      if (held?.again) return await this.#join(held.again, wait, make);
+      const held = this.#enclosingHold(spec);
+      if (held?.reentrantGrant) return await this.#join(held.reentrantGrant, wait, make);
       if (held) throw this.#alreadyHeld(held);
       if (wait.immediate) {
         const hold = await this.#tryAcquire(spec, { signal: options.signal }, make);
@@ -132,12 +132,12 @@ export class Acquirer {
     try {
       const turning = this.connection.runtime.untilLoopTurns?.(); // a local grant or rejection needs no I/O
       if (turning) await wait.race(turning);
-      const held = this.#heldHere(spec);
-      if (held) return held.again && (await this.#join(held.again, wait, make));
+      const held = this.#enclosingHold(spec);
+      if (held) return held.reentrantGrant && (await this.#join(held.reentrantGrant, wait, make));
       const session = await wait.race(this.connection.session());
       wait.abortOn(session.signal);
       const queue = this.#queue(session);
-      const turn = queue ? await queue.tryToEnter(wait.ended) : alone;
+      const turn = queue ? await queue.tryToEnter(wait.ended) : soloTurn;
       if (!turn) return undefined;
       const ticket = await this.#tryEnter(session, spec, wait, turn);
       if (ticket) return await this.#grant(ticket, turn, wait, make);
@@ -155,7 +155,7 @@ export class Acquirer {
   async run<H extends Hold, T>(acquire: () => Promise<H>, work: (hold: H) => T | Promise<T>): Promise<T> {
     if (typeof work !== 'function') throw new TypeError('run requires a function');
     const hold = await acquire();
-    return this.connection.runCallback(() => hold.during(work));
+    return this.connection.runCallback(() => hold.runAndRelease(work));
   }
 
   /** Starts the timeout of a blocking call. @throws ClosedError, RangeError, the signal's reason */
@@ -173,7 +173,7 @@ export class Acquirer {
 
   #turn(session: Session, spec: TicketSpec, wait: Wait): LocalTurn | Promise<LocalTurn> {
     const queue = this.#queue(session);
-    if (!queue) return alone;
+    if (!queue) return soloTurn;
     wait.waitReason = '; another task in this process holds it or is waiting for it';
     return queue.enter(wait.ended, (ticket) => ticket.serves(spec, this.#options.lines));
   }
@@ -189,20 +189,20 @@ export class Acquirer {
     let taking = turn.ticket ? Promise.resolve(turn.ticket) : take();
     try {
       while (true) {
-        wait.waitReason = noAnswer;
+        wait.waitReason = noResponse;
         const ticket = await wait.race(taking);
         wait.waitReason = '';
         const onBlocked = (older: Older, line: Line): void => {
           turn.blocked();
           if (!wait.mayTimeOut) return;
           const start = request.lines.length > 1 ? `; ${line.title} is` : ';';
-          wait.waitReason = describeOlder(older, start, this.connection.runtime.wallNow());
+          wait.waitReason = describeBlockers(older, start, this.connection.runtime.wallNow());
         };
         if ((await untilAdmitted(ticket, wait.ended, onBlocked)) === 'admitted') return ticket;
-        taking = goBehind(ticket, take);
+        taking = moveToBack(ticket, take);
       }
     } catch (error) {
-      this.#abandon(session, leftOf(taking, wait), turn);
+      this.#abandon(session, leftoverTicket(taking, wait), turn);
       throw error;
     }
   }
@@ -218,7 +218,7 @@ export class Acquirer {
     try {
       return await wait.race(taking);
     } catch (error) {
-      this.#abandon(session, leftOf(taking, wait), turn);
+      this.#abandon(session, leftoverTicket(taking, wait), turn);
       throw error;
     }
   }
@@ -232,16 +232,16 @@ export class Acquirer {
   async #grant<H extends Hold>(ticket: Ticket, turn: LocalTurn, wait: Wait, make: MakeHold<H>): Promise<H> {
     try {
       if (ticket.spots.some(({ line }) => line.delay)) await wait.race(untilLockDelaysPass(ticket, wait));
-      if (!ticket.session.isValid()) wait.waitReason = noAnswer;
+      if (!ticket.session.isValid()) wait.waitReason = noResponse;
       // Both checks must run in the same tick in which the hold is registered.
       while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
       wait.ended.throwIfAborted();
       let holding = turn;
-      const hold = make(new Grant(ticket, wait.waitedMs(), (held) => giveBack(held, holding)));
+      const hold = make(new Grant(ticket, wait.waitedMs(), (held) => releaseTicket(held, holding)));
       holding = turn.granted();
       return hold;
     } catch (error) {
-      this.#abandon(ticket.session, leftOf(Promise.resolve(ticket), wait), turn);
+      this.#abandon(ticket.session, leftoverTicket(Promise.resolve(ticket), wait), turn);
       throw error;
     }
   }
@@ -270,7 +270,7 @@ export class Acquirer {
   }
 
   /** Finds a hold of an enclosing callback on any of these wait queues. */
-  #heldHere(spec: TicketSpec): HeldHere | undefined {
+  #enclosingHold(spec: TicketSpec): EnclosingHold | undefined {
     const { lines, isReentrant } = this.#options;
     const held = heldInContext
       .around()
@@ -279,16 +279,16 @@ export class Acquirer {
     const { ticket } = held.grant;
     const isSame = held.spec === spec && ticket.spots.length === lines.length;
     const isAll = lines.every((line) => ticket.standsIn(this.connection.store, [line]));
-    const again = isReentrant === true && isSame && isAll ? held.grant : undefined;
-    return { ticket, isAsAsked: isSame && isAll, again };
+    const reentrantGrant = isReentrant === true && isSame && isAll ? held.grant : undefined;
+    return { ticket, isSameRequest: isSame && isAll, reentrantGrant };
   }
 
-  #alreadyHeld({ ticket: { spots, createRevision }, isAsAsked }: HeldHere): AlreadyHeldError {
+  #alreadyHeld({ ticket: { spots, createRevision }, isSameRequest }: EnclosingHold): AlreadyHeldError {
     const { isReentrant, title, lines } = this.#options;
     const shared = spots.find(({ line }) => lines.some(({ prefix }) => prefix === line.prefix));
     const key = shared?.key ?? '';
     const facts = { key, fencingToken: createRevision };
-    const hint = hintFor({ mayBeReentrant: isReentrant !== undefined, isAsAsked });
+    const hint = hintFor({ mayBeReentrant: isReentrant !== undefined, isSameRequest });
     return new AlreadyHeldError(
       `${title} is already held by the enclosing callback (key ${key}), so acquiring it again could deadlock. ${hint}`,
       facts,
@@ -314,7 +314,7 @@ export class Acquirer {
  * Moves a ticket to the back of the wait queue. If etcd is over quota and cannot create the new ticket, falls
  * back to `take`.
  */
-async function goBehind(ticket: Ticket, take: () => Promise<Ticket>): Promise<Ticket> {
+async function moveToBack(ticket: Ticket, take: () => Promise<Ticket>): Promise<Ticket> {
   const { wasThere, next } = await requeueTicket(ticket).catch((error: unknown) => {
     ticket.session.runInBackground(leaveLine(ticket));
     throw error;
@@ -328,7 +328,7 @@ async function goBehind(ticket: Ticket, take: () => Promise<Ticket>): Promise<Ti
  * creates it is still in flight. If the attempt failed for any reason other than a timeout or abort, the
  * ticket may be unusable and is removed instead.
  */
-async function leftOf(
+async function leftoverTicket(
   taking: Promise<Ticket | undefined>,
   { ended: over }: Wait,
 ): Promise<Ticket | undefined> {
@@ -344,12 +344,12 @@ async function leftOf(
  * new one at the back of the wait queue. This is fair to other processes and cheaper than a separate release
  * and acquire.
  */
-async function giveBack(ticket: Ticket, turn: LocalTurn): Promise<boolean> {
+async function releaseTicket(ticket: Ticket, turn: LocalTurn): Promise<boolean> {
   let next: Ticket | undefined;
   try {
-    const given = await (turn.hasFollower(ticket) ? requeueTicket(ticket) : removeTicket(ticket));
-    next = given.next;
-    return given.wasThere;
+    const removal = await (turn.hasSuccessor(ticket) ? requeueTicket(ticket) : removeTicket(ticket));
+    next = removal.next;
+    return removal.wasThere;
   } catch (error) {
     ticket.session.runInBackground(leaveLine(ticket));
     throw error;

@@ -1,7 +1,7 @@
 import { type AtomicOptions, runAtomically } from '../store/atomically/atomically.js';
 import { changedKeys, conflictReads, unchangedCompares } from '../store/atomically/change-set.js';
 import type { Transaction } from '../store/atomically/staged.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 import { commitExactlyOnceAcrossSessions } from './exactly-once.js';
 
 /**
@@ -9,7 +9,7 @@ import { commitExactlyOnceAcrossSessions } from './exactly-once.js';
  * whether the writes were applied.
  */
 export function atomicallyExactlyOnce<T>(
-  connection: Connection,
+  connection: ClientContext,
   body: (txn: Transaction) => T | Promise<T>,
   options: AtomicOptions = {},
 ): Promise<T> {

@@ -17,12 +17,12 @@ export interface CloseOptions {
 
 interface Origin {
   /** Closing the parent also closes this context. */
-  readonly parent?: Connection;
+  readonly parent?: ClientContext;
   readonly isForOneSession?: boolean;
 }
 
 const defaultDrainTimeoutMs = 10_000;
-const idleRestMs = 10_000;
+const idleBatchDelayMs = 10_000;
 
 /**
  * Work that `close` waits for: a callback running under a hold, or a request whose outcome is being
@@ -30,13 +30,13 @@ const idleRestMs = 10_000;
  */
 class Task {
   end = (): void => {};
-  standAside = (): void => {};
+  markCalledClose = (): void => {};
   readonly ended = new Promise<void>((resolve) => (this.end = resolve));
   /**
    * Resolves when the task itself calls `close`. The task may await that call, so other tasks that do the
    * same must not wait for it.
    */
-  readonly isAside = new Promise<void>((resolve) => (this.standAside = resolve));
+  readonly calledClose = new Promise<void>((resolve) => (this.markCalledClose = resolve));
 }
 
 const tasksInContext = new CallbackContext<Task>();
@@ -48,7 +48,7 @@ const tasksInContext = new CallbackContext<Task>();
  * The first call that needs a session opens one for all callers. A lost session is never revived; the next
  * call opens a new one.
  */
-export class Connection {
+export class ClientContext {
   readonly store: Store;
   readonly options: SessionOptions;
   readonly runtime: Runtime;
@@ -72,9 +72,9 @@ export class Connection {
    * callers that give up leave nothing queued.
    */
   #nextOpening: Promise<Session> | undefined;
-  readonly #parent: Connection | undefined;
+  readonly #parent: ClientContext | undefined;
   /** The child contexts that are still open. */
-  readonly #children = new Set<Connection>();
+  readonly #children = new Set<ClientContext>();
   readonly #tasks = new Set<Task>();
   #session: Session | undefined;
   #closed: Promise<void> | undefined;
@@ -84,7 +84,7 @@ export class Connection {
     this.options = options;
     this.runtime = options.runtime;
     this.views = new LineViews(store, options.runtime);
-    this.idleViews = new LineViews(store, options.runtime, { restMs: idleRestMs });
+    this.idleViews = new LineViews(store, options.runtime, { restMs: idleBatchDelayMs });
     this.closing = this.#closer.signal;
     this.closed = this.#closedController.signal;
     this.lockDelayClock = parent?.lockDelayClock ?? new LockDelayClock();
@@ -128,13 +128,13 @@ export class Connection {
    *
    * @throws ClosedError
    */
-  inNamespace(namespace: string): Connection {
+  inNamespace(namespace: string): ClientContext {
     const { options } = this;
     return this.#child({ ...options, namespace, holder: { ...options.holder, ns: namespace } });
   }
 
   /** Creates a child context that shares the store, and opens its session before resolving. */
-  async withSession(ttlMs: number): Promise<{ connection: Connection; session: Session }> {
+  async withSession(ttlMs: number): Promise<{ connection: ClientContext; session: Session }> {
     const connection = this.#child({ ...this.options, ttlMs }, true);
     try {
       const session = await connection.session();
@@ -146,9 +146,9 @@ export class Connection {
     }
   }
 
-  #child(options: SessionOptions, isForOneSession = false): Connection {
+  #child(options: SessionOptions, isForOneSession = false): ClientContext {
     this.closing.throwIfAborted();
-    const connection = new Connection(this.store, options, { parent: this, isForOneSession });
+    const connection = new ClientContext(this.store, options, { parent: this, isForOneSession });
     this.#children.add(connection);
     return connection;
   }
@@ -192,10 +192,10 @@ export class Connection {
    *
    * @returns undefined if `close` does not wait for the caller
    */
-  closedButForCallers(): Promise<void> | undefined {
+  closedExceptCallers(): Promise<void> | undefined {
     const callers = tasksInContext.around().filter((task) => this.#waitsFor(task));
     if (callers.length === 0) return undefined;
-    for (const task of callers) task.standAside();
+    for (const task of callers) task.markCalledClose();
     return this.#othersClosed();
   }
 
@@ -206,7 +206,7 @@ export class Connection {
   async #othersClosed(): Promise<void> {
     await Promise.all([
       ...[...this.#children].map((child) => child.#othersClosed()),
-      ...[...this.#tasks].map(({ ended, isAside }) => Promise.race([ended, isAside])),
+      ...[...this.#tasks].map(({ ended, calledClose }) => Promise.race([ended, calledClose])),
       // `close` has already started to release the holds that have no callback.
       this.#opening.waitForUnlock().then(() => this.#session?.untilBackgroundWorkEnds()),
     ]);

@@ -13,7 +13,7 @@ import {
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { type KeyValue, kvsOf, type OpResult } from '../store/model/results.js';
 import { retry } from '../store/request/retry.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 import { commitAndSettle } from '../session/commit-and-settle.js';
 import { readAsItEnded } from '../session/read-final-value.js';
 import type { Receipt } from '../session/receipts.js';
@@ -65,13 +65,13 @@ export async function commitExactlyOnce(
   signal: AbortSignal,
 ): Promise<ExactlyOnceResult> {
   return session.receipts.with((receipt) => {
-    const partsNow = (): ExactlyOnceParts => {
+    const currentParts = (): ExactlyOnceParts => {
       if (typeof request !== 'function') return request;
       // The transaction compares both revisions.
       const { revision } = session.epoch;
       return request(receipt.modRevision > revision ? receipt.modRevision : revision);
     };
-    return retry(session.options.runtime, () => attempt(session, partsNow(), receipt, signal), {
+    return retry(session.options.runtime, () => attempt(session, currentParts(), receipt, signal), {
       signal,
       maxDelayMs: 500,
     });
@@ -87,15 +87,15 @@ export async function commitExactlyOnce(
  * @throws any other error that `commitExactlyOnce` throws
  */
 export function commitExactlyOnceAcrossSessions(
-  connection: Connection,
+  connection: ClientContext,
   request: ExactlyOnceRequest,
   signal: AbortSignal,
 ): Promise<ExactlyOnceResult> {
-  return connection.track(sessionAfterSession(connection, request, signal));
+  return connection.track(commitAcrossSessions(connection, request, signal));
 }
 
-async function sessionAfterSession(
-  connection: Connection,
+async function commitAcrossSessions(
+  connection: ClientContext,
   request: ExactlyOnceRequest,
   signal: AbortSignal,
 ): Promise<ExactlyOnceResult> {
@@ -125,18 +125,18 @@ async function attempt(
     else: [get(receipt.key), ...(parts.else ?? [])],
     namesOtherLeases: true,
     done: ({ revision, responses }) => ({ isDone: true, revision, responses: responses.slice(1) }),
-    doneBefore: ({ responses }) => doneBy(receipt, kvsOf(responses.slice(0, 1))[0]),
+    doneBefore: ({ responses }) => resultFromReceipt(receipt, kvsOf(responses.slice(0, 1))[0]),
     refused: ({ revision, responses }) => ({ isDone: false, revision, responses: responses.slice(1) }),
     settle: async (error) => {
-      if (isSpaceExceeded(error)) return settleWithoutSpace(session, receipt, error);
+      if (isSpaceExceeded(error)) return settleOverQuota(session, receipt, error);
       // A caller that aborts still wants to know the outcome, so allow a grace period.
       const grace = { signal, graceMs: session.requestTimeoutMs };
-      const kv = await withGrace(runtime, grace, (over) => settle(session, receipt.key, over)).catch(
-        (why: unknown) => {
-          throw stillUnknown(error, why);
-        },
-      );
-      return doneBy(receipt, kv);
+      const kv = await withGrace(runtime, grace, (graceSignal) =>
+        settle(session, receipt.key, graceSignal),
+      ).catch((why: unknown) => {
+        throw stillUnknown(error, why);
+      });
+      return resultFromReceipt(receipt, kv);
     },
   });
 }
@@ -157,7 +157,7 @@ export interface Removal {
  * @throws the same errors as `commitExactlyOnceAcrossSessions`
  */
 export async function removeAllExactlyOnce(
-  connection: Connection,
+  connection: ClientContext,
   removal: Removal,
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -173,7 +173,7 @@ export async function removeAllExactlyOnce(
 
 /** Deletes a key unless it was deleted or re-created since it was read. See `removeAllExactlyOnce`. */
 export function removeExactlyOnce(
-  connection: Connection,
+  connection: ClientContext,
   { key, createRevision }: KeyValue,
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -182,7 +182,7 @@ export function removeExactlyOnce(
 }
 
 /** Returns a successful result if the stored receipt proves that the transaction was applied. */
-function doneBy({ value }: Receipt, kv: KeyValue | undefined): ExactlyOnceResult | undefined {
+function resultFromReceipt({ value }: Receipt, kv: KeyValue | undefined): ExactlyOnceResult | undefined {
   if (kv === undefined || toText(kv.value) !== value) return undefined;
   return { isDone: true, revision: kv.modRevision, responses: undefined };
 }
@@ -204,13 +204,13 @@ async function settle(session: Session, key: string, signal: AbortSignal): Promi
  *
  * @throws `error` if the receipt does not exist
  */
-async function settleWithoutSpace(
+async function settleOverQuota(
   session: Session,
   receipt: Receipt,
   error: OutcomeUnknownError,
 ): Promise<ExactlyOnceResult> {
   const { kvs } = await session.store.get(receipt.key).catch(() => ({ kvs: [] }));
-  const done = doneBy(receipt, kvs[0]);
+  const done = resultFromReceipt(receipt, kvs[0]);
   if (!done) throw error;
   return done;
 }

@@ -5,13 +5,13 @@ import { compare, put, txn, type TxnOp } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 
 /** Releases a ticket. Resolves to true if the ticket still existed. */
-export type GiveBack = (ticket: Ticket) => Promise<boolean>;
+export type ReleaseTicket = (ticket: Ticket) => Promise<boolean>;
 
 /**
  * How long a hold must last before `heldSince` is recorded. Most holds are shorter and do not justify the
  * extra write.
  */
-const shortMs = 5_000;
+const heldSinceDelayMs = 5_000;
 
 /**
  * An admitted ticket, which lives until the last hold on it is released.
@@ -25,23 +25,25 @@ export class Grant implements Note {
   readonly waitedMs: number;
   /** When the hold started, in wall-clock milliseconds. */
   readonly heldSince: number;
-  readonly #giveBack: GiveBack;
+  readonly #release: ReleaseTicket;
   #holds = 0;
   /** The result of an in-flight transaction that may replace this ticket. */
   #replacing: Promise<Ticket | undefined> | undefined;
   #isReplaced = false;
   /** True once the ticket records `heldSince`. */
-  #isNoted = false;
+  #isRecorded = false;
 
-  constructor(ticket: Ticket, waitedMs: number, giveBack: GiveBack) {
+  constructor(ticket: Ticket, waitedMs: number, release: ReleaseTicket) {
     this.ticket = ticket;
     this.waitedMs = waitedMs;
     this.heldSince = ticket.session.options.runtime.wallNow();
-    this.#giveBack = giveBack;
+    this.#release = release;
   }
 
   get isDue(): boolean {
-    return !this.#isNoted && this.ticket.session.options.runtime.wallNow() - this.heldSince >= shortMs;
+    return (
+      !this.#isRecorded && this.ticket.session.options.runtime.wallNow() - this.heldSince >= heldSinceDelayMs
+    );
   }
 
   /**
@@ -50,7 +52,7 @@ export class Grant implements Note {
    */
   writeOn(ticket: KeyValue): TxnOp | undefined {
     const value = withHeldSince(ticket, this.heldSince);
-    this.#isNoted = value === undefined;
+    this.#isRecorded = value === undefined;
     if (value === undefined) return undefined;
     const { key, modRevision } = ticket;
     return txn({
@@ -77,7 +79,7 @@ export class Grant implements Note {
     this.#holds--;
     if (this.#holds > 0 || this.#isReplaced) return true;
     const next = this.#replacing && (await this.#replacing);
-    return this.#giveBack(next ?? this.ticket);
+    return this.#release(next ?? this.ticket);
   }
 
   /**
@@ -98,6 +100,6 @@ export class Grant implements Note {
   replacedBy(ticket: Ticket): Grant {
     this.#isReplaced = true;
     this.ticket.session.messages.end(this.ticket.key);
-    return new Grant(ticket, 0, this.#giveBack);
+    return new Grant(ticket, 0, this.#release);
   }
 }

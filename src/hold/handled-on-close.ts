@@ -1,5 +1,5 @@
 import { isConclaveError } from '../base/errors.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 
 /**
  * Wraps a call that runs until it is stopped, such as `work` or `lead`. Services often start one without awaiting it, and an
@@ -10,7 +10,7 @@ import type { Connection } from './client-context.js';
  *
  * Return the result to the user as is: an `async` function would wrap it in a new promise, which is not marked.
  */
-export function handledOnClose({ closing, closed }: Connection, call: Promise<void>): Promise<void> {
+export function handledOnClose({ closing, closed }: ClientContext, call: Promise<void>): Promise<void> {
   if (closed.aborted) return call;
   const result: Promise<void> = call.catch((error: unknown) => {
     if (closing.aborted && isConclaveError(error, 'CLOSED')) result.catch(() => {});

@@ -1,7 +1,7 @@
 import { sessionKey } from '../base/keys.js';
 import type { Runtime, Timer } from '../base/runtime.js';
 import { checkOptions, checkTimeout } from '../base/wait.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 
 export interface HealthOptions {
   /** How long to wait for etcd to respond, in milliseconds. @default `dialTimeoutMs` */
@@ -23,7 +23,7 @@ export interface Health {
   readonly lagMs: number;
 }
 
-export async function healthOf(connection: Connection, options: HealthOptions): Promise<Health> {
+export async function healthOf(connection: ClientContext, options: HealthOptions): Promise<Health> {
   checkOptions(options, ['timeoutMs'], 'health');
   const { store, runtime, namespace, closing } = connection;
   const { timeoutMs = store.timeoutMs } = options;
@@ -32,8 +32,8 @@ export async function healthOf(connection: Connection, options: HealthOptions): 
   if (closing.aborted) return { connected: false, endpoint: tried, sessionRemainingMs: undefined, lagMs: 0 };
   const lag = new LagMeter(runtime);
   // The key never exists. The read only proves that the cluster has a quorum.
-  const question = store.get(sessionKey(namespace, 0n), { countOnly: true, timeoutMs });
-  const connected = await question.then(
+  const read = store.get(sessionKey(namespace, 0n), { countOnly: true, timeoutMs });
+  const connected = await read.then(
     () => true,
     () => false,
   );
@@ -65,7 +65,7 @@ class LagMeter {
    */
   end(): number {
     this.#timer.cancel();
-    this.#look();
+    this.#sample();
     return this.#worstMs;
   }
 
@@ -74,14 +74,14 @@ class LagMeter {
     return this.#runtime.setTimer(
       tickMs,
       () => {
-        this.#look();
+        this.#sample();
         this.#timer = this.#next();
       },
       { background: true },
     );
   }
 
-  #look(): void {
+  #sample(): void {
     this.#worstMs = Math.max(this.#worstMs, this.#runtime.now() - this.#dueAt);
   }
 }

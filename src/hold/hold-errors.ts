@@ -1,19 +1,19 @@
 import { FencedOutError, type HoldFacts, OutcomeUnknownError } from '../base/errors.js';
 
 /** Explains why a hold is unreliable while its session is suspect. */
-export const suspicion =
+export const suspectSessionReason =
   'the wall clock jumped, so the machine may have been suspended; the next lease renewal will show whether the session survived';
 
 /**
  * Refines an `OutcomeUnknownError` for a guarded write, whose outcome becomes final when the ticket is
  * removed.
  */
-export function unknownCommit(error: unknown, title: string): unknown {
+export function unknownCommitError(error: unknown, title: string): unknown {
   if (!(error instanceof OutcomeUnknownError)) return error;
   const text = `commit under the ${title}: the request was sent but got no response; it may still be applied as long as the ticket exists`;
   return new OutcomeUnknownError(text, { cause: error });
 }
 
-export function refusedCommit(title: string, hold: HoldFacts): FencedOutError {
+export function fencedOutError(title: string, hold: HoldFacts): FencedOutError {
   return new FencedOutError(`${title} was lost: etcd rejected the write, and nothing was written`, hold);
 }

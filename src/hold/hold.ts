@@ -8,7 +8,7 @@ import { isSpaceExceeded } from '../store/request/outcome.js';
 import type { Grant } from './grant.js';
 import type { TicketSpec } from '../line/ticket-spec.js';
 import type { Link } from '../base/linked-list.js';
-import { refusedCommit, suspicion, unknownCommit } from './hold-errors.js';
+import { fencedOutError, suspectSessionReason, unknownCommitError } from './hold-errors.js';
 import type { Dependent } from '../session/session-monitor.js';
 import type { TicketMessages } from '../session/ticket-messages.js';
 import { whenAborted } from '../base/when-aborted.js';
@@ -70,7 +70,7 @@ export class Hold implements AsyncDisposable {
   /** The hold that replaced this one after an upgrade or downgrade. */
   #successor: Hold | undefined;
   /** The number of `commit` requests that have no response and may still be applied. */
-  #openCommits = 0;
+  #commitsInFlight = 0;
   #activity: Activity<Scope> | undefined;
 
   /** @internal Holds are created by the primitives. */
@@ -114,7 +114,7 @@ export class Hold implements AsyncDisposable {
    * false. It also returns false as soon as `release()` is called.
    */
   isHeld(): boolean {
-    this.#noticeLoss();
+    this.#checkForLoss();
     // Checking the session may reveal a loss that the keep-alive thread detected.
     return this.#state === 'held' && this.grant.ticket.session.isValid() && !this.#loss;
   }
@@ -152,10 +152,10 @@ export class Hold implements AsyncDisposable {
    *   the ticket is gone or this hold is released.
    */
   async commit<const Ops extends readonly Op[]>(ops: Ops): Promise<Answer<TxnResult<Ops, []>>> {
-    const answer = await this.#commit(ops);
-    if (answer) return answer;
+    const response = await this.#commit(ops);
+    if (response) return response;
     this.keyGone(this.grant.ticket.spots.map(({ key }) => key).join(' or '));
-    throw refusedCommit(this.#title(), this);
+    throw fencedOutError(this.#title(), this);
   }
 
   /**
@@ -189,8 +189,8 @@ export class Hold implements AsyncDisposable {
    * @throws the error thrown by `work`; HoldLostError if `work` succeeded but the hold was lost before it
    *   finished
    */
-  async during<T>(work: (hold: this) => T | Promise<T>, ending?: AbortSignal): Promise<T> {
-    const forget = ending && whenAborted(ending, () => this.tellToStop(ending.reason));
+  async runAndRelease<T>(work: (hold: this) => T | Promise<T>, ending?: AbortSignal): Promise<T> {
+    const forget = ending && whenAborted(ending, () => this.requestStop(ending.reason));
     // The hold was lost or signaled to stop before the callback started.
     if (this.#stopped.aborted) {
       forget?.();
@@ -202,13 +202,13 @@ export class Hold implements AsyncDisposable {
       () => this.#latest().#granted(),
       async () => within(this.#activity, () => work(this)),
     );
-    this.#runs(body); // the callback may already have upgraded or downgraded the hold
+    this.#setBody(body); // the callback may already have upgraded or downgraded the hold
     try {
       const result = await body;
-      await this.#runs(undefined).release();
+      await this.#setBody(undefined).release();
       return result;
     } catch (error) {
-      await this.#runs(undefined)[Symbol.asyncDispose](); // Report the callback's error, not a release error.
+      await this.#setBody(undefined)[Symbol.asyncDispose](); // Report the callback's error, not a release error.
       throw error;
     } finally {
       forget?.();
@@ -222,10 +222,10 @@ export class Hold implements AsyncDisposable {
    */
   protected async continueAs(next: Hold): Promise<void> {
     this.#successor = next;
-    this.#runs(this.#body);
+    this.#setBody(this.#body);
     whenAborted(next.#stopped, () => this.#stopped.abort(next.#stopped.reason));
     this.#messages.follow(next.#messages);
-    if (this.#stopped.aborted) next.tellToStop(this.signal.reason);
+    if (this.#stopped.aborted) next.requestStop(this.signal.reason);
     await this.release();
   }
 
@@ -237,7 +237,7 @@ export class Hold implements AsyncDisposable {
   }
 
   /** Aborts `signal` without releasing the hold. */
-  protected tellToStop(reason: unknown): void {
+  protected requestStop(reason: unknown): void {
     this.#stopped.abort(reason);
   }
 
@@ -257,8 +257,8 @@ export class Hold implements AsyncDisposable {
   }
 
   /** Like `assertHeld`, but does not throw while the session is only suspect. @throws HoldLostError */
-  protected assertStanding(): void {
-    this.#noticeLoss();
+  protected assertActive(): void {
+    this.#checkForLoss();
     if (this.#state !== 'held') throw this.#loss ?? this.#notHeld();
   }
 
@@ -268,7 +268,7 @@ export class Hold implements AsyncDisposable {
 
   /** Returns the grant that code inside the callback holds. */
   #granted(): ContextGrant | undefined {
-    this.#noticeLoss();
+    this.#checkForLoss();
     return this.#state === 'held' ? { grant: this.grant, spec: this.spec } : undefined;
   }
 
@@ -286,23 +286,23 @@ export class Hold implements AsyncDisposable {
   async #commit<const Ops extends readonly Op[]>(ops: Ops): Promise<Answer<TxnResult<Ops, []>> | undefined> {
     const { session } = this.grant.ticket;
     while (true) {
-      this.assertStanding();
+      this.assertActive();
       const epoch = session.epoch.guard();
-      this.#openCommits++;
-      const answer = await session.store
+      this.#commitsInFlight++;
+      const response = await session.store
         .txn({ if: [epoch, ...this.guard()], then: ops, else: [session.epoch.read] })
         .catch((error: unknown) => {
-          if (!isConclaveError(error, 'OUTCOME_UNKNOWN') || isSpaceExceeded(error)) this.#openCommits--;
-          throw unknownCommit(error, this.#title());
+          if (!isConclaveError(error, 'OUTCOME_UNKNOWN') || isSpaceExceeded(error)) this.#commitsInFlight--;
+          throw unknownCommitError(error, this.#title());
         });
-      this.#openCommits--;
-      if (answer.succeeded) return answer;
-      const [self] = answer.responses[0].kvs;
+      this.#commitsInFlight--;
+      if (response.succeeded) return response;
+      const [self] = response.responses[0].kvs;
       if (!session.epoch.learn(self) || self?.modRevision === epoch.operand) return undefined;
     }
   }
 
-  #forget(): void {
+  #unregister(): void {
     for (const dependent of this.#dependents) this.grant.ticket.session.forget(dependent);
   }
 
@@ -311,13 +311,13 @@ export class Hold implements AsyncDisposable {
    *
    * @returns the latest successor of this hold, which is the one to release
    */
-  #runs(body: Promise<unknown> | undefined): Hold {
+  #setBody(body: Promise<unknown> | undefined): Hold {
     this.#body = body;
-    return this.#successor ? this.#successor.#runs(body) : this;
+    return this.#successor ? this.#successor.#setBody(body) : this;
   }
 
   async #release(): Promise<void> {
-    this.#noticeLoss();
+    this.#checkForLoss();
     if (this.#state === 'lost') throw this.#loss;
     this.#state = 'released';
     const { session } = this.grant.ticket;
@@ -325,7 +325,8 @@ export class Hold implements AsyncDisposable {
     try {
       // An unshared ticket is deleted, which fences in-flight commits by itself. If the session ends in the
       // meantime, that also deletes the ticket.
-      if (this.#openCommits > 0 && this.grant.isShared) await session.epoch.fenceThenRead([]).catch(() => {});
+      if (this.#commitsInFlight > 0 && this.grant.isShared)
+        await session.epoch.fenceThenRead([]).catch(() => {});
       if (await this.grant.leave()) {
         report('conclave:released', () => this.#facts());
         return;
@@ -336,13 +337,13 @@ export class Hold implements AsyncDisposable {
       this.#activity?.fail(error);
       throw error;
     } finally {
-      this.#forget();
+      this.#unregister();
       this.#activity?.end();
     }
   }
 
   async #stop(reason: Error): Promise<void> {
-    this.tellToStop(reason);
+    this.requestStop(reason);
     // A hold from `acquire()` has nothing to wait for. A callback is awaited, and its hold is released when
     // it returns.
     if (this.#body) await this.#body.catch(() => {});
@@ -355,7 +356,7 @@ export class Hold implements AsyncDisposable {
    * Detects a loss that has not been reported yet. The deadline may have passed, or the session's signal may
    * still be notifying other listeners.
    */
-  #noticeLoss(): void {
+  #checkForLoss(): void {
     const { session } = this.grant.ticket;
     if (!session.isAlive()) this.#lose(session.signal.reason as Error);
   }
@@ -364,7 +365,7 @@ export class Hold implements AsyncDisposable {
     if (this.#state !== 'held') return;
     this.#state = 'lost';
     this.#loss = new HoldLostError(`${this.#title()} was lost: ${cause.message}`, this, { cause });
-    this.#forget();
+    this.#unregister();
     this.#stopped.abort(this.#loss);
     report('conclave:lost', () => ({ ...this.#facts(), error: cause }));
     this.#activity?.fail(this.#loss).end();
@@ -373,7 +374,7 @@ export class Hold implements AsyncDisposable {
   }
 
   #notHeld(): HoldLostError {
-    const why = this.#state === 'released' ? 'it has been released' : suspicion;
+    const why = this.#state === 'released' ? 'it has been released' : suspectSessionReason;
     return new HoldLostError(`${this.#title()} is not safe to use: ${why}`, this);
   }
 

@@ -1,5 +1,5 @@
 import { type ErrorCode, isConclaveError } from '../base/errors.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 
 /**
  * Checks whether a retry may succeed. That is the case if the session was lost and can be replaced, or if
@@ -8,7 +8,7 @@ import type { Connection } from './client-context.js';
  * @param others additional error codes that the caller can recover from by retrying
  */
 export function isTransient(
-  { isForOneSession }: Connection,
+  { isForOneSession }: ClientContext,
   error: unknown,
   ...others: readonly ErrorCode[]
 ): boolean {

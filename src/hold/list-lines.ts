@@ -6,7 +6,7 @@ import { get, range, type GetOp, prefixEnd } from '../store/model/operations.js'
 import { toBytes } from '../base/bytes.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 import { checkKind, lineAt, lineKinds, type LineKind } from '../line/line-kinds.js';
 import { readTicket, type TicketInfo } from '../line/ticket-value.js';
 
@@ -28,7 +28,7 @@ export interface ListOptions {
 
 /** Lists all non-empty wait queues in a namespace. @throws TypeError for an unknown kind */
 export async function* listLines(
-  { namespace, store, closing }: Connection,
+  { namespace, store, closing }: ClientContext,
   options: ListOptions,
 ): AsyncGenerator<ListEntry, void, undefined> {
   checkOptions(options, ['kind'], 'list');

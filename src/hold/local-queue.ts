@@ -17,14 +17,14 @@ export type LocalWait = 'until released' | 'until granted';
  * The maximum number of waiting tickets that a process keeps in one wait queue. It is high enough to admit
  * waiters in batches, and low enough that the cost is the same for ten local waiters as for ten thousand.
  */
-const maxInStore = 16;
+const maxWaitingTickets = 16;
 
 /** The right to have a ticket in the etcd wait queue on behalf of this process. */
 export interface LocalTurn {
   /** A ticket inherited from the previous turn. */
   readonly ticket: Ticket | undefined;
   /** Checks whether a local waiter would take over this ticket. */
-  hasFollower(ticket: Ticket): boolean;
+  hasSuccessor(ticket: Ticket): boolean;
   /** Reports that the ticket has to wait. */
   blocked(): void;
   /** Reports that the ticket was admitted. @returns the turn to end on release */
@@ -38,22 +38,22 @@ export interface LocalTurn {
 }
 
 /** The turn of a caller that bypasses the local queue. */
-export const alone: LocalTurn = {
+export const soloTurn: LocalTurn = {
   ticket: undefined,
-  hasFollower: () => false,
+  hasSuccessor: () => false,
   blocked: () => {},
-  granted: () => alone,
+  granted: () => soloTurn,
   end: async (ticket) => ticket && leaveLine(ticket),
 };
 
 /** Checks whether a contender can use another task's ticket. */
-type Wants = (ticket: Ticket) => boolean;
+type AcceptsTicket = (ticket: Ticket) => boolean;
 
 interface Contender {
-  readonly wants: Wants;
-  readonly letIn: (turn: LocalTurn) => void;
+  readonly accepts: AcceptsTicket;
+  readonly admit: (turn: LocalTurn) => void;
   /** If set, called to turn the contender away as soon as any turn has to wait in etcd. */
-  readonly turnAway?: () => void;
+  readonly decline?: () => void;
 }
 
 /**
@@ -75,7 +75,7 @@ export class LocalQueue {
   constructor(wait: LocalWait, onIdle: () => void) {
     this.#wait = wait;
     this.#onIdle = onIdle;
-    this.#maxTurns = wait === 'until released' ? 1 : maxInStore;
+    this.#maxTurns = wait === 'until released' ? 1 : maxWaitingTickets;
   }
 
   /** True if a new contender has to wait locally. */
@@ -89,13 +89,13 @@ export class LocalQueue {
    * @param signal must belong to this call alone
    * @throws the signal's reason, as soon as it aborts
    */
-  async enter(signal: Signal, wants: Wants = () => false): Promise<LocalTurn> {
-    if (signal.aborted) this.#restIfIdle();
+  async enter(signal: Signal, accepts: AcceptsTicket = () => false): Promise<LocalTurn> {
+    if (signal.aborted) this.#notifyIfIdle();
     signal.throwIfAborted();
     if (!this.isBusy) return this.#turn(undefined);
     // Not awaited, to save memory: thousands may wait here, and a suspended function is larger than the
     // waiter itself.
-    return new Promise((letIn, reject) => this.#add({ wants, letIn }, signal, reject));
+    return new Promise((admit, reject) => this.#add({ accepts, admit }, signal, reject));
   }
 
   /**
@@ -108,14 +108,14 @@ export class LocalQueue {
     if (this.#wait === 'until released') return this.isBusy ? undefined : this.#turn(undefined);
     if (this.#blocked > 0) return undefined;
     if (this.#waiting.isEmpty) {
-      this.#restIfIdle();
-      return alone;
+      this.#notifyIfIdle();
+      return soloTurn;
     }
     signal.throwIfAborted();
     // This attempt leaves no waiting ticket behind, so it only has to wait for earlier contenders that have
     // no ticket yet.
-    return new Promise((letIn, reject) => {
-      this.#add({ wants: () => false, letIn, turnAway: () => letIn(undefined) }, signal, reject);
+    return new Promise((admit, reject) => {
+      this.#add({ accepts: () => false, admit, decline: () => admit(undefined) }, signal, reject);
     });
   }
 
@@ -128,39 +128,39 @@ export class LocalQueue {
   }
 
   /** Checks whether the next waiter would take over this ticket. */
-  hasHeir(ticket: Ticket): boolean {
-    return this.#waiting.first?.wants(ticket) ?? false;
+  canHandOver(ticket: Ticket): boolean {
+    return this.#waiting.first?.accepts(ticket) ?? false;
   }
 
   /** Records that a turn has to wait in etcd. */
   blocked(): void {
     this.#blocked++;
     for (const link of this.#waiting.links()) {
-      if (!link.value.turnAway) continue;
+      if (!link.value.decline) continue;
       this.#waiting.remove(link);
-      link.value.turnAway();
+      link.value.decline();
     }
   }
 
   granted(turn: Turn): LocalTurn {
     if (this.#wait === 'until released') return turn;
     void turn.end();
-    return alone;
+    return soloTurn;
   }
 
   async end(turn: Turn, left: Ticket | undefined): Promise<void> {
-    const hasHeir = left !== undefined && this.hasHeir(left);
+    const canHandOver = left !== undefined && this.canHandOver(left);
     // Contenders that arrive in the meantime wait until the ticket is removed.
-    if (left && !hasHeir) await leaveLine(left);
+    if (left && !canHandOver) await leaveLine(left);
     if (turn.isBlocked) this.#blocked--;
     this.#turns--;
-    if (hasHeir) this.#letInNext(left);
-    while (this.#turns < this.#maxTurns && !this.#waiting.isEmpty) this.#letInNext(undefined);
-    this.#restIfIdle();
+    if (canHandOver) this.#admitNext(left);
+    while (this.#turns < this.#maxTurns && !this.#waiting.isEmpty) this.#admitNext(undefined);
+    this.#notifyIfIdle();
   }
 
-  #letInNext(ticket: Ticket | undefined): void {
-    this.#waiting.shift()?.letIn(this.#turn(ticket));
+  #admitNext(ticket: Ticket | undefined): void {
+    this.#waiting.shift()?.admit(this.#turn(ticket));
   }
 
   #turn(ticket: Ticket | undefined): LocalTurn {
@@ -168,7 +168,7 @@ export class LocalQueue {
     return new Turn(this, ticket);
   }
 
-  #restIfIdle(): void {
+  #notifyIfIdle(): void {
     if (this.#turns === 0 && this.#waiting.isEmpty) this.#onIdle();
   }
 }
@@ -183,8 +183,8 @@ class Turn implements LocalTurn {
     this.ticket = ticket;
   }
 
-  hasFollower(ticket: Ticket): boolean {
-    return this.#queue.hasHeir(ticket);
+  hasSuccessor(ticket: Ticket): boolean {
+    return this.#queue.canHandOver(ticket);
   }
 
   blocked(): void {

@@ -4,7 +4,7 @@ import type { Line, LineState } from '../line/line.js';
 import { mirror, type RangeState } from '../store/read/mirror.js';
 import type { RangeLike } from '../store/model/operations.js';
 import { retry } from '../store/request/retry.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 
 export interface ObserveOptions {
   /** Stops the iteration, which then throws the signal's reason. */
@@ -20,7 +20,7 @@ export interface ObserveOptions {
  *   options
  */
 export async function* observe(
-  { store, runtime, closing }: Connection,
+  { store, runtime, closing }: ClientContext,
   target: RangeLike,
   options: ObserveOptions,
   what: string,
@@ -44,17 +44,17 @@ export async function* observe(
  * @throws the timeout error of `wait` if it does not allow waiting; the abort reason of `wait`; AuthError
  */
 export async function untilLine(
-  { store, views }: Pick<Connection, 'store' | 'views'>,
+  { store, views }: Pick<ClientContext, 'store' | 'views'>,
   line: Line,
   wait: Pick<Wait, 'signal' | 'immediate' | 'timeout'>,
-  look: (state: LineState) => boolean,
+  predicate: (state: LineState) => boolean,
 ): Promise<void> {
   const { signal } = wait;
   const now = await retry(store.runtime, () => raceSignal(views.present(line), signal), {
     signal,
     again: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),
   });
-  if (look(now)) return;
+  if (predicate(now)) return;
   if (wait.immediate) throw wait.timeout();
-  await views.view(line).until(now, look, signal);
+  await views.view(line).until(now, predicate, signal);
 }

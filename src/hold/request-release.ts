@@ -6,7 +6,7 @@ import { checkOptions, checkTimeout, type Wait } from '../base/wait.js';
 import { compare, type Op, prefix, put, remove } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { withStoreTimeout } from './with-store-timeout.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 import type { Line, LineState } from '../line/line.js';
 import { checkKind, type LineKind, lineKinds, lineOf } from '../line/line-kinds.js';
 import { commitExactlyOnce } from './exactly-once.js';
@@ -45,7 +45,7 @@ export interface ForceReleaseOptions {
 
 /** Implements `Conclave.requestRelease`. */
 export async function requestRelease(
-  connection: Connection,
+  connection: ClientContext,
   kind: LineKind,
   place: Place,
   options: RequestReleaseOptions,
@@ -55,23 +55,23 @@ export async function requestRelease(
   checkOptions(options, ['reason', 'deadlineMs'], what);
   const message = messageOf(connection, checkReason(options.reason, what), options.deadlineMs);
   return withStoreTimeout(connection, what, async (wait) => {
-    const { holders } = lineKinds[kind].divide(await lineNow(connection, { line, kind, place }, wait));
-    const tellings = holders.map((kv) => ({ kv, at: addressOf(kv) }));
-    for (const { kv, at } of tellings) if (!at) throw cannotBeAsked(kv, line);
-    const asked = await Promise.all(
-      tellings.map(({ kv, at = '' }) => {
+    const { holders } = lineKinds[kind].divide(await readLine(connection, { line, kind, place }, wait));
+    const recipients = holders.map((kv) => ({ kv, at: sessionKeyOf(kv) }));
+    for (const { kv, at } of recipients) if (!at) throw foreignTicketError(kv, line);
+    const delivered = await Promise.all(
+      recipients.map(({ kv, at = '' }) => {
         const ask = { key: messageKey(at, 'ask', ticketNameIn(toText(kv.key))), message };
-        return whileItStands(connection, kv, [], ask, wait);
+        return commitIfTicketExists(connection, kv, [], ask, wait);
       }),
     );
     // Holders that released in the meantime were not asked.
-    return holders.filter((_, i) => asked[i]).map(readTicket);
+    return holders.filter((_, i) => delivered[i]).map(readTicket);
   });
 }
 
 /** Implements `Conclave.forceRelease`. */
 export async function forceRelease(
-  connection: Connection,
+  connection: ClientContext,
   kind: LineKind,
   place: Place,
   options: ForceReleaseOptions,
@@ -84,29 +84,29 @@ export async function forceRelease(
   if (ticket !== undefined) checkTicket(ticket, line, what);
   if (fencingToken !== undefined) checkInt64(fencingToken, `${what}: fencingToken`);
   return withStoreTimeout(connection, what, async (wait) => {
-    const { tickets } = await lineNow(connection, { line, kind, place }, wait);
+    const { tickets } = await readLine(connection, { line, kind, place }, wait);
     const target = ticket === undefined ? tickets[0] : tickets.find(({ key }) => toText(key) === ticket);
     if (!target || (fencingToken ?? target.createRevision) !== target.createRevision) return undefined;
-    return (await takeAway(connection, target, message, wait)) ? readTicket(target) : undefined;
+    return (await revokeTicket(connection, target, message, wait)) ? readTicket(target) : undefined;
   });
 }
 
 /** Removes a ticket and notifies its owner of the loss. @returns false if the ticket was already gone */
-export async function takeAway(
-  connection: Connection,
+export async function revokeTicket(
+  connection: ClientContext,
   ticket: KeyValue,
   message: ReleaseMessage,
   wait: Wait,
 ): Promise<boolean> {
   const key = toText(ticket.key);
-  const at = addressOf(ticket);
+  const at = sessionKeyOf(ticket);
   const name = ticketNameIn(key);
   const removals = [key, ...(at ? [messageKey(at, 'ask', name)] : [])].map((each) => remove(each));
   const mark = at ? { key: messageKey(at, 'forced', name), message } : undefined;
-  return whileItStands(connection, ticket, removals, mark, wait);
+  return commitIfTicketExists(connection, ticket, removals, mark, wait);
 }
 
-interface Letter {
+interface TicketNotice {
   readonly key: string;
   readonly message: ReleaseMessage;
 }
@@ -117,22 +117,22 @@ interface Letter {
  *
  * @returns true if the transaction was applied
  */
-async function whileItStands(
-  connection: Connection,
+async function commitIfTicketExists(
+  connection: ClientContext,
   { key, createRevision }: KeyValue,
   removals: readonly Op[],
-  letter: Letter | undefined,
+  notice: TicketNotice | undefined,
   wait: Wait,
 ): Promise<boolean> {
   const session = await wait.race(connection.session());
-  const puts = letter
+  const puts = notice
     ? // Use our own lease, so that an unread message is cleaned up when our session ends.
-      [put(letter.key, encodeMessage(letter.message), { lease: session.leaseId })]
+      [put(notice.key, encodeMessage(notice.message), { lease: session.leaseId })]
     : [];
-  const stands = compare.createRevision(key, '=', createRevision);
+  const exists = compare.createRevision(key, '=', createRevision);
   const { isDone } = await commitExactlyOnce(
     session,
-    { if: [stands], then: [...removals, ...puts] },
+    { if: [exists], then: [...removals, ...puts] },
     wait.signal,
   );
   return isDone;
@@ -144,8 +144,8 @@ interface Target {
   readonly place: Place;
 }
 
-async function lineNow(
-  { store }: Connection,
+async function readLine(
+  { store }: ClientContext,
   { line, kind, place }: Target,
   { signal }: Wait,
 ): Promise<LineState> {
@@ -162,13 +162,13 @@ const noValue = new Uint8Array();
  * Returns the key of the session that owns a ticket, under which messages to it are stored. Undefined for
  * other kinds of clients.
  */
-function addressOf(ticket: KeyValue): string | undefined {
+function sessionKeyOf(ticket: KeyValue): string | undefined {
   const ns = readContent(ticket)?.holder?.ns;
   return ns === undefined ? undefined : sessionKey(ns, ticket.lease);
 }
 
 export function messageOf(
-  { options, runtime }: Connection,
+  { options, runtime }: ClientContext,
   reason: string,
   deadlineMs: number = Infinity,
 ): ReleaseMessage {
@@ -192,7 +192,7 @@ function checkTicket(ticket: string, line: Line, what: string): void {
   );
 }
 
-function cannotBeAsked({ key }: KeyValue, line: Line): UnsupportedError {
+function foreignTicketError({ key }: KeyValue, line: Line): UnsupportedError {
   return new UnsupportedError(
     `${line.title}: ticket ${toText(key)} belongs to another program, which cannot receive release requests. Use forceRelease to remove it.`,
   );

@@ -15,7 +15,7 @@ import { ticketSpec } from '../line/ticket-spec.js';
 import type { Session } from '../session/session.js';
 import { put, txn } from '../store/model/operations.js';
 import { backOffMs, retry } from '../store/request/retry.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 import { isTransient } from './is-transient.js';
 
 /** A rate limit of at most `max` operations in any sliding window of `perMs` milliseconds. */
@@ -45,14 +45,14 @@ const parts = 5;
 const minSpareMs = 1_000;
 
 /** An admitted ticket whose lease outlives this process. */
-interface Place {
+interface LeasedTicket {
   readonly ticket: Ticket;
-  readonly lease: PassingLease;
+  readonly lease: BlockLease;
 }
 
 /** The tokens that this process has reserved with one ticket. */
-interface Block extends Place {
-  readonly begunAt: Moment;
+interface Block extends LeasedTicket {
+  readonly startedAt: Timestamp;
   /** How long the tokens may be issued. */
   readonly useMs: number;
   left: number;
@@ -60,7 +60,7 @@ interface Block extends Place {
   usedAt: number;
 }
 
-interface Taker {
+interface Waiter {
   readonly count: number;
   readonly wait: Wait;
   readonly serve: () => void;
@@ -68,15 +68,15 @@ interface Taker {
 }
 
 /** A lease that is never renewed. It is revoked when its last ticket is removed. */
-interface PassingLease {
+interface BlockLease {
   readonly id: bigint;
-  readonly askedAt: Moment;
+  readonly requestedAt: Timestamp;
   readonly ttlMs: number;
   tickets: number;
 }
 
 /** A reading of both clocks, because the monotonic clock may stop while the machine is suspended. */
-interface Moment {
+interface Timestamp {
   readonly now: number;
   readonly wall: number;
 }
@@ -93,10 +93,10 @@ interface Moment {
  * moved to a sufficiently long lease that is never renewed.
  */
 export class TokenSupply {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #line: Line;
   readonly #rate: Rate;
-  readonly #takers = new LinkedList<Taker>();
+  readonly #waiters = new LinkedList<Waiter>();
   #isSupplying = false;
   /** The maximum number of tokens to reserve ahead of demand. */
   readonly #share: number;
@@ -105,16 +105,16 @@ export class TokenSupply {
   #block: Block | undefined;
   /** The expected demand during the next block, estimated from the previous block. */
   #expected = 0;
-  #lease: PassingLease | undefined;
+  #lease: BlockLease | undefined;
   /** The wait reason shown while the rate limit is exhausted. */
-  readonly #usedUp: string;
+  readonly #exhaustedReason: string;
 
   /** Creates a supply that stores its keys under `prefix` and uses `title` in messages. */
-  constructor(connection: Connection, rate: Rate, { prefix, title }: { prefix: string; title: string }) {
+  constructor(connection: ClientContext, rate: Rate, { prefix, title }: { prefix: string; title: string }) {
     this.#connection = connection;
     this.#rate = rate;
     this.#share = Math.ceil(rate.max / parts);
-    this.#usedUp = `; the rate limit of ${rate.max} per ${rate.perMs} ms is exhausted`;
+    this.#exhaustedReason = `; the rate limit of ${rate.max} per ${rate.perMs} ms is exhausted`;
     this.#line = new Line({ prefix, title, reusesNames: true });
   }
 
@@ -125,13 +125,13 @@ export class TokenSupply {
    */
   async take(count: number, wait: Wait): Promise<void> {
     wait.ended.throwIfAborted();
-    if (this.#takers.isEmpty && this.#use(count)) return;
+    if (this.#waiters.isEmpty && this.#use(count)) return;
     return new Promise((resolve, reject) => {
       const leave = (): void => {
         forget();
-        this.#takers.remove(link);
+        this.#waiters.remove(link);
       };
-      const link = this.#takers.add({
+      const link = this.#waiters.add({
         count,
         wait,
         serve: () => {
@@ -145,12 +145,12 @@ export class TokenSupply {
       });
       const forget = whenAborted(wait.ended, () => {
         // An oversized block may take a long time to reserve, and only the first waiter needs it.
-        const isForIt = this.#takers.first === link.value && count > this.#share;
-        this.#takers.remove(link);
-        if (this.#takers.isEmpty || isForIt) this.#unwanted.abort(notWanted);
+        const isForIt = this.#waiters.first === link.value && count > this.#share;
+        this.#waiters.remove(link);
+        if (this.#waiters.isEmpty || isForIt) this.#unwanted.abort(notWanted);
         reject(wait.ended.reason);
       });
-      wait.waitReason = this.#usedUp;
+      wait.waitReason = this.#exhaustedReason;
       if (!this.#isSupplying) void this.#supply();
     });
   }
@@ -163,18 +163,18 @@ export class TokenSupply {
    */
   async tryToTake(count: number, wait: Wait): Promise<boolean> {
     wait.ended.throwIfAborted();
-    if (!this.#takers.isEmpty) return false;
+    if (!this.#waiters.isEmpty) return false;
     if (this.#use(count)) return true;
     const session = await wait.race(this.#connection.session());
     const taking = takeIfAdmitted(this.#request(session, count), wait.ended).then(
-      (ticket) => ticket && this.#keep(ticket, wait.ended),
+      (ticket) => ticket && this.#moveToBlockLease(ticket, wait.ended),
     );
-    const place = await wait.race(taking).catch((error: unknown) => {
+    const leased = await wait.race(taking).catch((error: unknown) => {
       session.runInBackground(taking.then((late) => late && this.#leave(late)).catch(() => {}));
       throw error;
     });
-    if (!place) return false;
-    this.#begin(place, count); // in the same tick as `#use`, because another call may also start a block
+    if (!leased) return false;
+    this.#startBlock(leased, count); // in the same tick as `#use`, because another call may also start a block
     return this.#use(count);
   }
 
@@ -182,7 +182,7 @@ export class TokenSupply {
   async #supply(): Promise<void> {
     this.#isSupplying = true;
     let failures = 0;
-    for (let next = this.#takers.first; next; next = this.#takers.first) {
+    for (let next = this.#waiters.first; next; next = this.#waiters.first) {
       if (this.#use(next.count)) {
         next.serve();
         continue;
@@ -201,28 +201,28 @@ export class TokenSupply {
   async #onError(error: unknown, failures: number): Promise<void> {
     const { runtime } = this.#connection;
     if (!isTransient(this.#connection, error, 'CONFLICT', 'NOT_FOUND')) {
-      this.#takers.forEach(({ reject }) => reject(error));
+      this.#waiters.forEach(({ reject }) => reject(error));
       return;
     }
-    this.#takers.forEach(({ wait }) => (wait.waitReason = `; ${String(error)}`));
-    const pauseMs = runtime.random() * backOffMs(failures, 20, 1_000);
-    await sleep(runtime, pauseMs, { signal: this.#unwanted }).catch(() => {});
+    this.#waiters.forEach(({ wait }) => (wait.waitReason = `; ${String(error)}`));
+    const retryDelayMs = runtime.random() * backOffMs(failures, 20, 1_000);
+    await sleep(runtime, retryDelayMs, { signal: this.#unwanted }).catch(() => {});
   }
 
   async #takeBlock(atLeast: number, signal: Cancellation): Promise<void> {
     let wanted = 0;
-    this.#takers.forEach(({ count }) => (wanted += count));
+    this.#waiters.forEach(({ count }) => (wanted += count));
     const count = Math.max(atLeast, Math.min(this.#share, Math.max(wanted, this.#expected)));
     const session = await raceSignal(this.#connection.session(), signal);
     const ticket = await takeTicket(this.#request(session, count), { signal, isPatient: true });
-    this.#takers.forEach(({ wait }) => (wait.waitReason = this.#usedUp)); // replace any earlier transient error
+    this.#waiters.forEach(({ wait }) => (wait.waitReason = this.#exhaustedReason)); // replace any earlier transient error
     try {
       await untilAdmitted(ticket, signal, () => {});
     } catch (error) {
       session.runInBackground(leaveLine(ticket));
       throw error;
     }
-    this.#begin(await this.#keep(ticket, signal), count);
+    this.#startBlock(await this.#moveToBlockLease(ticket, signal), count);
   }
 
   #request(session: Session, count: number): TicketRequest {
@@ -231,14 +231,14 @@ export class TokenSupply {
   }
 
   /** Moves the ticket to a lease that outlives this process. On failure, removes the ticket and throws. */
-  async #keep(ticket: Ticket, signal: Cancellation): Promise<Place> {
+  async #moveToBlockLease(ticket: Ticket, signal: Cancellation): Promise<LeasedTicket> {
     const { runtime, store } = this.#connection;
     const { session, key } = ticket;
-    const lease = await this.#leaseThatLasts().catch((error: unknown) => {
+    const lease = await this.#leaseForBlock().catch((error: unknown) => {
       session.runInBackground(leaveLine(ticket));
       throw error;
     });
-    const place = { ticket, lease };
+    const leased = { ticket, lease };
     try {
       const kept = put(key, '', { ignoreValue: true, lease: lease.id });
       const keep = txn({ if: ticket.guards(), then: [kept] });
@@ -247,38 +247,38 @@ export class TokenSupply {
         again: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE') && session.isAlive(),
       });
       if (!succeeded) await ticket.explainGone(signal);
-      return place;
+      return leased;
     } catch (error) {
-      this.#leave(place);
+      this.#leave(leased);
       throw error;
     }
   }
 
   /** Starts issuing the tokens of this ticket. */
-  #begin({ ticket, lease }: Place, count: number): void {
-    this.#end();
+  #startBlock({ ticket, lease }: LeasedTicket, count: number): void {
+    this.#endBlock();
     const { runtime } = this.#connection;
     const { perMs } = this.#rate;
-    const useMs = Math.min(perMs / parts, lease.ttlMs - ageMs(runtime, lease.askedAt) - perMs);
-    const begunAt = momentOf(runtime);
-    const block: Block = { ticket, lease, begunAt, useMs, left: count, used: 0, usedAt: begunAt.now };
+    const useMs = Math.min(perMs / parts, lease.ttlMs - ageMs(runtime, lease.requestedAt) - perMs);
+    const startedAt = timestampOf(runtime);
+    const block: Block = { ticket, lease, startedAt, useMs, left: count, used: 0, usedAt: startedAt.now };
     this.#block = block;
-    this.#later(useMs, () => this.#end(block));
+    this.#later(useMs, () => this.#endBlock(block));
   }
 
   #use(count: number): boolean {
     const block = this.#block;
     const { runtime } = this.#connection;
-    if (!block || block.left < count || ageMs(runtime, block.begunAt) > block.useMs) return false;
+    if (!block || block.left < count || ageMs(runtime, block.startedAt) > block.useMs) return false;
     block.left -= count;
     block.used += count;
     block.usedAt = runtime.now();
-    if (block.left === 0) this.#end();
+    if (block.left === 0) this.#endBlock();
     return true;
   }
 
   /** Stops issuing tokens from this block. Its ticket is removed `perMs` after the last token was used. */
-  #end(block: Block | undefined = this.#block): void {
+  #endBlock(block: Block | undefined = this.#block): void {
     if (!block || block !== this.#block) return;
     this.#block = undefined;
     this.#expected = block.left === 0 ? 2 * block.used : block.used;
@@ -287,7 +287,7 @@ export class TokenSupply {
     this.#later(leftMs, () => this.#leave(block));
   }
 
-  #leave({ ticket, lease }: Place): void {
+  #leave({ ticket, lease }: LeasedTicket): void {
     const leaving = async (): Promise<void> => {
       await leaveLine(ticket);
       if (--lease.tickets > 0) return;
@@ -307,27 +307,27 @@ export class TokenSupply {
    * Returns a lease for one more ticket. Reuses the previous block's lease if it lasts long enough for a
    * block that starts now.
    */
-  async #leaseThatLasts(): Promise<PassingLease> {
+  async #leaseForBlock(): Promise<BlockLease> {
     const { runtime, store } = this.#connection;
     const neededMs = this.#rate.perMs * (1 + 1 / parts);
     const spareMs = Math.max(minSpareMs, neededMs / 10);
-    if (this.#lease && ageMs(runtime, this.#lease.askedAt) < spareMs) {
+    if (this.#lease && ageMs(runtime, this.#lease.requestedAt) < spareMs) {
       this.#lease.tickets++;
       return this.#lease;
     }
-    const askedAt = momentOf(runtime);
+    const requestedAt = timestampOf(runtime);
     const ttlSeconds = Math.ceil((neededMs + 2 * spareMs) / 1_000);
     const { id } = await store.lease.grant({ ttlSeconds });
-    this.#lease = { id, askedAt, ttlMs: ttlSeconds * 1_000, tickets: 1 };
+    this.#lease = { id, requestedAt, ttlMs: ttlSeconds * 1_000, tickets: 1 };
     return this.#lease;
   }
 }
 
-function momentOf(runtime: Runtime): Moment {
+function timestampOf(runtime: Runtime): Timestamp {
   return { now: runtime.now(), wall: runtime.wallNow() };
 }
 
-function ageMs(runtime: Runtime, { now, wall }: Moment): number {
+function ageMs(runtime: Runtime, { now, wall }: Timestamp): number {
   return Math.max(runtime.now() - now, Math.abs(runtime.wallNow() - wall));
 }
 

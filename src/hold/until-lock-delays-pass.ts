@@ -10,10 +10,10 @@ import type { Ticket } from '../line/ticket.js';
 export async function untilLockDelaysPass(ticket: Ticket, wait: Wait): Promise<void> {
   const { session, createRevision, spots } = ticket;
   const onWaiting = (what: string): void => void (wait.waitReason = what);
-  await withOwnSignal(wait.signal, (over) =>
+  await withOwnSignal(wait.signal, (childSignal) =>
     Promise.all(
       spots.map(async ({ line, key, taken }) =>
-        line.delay?.pass({ session, key, createRevision, settings: taken.settings }, over, onWaiting),
+        line.delay?.pass({ session, key, createRevision, settings: taken.settings }, childSignal, onWaiting),
       ),
     ),
   );

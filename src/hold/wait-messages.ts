@@ -4,10 +4,10 @@ import { describeTicket } from '../line/ticket-value.js';
 
 /** The wait reason while a request is in flight. Wait reasons are appended to timeout messages. */
 
-export const noAnswer = '; etcd has not responded yet';
+export const noResponse = '; etcd has not responded yet';
 
 /** Describes the tickets ahead of a waiter. @param start the prefix, such as `; mutex "a" is` */
-export function describeOlder({ oldest, others }: Older, start: string, wallNow: number): string {
+export function describeBlockers({ oldest, others }: Older, start: string, wallNow: number): string {
   const held = `${start} held by ${describeTicket(oldest)}`;
   if (others === 0) return held;
   // Waiters are not notified of changes further ahead, so this information may be stale.
@@ -19,8 +19,11 @@ export function describeOlder({ oldest, others }: Older, start: string, wallNow:
  * Returns the advice for an `AlreadyHeldError`. `reentrant` helps only if the names and the mode are the
  * same.
  */
-export function hintFor(asked: { readonly mayBeReentrant: boolean; readonly isAsAsked: boolean }): string {
-  if (!asked.mayBeReentrant) return 'Reuse that hold.';
-  if (asked.isAsAsked) return 'Reuse that hold, or create the lock with { reentrant: true }.';
+export function hintFor(request: {
+  readonly mayBeReentrant: boolean;
+  readonly isSameRequest: boolean;
+}): string {
+  if (!request.mayBeReentrant) return 'Reuse that hold.';
+  if (request.isSameRequest) return 'Reuse that hold, or create the lock with { reentrant: true }.';
   return 'That hold was acquired with different names or in a different mode.';
 }

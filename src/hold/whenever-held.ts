@@ -1,7 +1,7 @@
 import { isConclaveError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
 import { checkTimeout, raceSignal, settledWithin, Wait } from '../base/wait.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 import type { Hold } from './hold.js';
 import { isTransient } from './is-transient.js';
 import { backOffMs } from '../store/request/retry.js';
@@ -34,12 +34,12 @@ export interface WheneverHeldParts<H extends Hold> {
   readonly isFinal?: (error: unknown) => boolean;
 }
 
-const maxPauseMs = 60_000;
+const maxBackoffMs = 60_000;
 /** The initial backoff after a failed attempt. */
-const minPauseMs = 100;
+const minBackoffMs = 100;
 
 /** How one period of holding ended. */
-type Term = 'done' | 'lost' | { readonly error: unknown };
+type HoldOutcome = 'done' | 'lost' | { readonly error: unknown };
 
 /** @throws TypeError, RangeError */
 export function checkWheneverHeld(work: unknown, options: WheneverHeldOptions, what: string): void {
@@ -63,82 +63,82 @@ export function checkWheneverHeld(work: unknown, options: WheneverHeldOptions, w
  *   the context is bound to a single session; any error that `isFinal` matches
  */
 export async function wheneverHeld<H extends Hold>(
-  connection: Connection,
+  connection: ClientContext,
   { title, acquire, work, isFinal = () => false }: WheneverHeldParts<H>,
   { signal, drainTimeoutMs = 10_000, pauseMs = 1_000, onError }: WheneverHeldOptions,
 ): Promise<void> {
   connection.closing.throwIfAborted();
   if (signal?.aborted) return;
   const { runtime } = connection;
-  const life = Wait.start(runtime, { signal }, title);
-  life.abortOn(connection.closing);
+  const lifetime = Wait.start(runtime, { signal }, title);
+  lifetime.abortOn(connection.closing);
   /** The number of consecutive errors. */
   let failures = 0;
   const backOff = (shortestMs: number): Promise<void> => {
-    const delayMs = backOffMs(failures++, shortestMs, Math.max(maxPauseMs, shortestMs));
-    return sleep(runtime, delayMs * (1 - runtime.random() / 4), { signal: life.signal });
+    const delayMs = backOffMs(failures++, shortestMs, Math.max(maxBackoffMs, shortestMs));
+    return sleep(runtime, delayMs * (1 - runtime.random() / 4), { signal: lifetime.signal });
   };
   try {
     while (true) {
-      const hold = await acquire(life.signal).catch((error: unknown) => {
-        life.signal.throwIfAborted();
+      const hold = await acquire(lifetime.signal).catch((error: unknown) => {
+        lifetime.signal.throwIfAborted();
         // CONFLICT means that another client removed the ticket. The next attempt creates a new one.
         if (isFinal(error) || !isTransient(connection, error, 'CONFLICT')) throw error;
       });
-      const term = hold && (await serve(connection, hold, work, life.signal, drainTimeoutMs));
-      if (term === 'done') {
+      const outcome = hold && (await runWhileHeld(connection, hold, work, lifetime.signal, drainTimeoutMs));
+      if (outcome === 'done') {
         failures = 0;
-        await sleep(runtime, pauseMs, { signal: life.signal });
-      } else if (typeof term === 'object') {
-        if (!onError) throw term.error;
-        onError(term.error);
-        await backOff(Math.max(pauseMs, minPauseMs));
+        await sleep(runtime, pauseMs, { signal: lifetime.signal });
+      } else if (typeof outcome === 'object') {
+        if (!onError) throw outcome.error;
+        onError(outcome.error);
+        await backOff(Math.max(pauseMs, minBackoffMs));
       } else {
-        if (term === 'lost') failures = 0;
-        await backOff(minPauseMs);
+        if (outcome === 'lost') failures = 0;
+        await backOff(minBackoffMs);
       }
     }
   } catch (error) {
     if (!signal?.aborted || error !== signal.reason) throw error;
   } finally {
-    life.end();
+    lifetime.end();
   }
 }
 
 /** Runs the callback for one period of holding. Never rejects. */
-async function serve<H extends Hold>(
-  connection: Connection,
+async function runWhileHeld<H extends Hold>(
+  connection: ClientContext,
   hold: H,
   work: (hold: H) => unknown,
   signal: AbortSignal,
   drainTimeoutMs: number,
-): Promise<Term> {
-  let term: Term = 'done';
-  const over = connection
-    .runCallback(() => hold.during(work, signal))
+): Promise<HoldOutcome> {
+  let outcome: HoldOutcome = 'done';
+  const finished = connection
+    .runCallback(() => hold.runAndRelease(work, signal))
     .catch((error: unknown) => {
-      term = isConsequence(error, hold) ? 'lost' : { error };
+      outcome = isCausedByStop(error, hold) ? 'lost' : { error };
     });
   try {
-    await raceSignal(over, signal);
+    await raceSignal(finished, signal);
   } catch {
     // Signaled to stop. A callback that outlasts the drain releases its hold when it returns. `close` may cut
     // the drain short.
-    const draining = raceSignal(over, connection.closed);
+    const draining = raceSignal(finished, connection.closed);
     if (drainTimeoutMs === Infinity) await draining.catch(() => {});
     else await settledWithin(connection.runtime, draining, drainTimeoutMs);
   }
-  return term;
+  return outcome;
 }
 
 /**
  * Checks whether the callback threw because it was signaled to stop or because it detected the loss of the
  * hold.
  */
-function isConsequence(error: unknown, { key, signal }: Hold): boolean {
+function isCausedByStop(error: unknown, { key, signal }: Hold): boolean {
   // The loss of a different lock, acquired inside the callback, is an ordinary error.
-  const isRefused = isConclaveError(error, 'HOLD_LOST', 'FENCED_OUT');
-  if (isRefused && error.key === key) return true;
+  const isLoss = isConclaveError(error, 'HOLD_LOST', 'FENCED_OUT');
+  if (isLoss && error.key === key) return true;
   if (!signal.aborted) return false;
   const { reason } = signal as { reason: unknown };
   if (error === reason) return true;

@@ -1,6 +1,6 @@
 import { UnavailableError } from '../base/errors.js';
 import { Wait } from '../base/wait.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 
 /**
  * Runs a non-blocking call. The store's timeout bounds the whole call, including all its requests and opening
@@ -11,7 +11,7 @@ import type { Connection } from './client-context.js';
  *   wait that aborted it
  */
 export async function withStoreTimeout<T>(
-  { store, closing }: Connection,
+  { store, closing }: ClientContext,
   what: string,
   work: (wait: Wait) => Promise<T>,
 ): Promise<T> {

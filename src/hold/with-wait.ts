@@ -1,5 +1,5 @@
 import { Wait, type WaitOptions } from '../base/wait.js';
-import type { Connection } from './client-context.js';
+import type { ClientContext } from './client-context.js';
 
 /**
  * Runs a blocking call with one deadline for all its steps. The wait is aborted by the caller's signal, by
@@ -10,7 +10,7 @@ import type { Connection } from './client-context.js';
  * @throws TypeError, RangeError for invalid options, before `work` starts; any error from `work`
  */
 export async function withWait<T>(
-  { runtime, store, closing }: Connection,
+  { runtime, store, closing }: ClientContext,
   options: WaitOptions,
   what: string,
   work: (wait: Wait) => Promise<T>,

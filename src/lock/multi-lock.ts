@@ -1,7 +1,7 @@
 import { type Place, placeName } from '../base/keys.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { Grant } from '../hold/grant.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { Hold } from '../hold/hold.js';
 import { Lock } from './lock.js';
 import { exclusive } from '../line/ticket-spec.js';
@@ -36,7 +36,7 @@ export class MultiLock extends Lock<MultiHold> {
   readonly #names: readonly string[];
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for invalid names or options */
-  constructor(connection: Connection, places: readonly Place[], options: LockOptions = {}) {
+  constructor(connection: ClientContext, places: readonly Place[], options: LockOptions = {}) {
     if (!Array.isArray(places) || places.length === 0)
       throw new TypeError('a multi-lock requires a non-empty array of names');
     const byPrefix = new Map(

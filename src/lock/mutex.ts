@@ -1,6 +1,6 @@
 import { delayKey, type Place, placeName } from '../base/keys.js';
 import { Acquirer } from '../hold/acquirer.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import type { Grant } from '../hold/grant.js';
 import { exclusive } from '../line/ticket-spec.js';
 import { Hold } from '../hold/hold.js';
@@ -43,7 +43,7 @@ export interface MutexState {
  */
 export class Mutex extends Lock<Hold> {
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
-  constructor(connection: Connection, place: Place, options: LockOptions = {}) {
+  constructor(connection: ClientContext, place: Place, options: LockOptions = {}) {
     const line = lockLine(connection, place, options);
     const { reentrant = false } = options;
     const acquirer = new Acquirer(connection, {
@@ -82,7 +82,7 @@ const nobody: LineState = { revision: 0n, tickets: [], settings: [] };
  * @throws TypeError, RangeError for an invalid name or option
  */
 export function lockLine(
-  { namespace, runtime, lockDelayClock }: Connection,
+  { namespace, runtime, lockDelayClock }: ClientContext,
   place: Place,
   options: LockOptions,
 ): Line {

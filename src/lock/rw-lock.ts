@@ -4,7 +4,7 @@ import { checkOptions, raceSignal } from '../base/wait.js';
 import { compare, type Compare, remove } from '../store/model/operations.js';
 import type { Grant } from '../hold/grant.js';
 import { Acquirer } from '../hold/acquirer.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { type TicketSpec, ticketSpec } from '../line/ticket-spec.js';
 import { Hold } from '../hold/hold.js';
 import { lineOf } from '../line/line-kinds.js';
@@ -53,7 +53,7 @@ export class RwLock {
   readonly #acquirer: Acquirer;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
-  constructor(connection: Connection, place: Place, options: ReentrantOptions = {}) {
+  constructor(connection: ClientContext, place: Place, options: ReentrantOptions = {}) {
     const line = lineOf(connection.namespace, 'rwLock', place);
     checkOptions(options, ['reentrant'], line.title);
     checkReentrant(options, line.title);
@@ -112,17 +112,17 @@ export class ReadHold extends Hold {
     const taken = await this.grant.replacing(exchange).catch(async (error: unknown) => {
       this.#isUpgrading = false;
       if (ticket.session.isAlive()) await ticket.session.confirm(); // the exchange may have been applied despite the error
-      this.assertStanding();
+      this.assertActive();
       throw error;
     });
-    this.assertStanding(); // if released or lost in the meantime, that path releases the new ticket
+    this.assertActive(); // if released or lost in the meantime, that path releases the new ticket
     this.#isUpgrading = false;
     if (taken instanceof Ticket) return this.#becomeWriter(taken);
     const isThere = taken.some(([, { tickets }]) =>
       tickets.some(({ createRevision }) => createRevision === this.fencingToken),
     );
     if (!isThere) this.keyGone(ticket.key);
-    this.assertStanding();
+    this.assertActive();
     return undefined;
   }
 

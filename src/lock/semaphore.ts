@@ -5,7 +5,7 @@ import { checkOptions, type WaitOptions } from '../base/wait.js';
 import { compare, type Op, prefix, put, type PutOp, txn } from '../store/model/operations.js';
 import { Acquirer, type TryOptions } from '../hold/acquirer.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { type TicketSpec, ticketSpec } from '../line/ticket-spec.js';
 import { Hold } from '../hold/hold.js';
 import type { Line, LineState } from '../line/line.js';
@@ -75,14 +75,14 @@ export interface SemaphoreState {
  * with `hold.guard()` instead of comparing against the highest token seen.
  */
 export class Semaphore {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #limit: number | undefined;
   readonly #line: Line;
   readonly #limitKey: string;
   readonly #acquirer: Acquirer;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or limit */
-  constructor(connection: Connection, place: Place, options: SemaphoreOptions = {}) {
+  constructor(connection: ClientContext, place: Place, options: SemaphoreOptions = {}) {
     const { prefix, title } = lineOf(connection.namespace, 'semaphore', place);
     checkOptions(options, ['limit'], title);
     this.#connection = connection;

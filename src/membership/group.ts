@@ -2,7 +2,7 @@ import { checkIntegerRange } from '../base/numbers.js';
 import { checkSchema, type InputOf, type OutputOf, type StandardSchema } from '../base/schema.js';
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
 import { Acquirer } from '../hold/acquirer.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { mirror } from '../store/read/mirror.js';
 import { MemberTicketValue } from './member-ticket-value.js';
 import { GroupLayout } from './group-layout.js';
@@ -55,7 +55,7 @@ export interface JoinOptions extends WaitOptions {
  * @typeParam T the value type, as in `Group<Address>`, or the schema that validates the values
  */
 export class Group<T = StandardSchema<string>> {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #layout: GroupLayout;
   readonly #values: Values;
 
@@ -63,7 +63,7 @@ export class Group<T = StandardSchema<string>> {
    * @internal Performs no I/O.
    * @throws TypeError, RangeError for an invalid name or option
    */
-  constructor(connection: Connection, name: string, options: GroupOptions) {
+  constructor(connection: ClientContext, name: string, options: GroupOptions) {
     this.#connection = connection;
     this.#layout = new GroupLayout(connection.namespace, name);
     checkOptions(options, ['schema'], this.#layout.title);

@@ -1,4 +1,4 @@
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import type { TicketSpec } from '../line/ticket-spec.js';
 import { noOlderTicket } from '../line/rules.js';
 import { encodeTicket } from '../line/ticket-value.js';
@@ -8,13 +8,13 @@ export type ValueChange = number;
 
 /** Holds a member's value and encodes it for each of the member's tickets. */
 export class MemberTicketValue {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #since: number;
   #text: string;
   #begun: ValueChange = 0;
   #last: ValueChange = 0;
 
-  constructor(connection: Connection, text: string) {
+  constructor(connection: ClientContext, text: string) {
     this.#connection = connection;
     this.#since = connection.runtime.wallNow();
     this.#text = text;

@@ -4,14 +4,14 @@ import { PublicAbortController } from '../base/outside-callbacks.js';
 import type { InputOf, StandardSchema } from '../base/schema.js';
 import { Wait, type WaitOptions } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { wheneverHeld } from '../hold/whenever-held.js';
 import type { MemberTicketValue, ValueChange } from './member-ticket-value.js';
 import type { Registration } from './registration.js';
 import type { Values } from './values.js';
 
 export interface MembershipParts {
-  readonly connection: Connection;
+  readonly connection: ClientContext;
   readonly id: string;
   /** The name used in messages. */
   readonly title: string;

@@ -1,6 +1,6 @@
 import { ConflictError, isConclaveError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { type TicketSpec, ticketSpec } from '../line/ticket-spec.js';
 import type { Hold } from '../hold/hold.js';
 import type { LineState } from '../line/line.js';
@@ -47,7 +47,7 @@ export function candidateSpec(layout: ShardsLayout, id: string): TicketSpec {
 
 /** Assigns shards to members for as long as this process is the leader. */
 export async function plan(
-  connection: Connection,
+  connection: ClientContext,
   layout: ShardsLayout,
   { signal, guard }: PlannerHold,
 ): Promise<void> {
@@ -75,7 +75,7 @@ type PlannerHold = Pick<Hold, 'signal' | 'guard'>;
  * shard is owned by the holder of its mutex.
  */
 async function writePlan(
-  { store, runtime }: Connection,
+  { store, runtime }: ClientContext,
   { planKey, shards }: ShardsLayout,
   members: readonly string[],
   { signal, guard }: PlannerHold,

@@ -29,7 +29,7 @@ export class Registration extends Hold {
    */
   async write(change: ValueChange): Promise<void> {
     await this.#oneByOne.runExclusive(async () => {
-      this.assertStanding();
+      this.assertActive();
       if (change <= this.#shown) return;
       const { last } = this.#ticketValue;
       try {

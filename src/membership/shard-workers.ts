@@ -1,7 +1,7 @@
 import { Semaphore } from 'async-mutex';
 import { settledWithin } from '../base/wait.js';
 import { Acquirer } from '../hold/acquirer.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { exclusive } from '../line/ticket-spec.js';
 import { Hold } from '../hold/hold.js';
 import { wheneverHeld, type WheneverHeldOptions } from '../hold/whenever-held.js';
@@ -26,14 +26,14 @@ const turnMs = 100;
  * its mutex is held.
  */
 export class ShardWorkers {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #layout: ShardsLayout;
   readonly #options: ShardWorkersOptions;
   readonly #turns = new Semaphore(maxTurns);
   readonly #running = new Map<number, { readonly stop: AbortController; readonly ended: Promise<void> }>();
   #wanted: ReadonlySet<number> = new Set();
 
-  constructor(connection: Connection, layout: ShardsLayout, options: ShardWorkersOptions) {
+  constructor(connection: ClientContext, layout: ShardsLayout, options: ShardWorkersOptions) {
     this.#connection = connection;
     this.#layout = layout;
     this.#options = options;

@@ -3,7 +3,7 @@ import { ClosedError } from '../base/errors.js';
 import { checkOptions, raceSignal, settledWithin } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { Acquirer } from '../hold/acquirer.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
 import { Hold } from '../hold/hold.js';
 import { mirror } from '../store/read/mirror.js';
@@ -68,7 +68,7 @@ export interface ShardState {
  * only determines which member requests which mutex, so safety does not depend on it.
  */
 export class Shards<Membership extends ShardMember = ShardMember> {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #layout: ShardsLayout;
   readonly #join: (signal: AbortSignal | undefined) => Promise<Membership>;
 
@@ -77,7 +77,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
    * @param join called when `run` is not given a member
    */
   constructor(
-    connection: Connection,
+    connection: ClientContext,
     layout: ShardsLayout,
     join: (signal: AbortSignal | undefined) => Promise<Membership>,
   ) {

@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { ConflictError } from '../base/errors.js';
 import { cronPrefix } from '../base/keys.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { encodeTicket, readTicket } from '../line/ticket-value.js';
@@ -34,12 +34,12 @@ const keptRuns = 100;
  *   year.
  */
 export class RunLog {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #prefix: string;
   readonly #title: string;
 
   /** Performs no I/O. @throws TypeError or RangeError for an invalid name */
-  constructor(connection: Connection, task: string) {
+  constructor(connection: ClientContext, task: string) {
     this.#connection = connection;
     this.#prefix = cronPrefix(connection.namespace, task);
     this.#title = `cron task ${JSON.stringify(task)}`;

@@ -1,6 +1,6 @@
 import { ConflictError, isConclaveError } from '../base/errors.js';
 import { Election } from '../election/election.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
 import type { Hold } from '../hold/hold.js';
 import { isTransient } from '../hold/is-transient.js';
@@ -9,7 +9,7 @@ import { checkOutboxOptions, type OutboxId, type OutboxOptions } from './options
 import { Relay } from './relay.js';
 
 /** The names of the running relays. */
-const running = new WeakMap<Connection, Set<string>>();
+const running = new WeakMap<ClientContext, Set<string>>();
 
 /**
  * Moves the rows of a table into a queue until `signal` aborts. Call it in every replica; the leader of the

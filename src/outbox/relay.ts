@@ -1,7 +1,7 @@
 import { ConflictError } from '../base/errors.js';
 import { outboxKey } from '../base/keys.js';
 import { sleep } from '../base/runtime.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import type { Hold } from '../hold/hold.js';
 import { beginSending } from '../queue/activities.js';
 import type { Move } from '../queue/moves.js';
@@ -39,7 +39,7 @@ const maxPauseAfterRefusalMs = 50;
  * - Using the highest id as a cursor, which skips a row whose transaction commits late.
  */
 export class Relay<T, Id extends OutboxId> {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #options: CheckedOutboxOptions<T, Id>;
   readonly #key: string;
   readonly #table: Table<T, Id>;

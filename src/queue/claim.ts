@@ -1,6 +1,6 @@
 import { toBytes, toText } from '../base/bytes.js';
 import { retry } from '../store/request/retry.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { ticketSpec } from '../line/ticket-spec.js';
 import { Line } from '../line/line.js';
 import { noOlderTicket } from '../line/rules.js';
@@ -66,7 +66,10 @@ export interface ClaimRequest {
  * @returns an empty array if other workers have claimed the jobs already, or if the conditions did not hold
  * @throws SessionLostError; UnavailableError: nothing was claimed
  */
-export async function claim(connection: Connection, request: ClaimRequest): Promise<readonly ClaimedJob[]> {
+export async function claim(
+  connection: ClientContext,
+  request: ClaimRequest,
+): Promise<readonly ClaimedJob[]> {
   const { session, layout } = request;
   const claims = request.jobs.map((job) => {
     const title = `job ${JSON.stringify(job.id)} of ${layout.title}`;
@@ -228,7 +231,7 @@ async function readClaims(
 const claimSpec = ticketSpec(noOlderTicket);
 
 function ticketOf(
-  { views }: Connection,
+  { views }: ClientContext,
   session: Session,
   { title, key }: PlannedClaim,
   { claim }: Pick<FoundClaim, 'claim'>,

@@ -118,7 +118,7 @@ export class Delivery<T = unknown> extends Hold {
     this.#progress = new TicketWriter(job.ticket);
     const { releaseRequested } = this;
     whenAborted(releaseRequested, () => {
-      this.tellToStop(releaseRequested.reason);
+      this.requestStop(releaseRequested.reason);
       this.#unwanted.abort(releaseRequested.reason);
     });
   }
@@ -231,7 +231,7 @@ export class Delivery<T = unknown> extends Hold {
     if (typeof name !== 'string' || name === '')
       throw new TypeError('the step name must be a non-empty string');
     if (typeof work !== 'function') throw new TypeError(`step ${JSON.stringify(name)} requires a function`);
-    this.assertStanding();
+    this.assertActive();
     return this.#steps.run(name, work);
   }
 
@@ -276,7 +276,7 @@ export class Delivery<T = unknown> extends Hold {
    * @throws TypeError if the value is not JSON-serializable; RangeError if it exceeds 900,000 bytes
    */
   async progress(value: unknown): Promise<void> {
-    this.assertStanding();
+    this.assertActive();
     const { holder, runtime } = this.grant.ticket.session.options;
     const ticket = encodeTicket(holder, runtime.wallNow(), { progress: checkJson(value) });
     try {
@@ -322,7 +322,7 @@ export class Delivery<T = unknown> extends Hold {
     });
     const { runtime } = this.grant.ticket.session.options;
     let trouble: Trouble | undefined;
-    await this.during(async () => {
+    await this.runAndRelease(async () => {
       const running = this.#run(handler, ending);
       const grace = { signal: this.#unwanted, graceMs };
       trouble = await withGrace(runtime, grace, (over) => raceSignal(running, over)).catch(() => {
@@ -370,7 +370,7 @@ export class Delivery<T = unknown> extends Hold {
     const body: JobBody = { ...this.#job.body, steps };
     const { session } = this.grant.ticket;
     const { signal } = session;
-    this.assertStanding();
+    this.assertActive();
     const keep = put(this.#parts.layout.job(this.id), encode(body));
     const parts = { if: this.conditions, then: [keep] };
     try {
@@ -382,10 +382,10 @@ export class Delivery<T = unknown> extends Hold {
       );
       if (!isDone) this.keyGone(this.key);
     } catch (error) {
-      this.assertStanding(); // or that is the reason
+      this.assertActive(); // or that is the reason
       throw error;
     }
-    this.assertStanding();
+    this.assertActive();
     this.#job = { ...this.#job, body };
   }
 
@@ -399,7 +399,7 @@ export class Delivery<T = unknown> extends Hold {
     if (this.#decision.isMade) return;
     this.#decision.decide('timeoutMs', this.#afterFailure({ error }));
     this.#overdue = error;
-    this.tellToStop(error);
+    this.requestStop(error);
     this.#unwanted.abort(error);
     void super.release().catch(() => {});
   }

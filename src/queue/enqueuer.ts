@@ -1,7 +1,7 @@
 import { isConclaveError, OutcomeUnknownError, ResourceExhaustedError } from '../base/errors.js';
 import { type Runtime, sleep } from '../base/runtime.js';
 import type { Wait } from '../base/wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import {
   commitExactlyOnceAcrossSessions,
   type ExactlyOnceParts,
@@ -59,7 +59,7 @@ interface EnqueueCall {
 const bytesPerTransaction = 1_000_000;
 
 /** Those that have something to put, by queue and limit. */
-const busy = new WeakMap<Connection, Map<string, Enqueuer>>();
+const busy = new WeakMap<ClientContext, Map<string, Enqueuer>>();
 
 const crowdedMs = 10_000;
 /** So many transactions follow a read when one was refused: others put jobs as well. */

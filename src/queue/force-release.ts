@@ -1,5 +1,5 @@
 import { checkOptions } from '../base/wait.js';
-import { checkReason, messageOf, takeAway } from '../hold/request-release.js';
+import { checkReason, messageOf, revokeTicket } from '../hold/request-release.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { prefix } from '../store/model/operations.js';
 import type { QueueParts } from './settle.js';
@@ -16,6 +16,6 @@ export async function forceRelease(
   const message = messageOf(connection, checkReason(options.reason, what));
   return withStoreTimeout(connection, what, async (wait) => {
     const { kvs } = await connection.store.get(claims, { signal: wait.signal });
-    return kvs[0] !== undefined && takeAway(connection, kvs[0], message, wait);
+    return kvs[0] !== undefined && revokeTicket(connection, kvs[0], message, wait);
   });
 }

@@ -1,6 +1,6 @@
 import { toBytes, toText } from '../base/bytes.js';
 import { decodeName, folderPrefix } from '../base/keys.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { prefix, prefixEnd } from '../store/model/operations.js';
 
 /** See `Conclave.queues`. One short read for each queue, however many jobs it has. */
@@ -8,7 +8,7 @@ export async function* listQueues({
   store,
   namespace,
   closing,
-}: Connection): AsyncGenerator<string, void, undefined> {
+}: ClientContext): AsyncGenerator<string, void, undefined> {
   const start = folderPrefix(namespace, 'queue');
   const all = prefix(start);
   let rest = all;

@@ -2,7 +2,7 @@ import { keepProcessAlive, type Timer } from '../base/runtime.js';
 import type { Json, NotJson } from '../base/json.js';
 import type { InputOf, OutputOf } from '../base/schema.js';
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../hold/exactly-once.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
 import type { Hold } from '../hold/hold.js';
@@ -86,7 +86,7 @@ export interface FlowJob<Input> extends FlowOptions {
 export class Queue<T = unknown> {
   /** The dead-letter queue. Use it to list, retry or drop the jobs that failed permanently. */
   readonly deadLetters: DeadLetters;
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #parts: QueueParts;
   readonly #options: CheckedQueueOptions;
   readonly #enqueuer: Enqueuer;
@@ -102,7 +102,7 @@ export class Queue<T = unknown> {
   }
 
   /** @internal No I/O. @throws TypeError, RangeError for a bad name or option */
-  constructor(connection: Connection, name: string, options: QueueOptions = {}) {
+  constructor(connection: ClientContext, name: string, options: QueueOptions = {}) {
     const layout = new QueueLayout(connection.namespace, name);
     this.#connection = connection;
     this.#options = checkQueueOptions(options, layout.title);

@@ -1,4 +1,4 @@
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import type { QueueLayout } from './layout.js';
 import { type EndRecord, type KnownJob, type Move, toEnd, toResult } from './moves.js';
 
@@ -6,7 +6,7 @@ import { type EndRecord, type KnownJob, type Move, toEnd, toResult } from './mov
 const keysPerLease = 1_000;
 
 /** Of each connection, by `keepMs`. */
-const retentions = new WeakMap<Connection, Map<number, Retention>>();
+const retentions = new WeakMap<ClientContext, Map<number, Retention>>();
 
 /**
  * Leases for ends of jobs that are kept for a while. Jobs that end within a tenth of `keepMs` share one, up to `keysPerLease`
@@ -14,7 +14,7 @@ const retentions = new WeakMap<Connection, Map<number, Retention>>();
  */
 export class Retention {
   readonly keepMs: number;
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   #lease: Promise<bigint> | undefined;
   /** How many keys it may have got. */
   #keys = 0;
@@ -23,7 +23,7 @@ export class Retention {
   #grantedAtWall = -Infinity;
 
   /** The one that all queues of a connection share, also if a program makes a new `Queue` for each call. @param keepMs as for the constructor */
-  static of(connection: Connection, keepMs: number): Retention {
+  static of(connection: ClientContext, keepMs: number): Retention {
     const known = retentions.get(connection) ?? new Map<number, Retention>();
     retentions.set(connection, known);
     const retention = known.get(keepMs) ?? new Retention(connection, keepMs);
@@ -32,7 +32,7 @@ export class Retention {
   }
 
   /** @param keepMs 0: nothing is kept */
-  constructor(connection: Connection, keepMs: number) {
+  constructor(connection: ClientContext, keepMs: number) {
     this.#connection = connection;
     this.keepMs = keepMs;
   }

@@ -5,7 +5,7 @@ import {
   ResourceExhaustedError,
 } from '../base/errors.js';
 import { retry, tryAgain } from '../store/request/retry.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import type { Ticket } from '../line/ticket.js';
 import { compare, get, remove, txn } from '../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../store/model/results.js';
@@ -27,7 +27,7 @@ import type { Retention } from './retention.js';
 
 /** What the parts of one queue share. */
 export interface QueueParts {
-  readonly connection: Connection;
+  readonly connection: ClientContext;
   readonly layout: QueueLayout;
   readonly retention: Retention;
 }

@@ -2,7 +2,7 @@ import { toText } from '../base/bytes.js';
 import type { Link } from '../base/linked-list.js';
 import type { Runtime, Timer } from '../base/runtime.js';
 import { raceSignal, withOwnSignal } from '../base/wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { ticketSpec } from '../line/ticket-spec.js';
 import { leaveLine } from '../line/remove-ticket.js';
 import { Line, type LineState, placeOf } from '../line/line.js';
@@ -40,7 +40,7 @@ export interface Candidates {
  */
 export class WaitingWorker implements Watcher {
   readonly session: Session;
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #layout: QueueLayout;
   readonly #search: Search;
   readonly #ticket: Ticket;
@@ -61,7 +61,7 @@ export class WaitingWorker implements Watcher {
 
   /** Takes a place in the line. One round trip. */
   static async join(
-    connection: Connection,
+    connection: ClientContext,
     layout: QueueLayout,
     search: Search,
     session: Session,
@@ -84,7 +84,7 @@ export class WaitingWorker implements Watcher {
   }
 
   private constructor(
-    connection: Connection,
+    connection: ClientContext,
     layout: QueueLayout,
     search: Search,
     line: Line,

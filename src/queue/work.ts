@@ -4,7 +4,7 @@ import { keepProcessAlive, sleep } from '../base/runtime.js';
 import { isTransient } from '../hold/is-transient.js';
 import { outsideCallbacks } from '../base/outside-callbacks.js';
 import { abortWith, checkOptions, checkTimeout, raceSignal, settledWithin, Wait } from '../base/wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import type { Rate } from '../hold/token-supply.js';
 import { backOffMs } from '../store/request/retry.js';
 import type { Delivery } from './delivery.js';
@@ -49,7 +49,7 @@ export type Receive<T> = (
 
 /** See `Queue.work`. */
 export async function work<T>(
-  connection: Connection,
+  connection: ClientContext,
   /** For messages: `queue "emails"`. */
   queue: string,
   receive: Receive<T>,

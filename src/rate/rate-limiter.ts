@@ -1,7 +1,7 @@
 import { linePrefix } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
-import type { Connection } from '../hold/client-context.js';
+import type { ClientContext } from '../hold/client-context.js';
 import { checkRate, type Rate, TokenSupply } from '../hold/token-supply.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';
@@ -31,13 +31,13 @@ export interface TakeOptions extends WaitOptions {
  * Use one `RateLimiter` object per name in each process, because calls on the same object share tickets.
  */
 export class RateLimiter {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #title: string;
   readonly #max: number;
   readonly #supply: TokenSupply;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or rate */
-  constructor(connection: Connection, name: string, rate: Rate) {
+  constructor(connection: ClientContext, name: string, rate: Rate) {
     const prefix = linePrefix(connection.namespace, 'rate', name);
     const title = `rate limiter ${JSON.stringify(name)}`;
     const { max, perMs } = checkRate(rate, title);

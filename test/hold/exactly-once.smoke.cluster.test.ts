@@ -2,7 +2,7 @@ import { once as event } from 'node:events';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { put } from '../../src/index.js';
-import { Connection } from '../../src/hold/client-context.js';
+import { ClientContext } from '../../src/hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../../src/hold/exactly-once.js';
 import type { Session } from '../../src/session/session.js';
 import { Store } from '../../src/store/store.js';
@@ -16,7 +16,7 @@ let etcd: Backend;
 let admin: Store;
 let transport: RecordingTransport;
 let store: Store;
-let connection: Connection;
+let connection: ClientContext;
 let session: Session;
 
 beforeAll(async () => {
@@ -31,7 +31,7 @@ beforeEach(async () => {
   transport = new RecordingTransport(etcd.transport());
   store = new Store(transport, { runtime: systemRuntime });
   const holder = { name: 'test', host: 'test', pid: 1, ns: 'conclave' };
-  connection = new Connection(store, {
+  connection = new ClientContext(store, {
     runtime: systemRuntime,
     namespace: 'conclave',
     ttlMs: 60_000,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { compare, get, put } from '../../src/index.js';
-import { Connection } from '../../src/hold/client-context.js';
+import { ClientContext } from '../../src/hold/client-context.js';
 import { commitExactlyOnceAcrossSessions, type ExactlyOnceParts } from '../../src/hold/exactly-once.js';
 import type { Session } from '../../src/session/session.js';
 import { Store } from '../../src/store/store.js';
@@ -13,7 +13,7 @@ const ttlMs = 12_000;
 
 interface Stage extends AsyncDisposable {
   readonly peer: Peer;
-  readonly connection: Connection;
+  readonly connection: ClientContext;
   readonly session: Session;
 }
 
@@ -22,7 +22,7 @@ async function stage(world: World): Promise<Stage> {
   const { runtime, name } = peer;
   const holder = { name, host: name, pid: 1, ns: 'conclave' };
   const store = new Store(peer.transport, { runtime });
-  const connection = new Connection(store, { runtime, namespace: 'conclave', ttlMs, holder });
+  const connection = new ClientContext(store, { runtime, namespace: 'conclave', ttlMs, holder });
   const session = await connection.session();
   return {
     peer,

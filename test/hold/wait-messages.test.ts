@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { noAnswer } from '../../src/hold/wait-messages.js';
+import { noResponse } from '../../src/hold/wait-messages.js';
 import { World } from '../../src/testing/index.js';
 
 const sessionTtlMs = 3_000;
@@ -43,7 +43,7 @@ describe('the message of a timeout names what is waited for, and no error that h
     world.staleTerms(client);
     await client.store.get('anything');
     await hold.release();
-    expect(await world.run(told)).toContain(noAnswer);
+    expect(await world.run(told)).toContain(noResponse);
     world.heal(client);
   });
 

@@ -2,7 +2,7 @@ import { type Runtime, systemRuntime } from '../../src/base/runtime.js';
 import { toText } from '../../src/base/bytes.js';
 import { RecipePriorityQueue } from '../../src/queue/go/recipe-priority-queue.js';
 import { RecipeQueue } from '../../src/queue/go/recipe-queue.js';
-import { Connection } from '../../src/hold/client-context.js';
+import { ClientContext } from '../../src/hold/client-context.js';
 import { prefix } from '../../src/store/model/operations.js';
 import { Store } from '../../src/store/store.js';
 import type { Transport } from '../../src/store/transport.js';
@@ -11,12 +11,12 @@ import type { Peer, RequestTo, World } from '../../src/testing/index.js';
 /** A process that uses Go's queues. */
 export class Program {
   readonly store: Store;
-  readonly connection: Connection;
+  readonly connection: ClientContext;
 
   constructor(transport: Transport, runtime: Runtime = systemRuntime, ttlMs = 60_000) {
     this.store = new Store(transport, { runtime });
     const holder = { name: 'test', host: 'here', pid: 1, ns: 'conclave' };
-    this.connection = new Connection(this.store, { runtime, namespace: 'conclave', ttlMs, holder });
+    this.connection = new ClientContext(this.store, { runtime, namespace: 'conclave', ttlMs, holder });
   }
 
   queue(path: string): RecipeQueue {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Connection } from '../../src/hold/client-context.js';
+import { ClientContext } from '../../src/hold/client-context.js';
 import { Retention } from '../../src/queue/retention.js';
 import { Store } from '../../src/store/store.js';
 import { World } from '../../src/testing/index.js';
@@ -9,7 +9,7 @@ it('what is kept of many jobs hangs on many leases: etcd stands still while it d
   const { transport, runtime, name } = world.peer();
   const store = new Store(transport, { runtime });
   const holder = { name, host: name, pid: 1, ns: 'conclave' };
-  const connection = new Connection(store, { runtime, namespace: 'conclave', ttlMs: 12_000, holder });
+  const connection = new ClientContext(store, { runtime, namespace: 'conclave', ttlMs: 12_000, holder });
   const retention = new Retention(connection, 3_600_000);
 
   const leases = await Promise.all(Array.from({ length: 2_500 }, () => retention.lease()));

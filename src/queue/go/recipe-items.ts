@@ -6,7 +6,7 @@ import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { retry } from '../../store/request/retry.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
-import type { Connection } from '../../hold/client-context.js';
+import type { ClientContext } from '../../hold/client-context.js';
 import { type ExactlyOnceParts, commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
 import { Arrivals } from './recipe-arrivals.js';
 import { NextItemFinder } from './recipe-next-item.js';
@@ -25,12 +25,12 @@ export interface RecipeItemsOptions {
  */
 export class RecipeItems {
   readonly title: string;
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #prefix: string;
   readonly #range: KeyRange;
   readonly #finder: NextItemFinder;
 
-  constructor(connection: Connection, options: RecipeItemsOptions) {
+  constructor(connection: ClientContext, options: RecipeItemsOptions) {
     this.title = options.title;
     this.#connection = connection;
     this.#prefix = options.prefix;

@@ -2,7 +2,7 @@ import { type Bytes, toBytes, toText } from '../../base/bytes.js';
 import { ConflictError } from '../../base/errors.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import type { WaitOptions } from '../../base/wait.js';
-import type { Connection } from '../../hold/client-context.js';
+import type { ClientContext } from '../../hold/client-context.js';
 import { compare, put } from '../../store/model/operations.js';
 import { RecipeItems } from './recipe-items.js';
 import { itemPrefix, nextItemName, priorityKeys, type PriorityKeys } from './recipe-keys.js';
@@ -19,12 +19,12 @@ const maxPriority = 65_535;
  * serialized through the key `__<path>/<priority>`, which is outside `<path>/` and is never deleted.
  */
 export class RecipePriorityQueue {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #path: string;
   readonly #items: RecipeItems;
 
   /** @internal No I/O. @throws TypeError for a bad path */
-  constructor(connection: Connection, path: string) {
+  constructor(connection: ClientContext, path: string) {
     this.#connection = connection;
     this.#path = path;
     const title = `priority queue ${JSON.stringify(path)}`;

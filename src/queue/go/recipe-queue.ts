@@ -1,6 +1,6 @@
 import { type Bytes, toBytes } from '../../base/bytes.js';
 import type { WaitOptions } from '../../base/wait.js';
-import type { Connection } from '../../hold/client-context.js';
+import type { ClientContext } from '../../hold/client-context.js';
 import { compare, put } from '../../store/model/operations.js';
 import { RecipeItems } from './recipe-items.js';
 import { itemName, itemPrefix } from './recipe-keys.js';
@@ -29,12 +29,12 @@ import { itemName, itemPrefix } from './recipe-keys.js';
  * that *starts* with its name, so a queue named `q` also drains `q1`.
  */
 export class RecipeQueue {
-  readonly #connection: Connection;
+  readonly #connection: ClientContext;
   readonly #prefix: string;
   readonly #items: RecipeItems;
 
   /** @internal No I/O. @throws TypeError for a bad path */
-  constructor(connection: Connection, path: string) {
+  constructor(connection: ClientContext, path: string) {
     this.#connection = connection;
     this.#prefix = itemPrefix(path);
     const title = `queue ${JSON.stringify(path)}`;

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../../base/errors.js';
 import { sleep } from '../../base/runtime.js';
 import { Acquirer } from '../../hold/acquirer.js';
-import type { Connection } from '../../hold/client-context.js';
+import type { ClientContext } from '../../hold/client-context.js';
 import { ticketSpec } from '../../line/ticket-spec.js';
 import { Hold } from '../../hold/hold.js';
 import { Line } from '../../line/line.js';
@@ -31,7 +31,7 @@ interface Upkeep {
 }
 
 /** The queues for which a connection stands in the line for maintenance, by their prefixes. */
-const maintained = new WeakMap<Connection, Map<string, Upkeep>>();
+const maintained = new WeakMap<ClientContext, Map<string, Upkeep>>();
 
 /** One kind of maintenance. Runs until the signal aborts. */
 type MaintenanceTask = (signal: AbortSignal) => Promise<void>;
@@ -114,7 +114,9 @@ export class Maintenance {
       try {
         const hold = await this.#acquirer.acquire(leader, { signal: over }, (grant) => new Hold(grant));
         failures = 0;
-        await connection.track(hold.during(() => this.#maintain(AbortSignal.any([hold.signal, over]))));
+        await connection.track(
+          hold.runAndRelease(() => this.#maintain(AbortSignal.any([hold.signal, over]))),
+        );
       } catch (error) {
         if (isConclaveError(error, 'SESSION_LOST') && connection.isForOneSession) return;
         const pauseMs = backOffMs(failures++, 100, maxPauseMs);

@@ -1,6 +1,6 @@
 import { checkOptions, settledWithin } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
-import type { Connection } from '../../hold/client-context.js';
+import type { ClientContext } from '../../hold/client-context.js';
 import type { Delivery } from '../delivery.js';
 import { defaultDrainTimeoutMs, knownOptions, type Receive, work } from '../work.js';
 import { type HandlerProcess, handlerVariable } from './handler-process.js';
@@ -12,7 +12,7 @@ const giveBackMs = 1_000;
 
 /** `work`, with the handler of a module in child processes. See `Queue.work`. */
 export async function workInProcesses<T>(
-  connection: Connection,
+  connection: ClientContext,
   queue: string,
   receive: Receive<T>,
   module: URL,

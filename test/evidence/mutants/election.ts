@@ -88,8 +88,8 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'a transfer takes the key from a callback that runs',
     file: 'src/election/leadership.ts',
-    find: 'if (this.hasBody) this.tellToStop',
-    replace: 'if (this.key === key) this.tellToStop',
+    find: 'if (this.hasBody) this.requestStop',
+    replace: 'if (this.key === key) this.requestStop',
     test: 'election-53',
   },
   {

@@ -4,8 +4,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'tryAcquire does not see what is held here',
     file: 'src/hold/acquirer.ts',
-    find: 'if (held) return held.again && (await this.#join(held.again, wait, make));',
-    replace: 'if (held?.again) return await this.#join(held.again, wait, make);',
+    find: 'if (held) return held.reentrantGrant && (await this.#join(held.reentrantGrant, wait, make));',
+    replace: 'if (held?.reentrantGrant) return await this.#join(held.reentrantGrant, wait, make);',
     test: 'lock-80',
   },
   {
@@ -117,15 +117,15 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'the local successor does not wait for the store',
     file: 'src/hold/acquirer.ts',
-    find: 'turn.hasFollower(ticket) ? requeueTicket(ticket)',
-    replace: 'turn.hasFollower(ticket) ? (void requeueTicket(ticket), { wasThere: true, next: undefined })',
+    find: 'turn.hasSuccessor(ticket) ? requeueTicket(ticket)',
+    replace: 'turn.hasSuccessor(ticket) ? (void requeueTicket(ticket), { wasThere: true, next: undefined })',
     test: 'lock-33',
     simulation: { workload: 'mutex', size: 'micro', seed: 3, rule: 'liveness' },
   },
   {
     name: 'the ticket of an exchange is forgotten',
     file: 'src/hold/acquirer.ts',
-    find: 'next = given.next;',
+    find: 'next = removal.next;',
     replace: '',
     test: 'lock-34',
     simulation: { workload: 'mutex', size: 'micro', seed: 3, rule: 'liveness' },
@@ -133,7 +133,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a hand-over that finds nothing is called a release',
     file: 'src/hold/acquirer.ts',
-    find: 'return given.wasThere;',
+    find: 'return removal.wasThere;',
     replace: 'return true;',
     test: 'lock-16',
   },
@@ -205,8 +205,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'once: a close does not wait until it is found out',
     file: 'src/hold/exactly-once.ts',
-    find: 'connection.track(sessionAfterSession(connection, request, signal))',
-    replace: 'sessionAfterSession(connection, request, signal)',
+    find: 'connection.track(commitAcrossSessions(connection, request, signal))',
+    replace: 'commitAcrossSessions(connection, request, signal)',
     test: 'hold-7',
   },
   {
@@ -219,7 +219,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'once: a copy that is answered is taken for the first',
     file: 'src/hold/exactly-once.ts',
-    find: 'doneBefore: ({ responses }) => doneBy(receipt, kvsOf(responses.slice(0, 1))[0]),',
+    find: 'doneBefore: ({ responses }) => resultFromReceipt(receipt, kvsOf(responses.slice(0, 1))[0]),',
     replace: 'doneBefore: () => undefined,',
     test: 'hold-2',
   },
@@ -240,11 +240,11 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'what is done once reads no receipt (both guards)',
     file: 'src/hold/exactly-once.ts',
-    find: 'return doneBy(receipt, kv);',
+    find: 'return resultFromReceipt(receipt, kv);',
     replace: 'return undefined;',
     also: {
       file: 'src/hold/exactly-once.ts',
-      find: 'doneBefore: ({ responses }) => doneBy(receipt, kvsOf(responses.slice(0, 1))[0]),',
+      find: 'doneBefore: ({ responses }) => resultFromReceipt(receipt, kvsOf(responses.slice(0, 1))[0]),',
       replace: 'doneBefore: () => undefined,',
     },
     test: 'hold-15',
@@ -252,7 +252,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'an enqueue in doubt is done again (both guards)',
     file: 'src/hold/exactly-once.ts',
-    find: 'return doneBy(receipt, kv);',
+    find: 'return resultFromReceipt(receipt, kv);',
     replace: 'return undefined;',
     also: {
       file: 'src/hold/exactly-once.ts',
@@ -294,8 +294,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a release gives back what was exchanged already',
     file: 'src/hold/grant.ts',
-    find: 'return this.#giveBack(next ?? this.ticket);',
-    replace: 'return this.#giveBack(this.ticket);',
+    find: 'return this.#release(next ?? this.ticket);',
+    replace: 'return this.#release(this.ticket);',
     test: 'lock-110',
   },
   {
@@ -337,7 +337,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a commit outlives its hold while another one stands on the ticket',
     file: 'src/hold/hold.ts',
-    find: 'if (this.#openCommits > 0 && this.grant.isShared) await session.epoch.fenceThenRead([]).catch(() => {});',
+    find: 'if (this.#commitsInFlight > 0 && this.grant.isShared) await session.epoch.fenceThenRead([]).catch(() => {});',
     replace: '',
     test: 'lock-85',
   },
@@ -365,7 +365,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a callback is not told to stop',
     file: 'src/hold/hold.ts',
-    find: 'ending && whenAborted(ending, () => this.tellToStop(ending.reason))',
+    find: 'ending && whenAborted(ending, () => this.requestStop(ending.reason))',
     replace: '() => {}',
     test: 'election-6',
   },
@@ -379,15 +379,15 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'close does not wait for a callback whose hold has changed at once',
     file: 'src/hold/hold.ts',
-    find: 'this.#runs(body); // the callback may already have upgraded or downgraded the hold',
+    find: 'this.#setBody(body); // the callback may already have upgraded or downgraded the hold',
     replace: 'this.#body = body;',
     test: 'lock-111',
   },
   {
     name: 'the error of the release masks that of the body',
     file: 'src/hold/hold.ts',
-    find: "await this.#runs(undefined)[Symbol.asyncDispose](); // Report the callback's error, not a release error.",
-    replace: 'await this.#runs(undefined).release();',
+    find: "await this.#setBody(undefined)[Symbol.asyncDispose](); // Report the callback's error, not a release error.",
+    replace: 'await this.#setBody(undefined).release();',
     test: 'lock-52',
   },
   {
@@ -407,7 +407,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'what a hold becomes is not told to stop',
     file: 'src/hold/hold.ts',
-    find: 'if (this.#stopped.aborted) next.tellToStop(this.signal.reason);',
+    find: 'if (this.#stopped.aborted) next.requestStop(this.signal.reason);',
     replace: '',
     test: 'lock-112',
   },
@@ -421,7 +421,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'run gives back what its hold was',
     file: 'src/hold/hold.ts',
-    find: 'return this.#successor ? this.#successor.#runs(body) : this;',
+    find: 'return this.#successor ? this.#successor.#setBody(body) : this;',
     replace: 'return this;',
     test: 'lock-117',
   },
@@ -449,7 +449,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a place that is given up goes to nobody, though others wait',
     file: 'src/hold/local-queue.ts',
-    find: 'left !== undefined && this.hasHeir(left);',
+    find: 'left !== undefined && this.canHandOver(left);',
     replace: 'false;',
     test: 'lock-7',
     simulation: { workload: 'mutex', size: 'micro', seed: 3, rule: 'I11' },
@@ -457,15 +457,15 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a ticket handed over to nobody stays',
     file: 'src/hold/local-queue.ts',
-    find: 'if (left && !hasHeir) await leaveLine(left);',
+    find: 'if (left && !canHandOver) await leaveLine(left);',
     replace: '',
     test: 'lock-54',
   },
   {
     name: 'a ticket that has left the line is handed over',
     file: 'src/hold/local-queue.ts',
-    find: 'if (hasHeir) this.#letInNext(left);',
-    replace: 'if (left) this.#letInNext(left);',
+    find: 'if (canHandOver) this.#admitNext(left);',
+    replace: 'if (left) this.#admitNext(left);',
     test: 'lock-9',
   },
   {
@@ -485,7 +485,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'asked: some are asked although another program holds, too',
     file: 'src/hold/request-release.ts',
-    find: 'for (const { kv, at } of tellings) if (!at) throw cannotBeAsked(kv, line);',
+    find: 'for (const { kv, at } of recipients) if (!at) throw foreignTicketError(kv, line);',
     replace: '',
     test: 'hold-23',
   },
@@ -513,8 +513,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'pauses after errors grow without limit',
     file: 'src/hold/whenever-held.ts',
-    find: 'const maxPauseMs = 60_000;',
-    replace: 'const maxPauseMs = 3_600_000;',
+    find: 'const maxBackoffMs = 60_000;',
+    replace: 'const maxBackoffMs = 3_600_000;',
     test: 'election-10',
   },
   {
@@ -527,42 +527,42 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'lead does not end on close',
     file: 'src/hold/whenever-held.ts',
-    find: 'life.abortOn(connection.closing);',
+    find: 'lifetime.abortOn(connection.closing);',
     replace: '',
     test: 'election-23',
   },
   {
     name: 'a long pause is cut to a minute',
     file: 'src/hold/whenever-held.ts',
-    find: 'Math.max(maxPauseMs, shortestMs)',
-    replace: 'maxPauseMs',
+    find: 'Math.max(maxBackoffMs, shortestMs)',
+    replace: 'maxBackoffMs',
     test: 'election-12',
   },
   {
     name: 'lead tells of a loss that came with the abort',
     file: 'src/hold/whenever-held.ts',
-    find: 'life.signal.throwIfAborted();',
+    find: 'lifetime.signal.throwIfAborted();',
     replace: '',
     test: 'election-9',
   },
   {
     name: 'errors are counted although there was success in between',
     file: 'src/hold/whenever-held.ts',
-    find: "if (term === 'done') {\n        failures = 0;",
-    replace: "if (term === 'done') {",
+    find: "if (outcome === 'done') {\n        failures = 0;",
+    replace: "if (outcome === 'done') {",
     test: 'election-11',
   },
   {
     name: 'no pause after the callback has returned',
     file: 'src/hold/whenever-held.ts',
-    find: 'await sleep(runtime, pauseMs, { signal: life.signal });',
-    replace: 'await sleep(runtime, 0, { signal: life.signal });',
+    find: 'await sleep(runtime, pauseMs, { signal: lifetime.signal });',
+    replace: 'await sleep(runtime, 0, { signal: lifetime.signal });',
     test: 'election-5',
   },
   {
     name: 'every loss makes the next pause longer',
     file: 'src/hold/whenever-held.ts',
-    find: "if (term === 'lost') failures = 0;",
+    find: "if (outcome === 'lost') failures = 0;",
     replace: '',
     test: 'election-13',
   },
@@ -576,8 +576,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'callbacks that await close wait for each other',
     file: 'src/hold/client-context.ts',
-    find: 'Promise.race([ended, isAside])',
-    replace: '(void isAside, ended)',
+    find: 'Promise.race([ended, calledClose])',
+    replace: '(void calledClose, ended)',
     test: 'lock-3',
   },
   {
@@ -597,15 +597,15 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'close does not wait for a callback that has lost its leadership',
     file: 'src/hold/whenever-held.ts',
-    find: 'connection\n    .runCallback(() => hold.during(work, signal))',
-    replace: 'hold.during(work, signal)',
+    find: 'connection\n    .runCallback(() => hold.runAndRelease(work, signal))',
+    replace: 'hold.runAndRelease(work, signal)',
     test: 'election-22',
   },
   {
     name: 'lead waits for longer than close',
     file: 'src/hold/whenever-held.ts',
-    find: 'raceSignal(over, connection.closed)',
-    replace: 'over',
+    find: 'raceSignal(finished, connection.closed)',
+    replace: 'finished',
     test: 'election-21',
   },
   {
@@ -625,14 +625,14 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'any lost lock is taken for the leadership',
     file: 'src/hold/whenever-held.ts',
-    find: 'if (isRefused && error.key === key) return true;',
-    replace: 'if (isRefused && key) return true;',
+    find: 'if (isLoss && error.key === key) return true;',
+    replace: 'if (isLoss && key) return true;',
     test: 'election-17',
   },
   {
     name: 'a refused write is an error of the callback',
     file: 'src/hold/whenever-held.ts',
-    find: 'if (isRefused && error.key === key) return true;',
+    find: 'if (isLoss && error.key === key) return true;',
     replace: '',
     test: 'election-15',
   },
