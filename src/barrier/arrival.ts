@@ -124,7 +124,7 @@ export class Arrival {
       opsToLeave: (ticketKey, lineItself) => [removeAllIf(keys, lineItself.isOnly(ticketKey))],
     });
     const request = line.request(session, { parties: rules.parties }, wait);
-    const taking = takeTicket(request, { signal: wait.signal, isPatient: true });
+    const taking = takeTicket(request, { signal: wait.signal, retriesUnavailable: true });
     try {
       wait.waitReason = '; etcd has not responded yet';
       const ticket = await wait.race(taking);

@@ -142,7 +142,7 @@ export class BarrierEntry implements AsyncDisposable {
     // Continues after the wait is aborted, because a party that has gone must not remain inside.
     const taking = takeTicketIf(line.request(session, { entered: ticketNameIn(this.key) }, wait), {
       signal: session.signal,
-      isPatient: true,
+      retriesUnavailable: true,
       if: this.#ticket.guards(),
       then: [remove(this.key)],
     });

@@ -1,5 +1,5 @@
 import { toText } from '../base/bytes.js';
-import { inOrder, type LineState, placeOf } from '../line/line.js';
+import { compareTickets, type LineState, positionOf } from '../line/line.js';
 import { contentOf } from '../line/ticket-value.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { BarrierKey, BarrierKeys } from './barrier-keys.js';
@@ -52,7 +52,7 @@ export class BarrierState {
       departures.set(round, departure);
       return departure;
     };
-    for (const kv of [...kvs].sort(inOrder)) {
+    for (const kv of [...kvs].sort(compareTickets)) {
       const key = read(keys, kv);
       if (key?.kind === 'arrival') {
         arrivals.push(kv);
@@ -155,7 +155,7 @@ export class BarrierState {
   }
 
   #indexOf({ key, createRevision }: TicketId): number {
-    return placeOf(this.tickets, key, createRevision);
+    return positionOf(this.tickets, key, createRevision);
   }
 }
 

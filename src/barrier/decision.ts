@@ -2,7 +2,7 @@ import { isConclaveError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
 import { type Wait, withOwnSignal } from '../base/wait.js';
 import type { LineState } from '../line/line.js';
-import type { Spot, Ticket } from '../line/ticket.js';
+import type { TicketEntry, Ticket } from '../line/ticket.js';
 import type { Compare, Op, PutOp } from '../store/model/operations.js';
 import { kvsOf } from '../store/model/results.js';
 import { backOffMs } from '../store/request/retry.js';
@@ -115,8 +115,8 @@ class DecisionProcess<Result> {
     });
   }
 
-  get #spot(): Spot {
-    const [spot] = this.#ticket.spots;
+  get #spot(): TicketEntry {
+    const [spot] = this.#ticket.entries;
     if (!spot) throw new TypeError('the ticket is not in any wait queue');
     return spot;
   }

@@ -29,7 +29,7 @@ export async function withdraw(keys: BarrierKeys, ticket: Ticket): Promise<Arriv
 }
 
 async function withdrawOnce(keys: BarrierKeys, ticket: Ticket): Promise<ArrivalResult | undefined> {
-  const { session, key, spots } = ticket;
+  const { session, key, entries: spots } = ticket;
   const line = spots[0]?.line;
   if (!line) return undefined;
   const isUndecided = compare.createRevision(keys.outcomesFrom(ticket.createRevision), '=', 0n);

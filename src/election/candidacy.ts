@@ -1,5 +1,5 @@
 import { toText } from '../base/bytes.js';
-import type { TicketSpec, Neighbours } from '../line/ticket-spec.js';
+import type { TicketSpec, Neighbors } from '../line/ticket-spec.js';
 import { noOlderTicket } from '../line/rules.js';
 import type { Session } from '../session/session.js';
 import { contentOf, encodeTicket, type TicketFields } from '../line/ticket-value.js';
@@ -63,7 +63,7 @@ export function candidateSpec(format: CandidateFormat, fields: CandidateFields):
  * yields to each other candidate at most once. The admission rule is unchanged: the oldest candidate leads,
  * and no younger candidate can prevent that.
  */
-export function shouldYield({ older, mine, younger }: Neighbours, priority: number): boolean {
+export function shouldYield({ older, mine, younger }: Neighbors, priority: number): boolean {
   const [leader] = older;
   const successor = leader && contentOf(leader)?.transferTo;
   if (successor === toText(mine.key)) return false;

@@ -5,7 +5,7 @@ import type { Grant } from '../hold/grant.js';
 import { Hold } from '../hold/hold.js';
 import { untilLine } from '../hold/observe.js';
 import { TicketWriter } from '../line/ticket-writer.js';
-import type { Spot } from '../line/ticket.js';
+import type { TicketEntry } from '../line/ticket.js';
 import { type CandidateFormat, type CandidateFields, checkValue, namedFormat } from './candidacy.js';
 
 /** The hold that represents the leadership of an election. */
@@ -131,8 +131,8 @@ export class Leadership extends Hold {
     }
   }
 
-  get #entry(): Spot {
-    const [entry] = this.grant.ticket.spots;
+  get #entry(): TicketEntry {
+    const [entry] = this.grant.ticket.entries;
     if (!entry) throw new TypeError('the ticket has no wait queue');
     return entry;
   }

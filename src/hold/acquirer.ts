@@ -17,7 +17,7 @@ import { heldInContext } from './callback-context.js';
 import type { Session } from '../session/session.js';
 import { sessionForWait } from './session-for-wait.js';
 import { takeIfAdmitted, takeTicket } from '../line/take.js';
-import { type Older, readsOf, type TicketRequest, statesOf, type Ticket } from '../line/ticket.js';
+import { type Blockers, readsOf, type TicketRequest, statesOf, type Ticket } from '../line/ticket.js';
 
 export interface AcquirerOptions {
   readonly lines: readonly Line[];
@@ -185,14 +185,14 @@ export class Acquirer {
 
   async #enter(session: Session, spec: TicketSpec, wait: Wait, turn: LocalTurn): Promise<Ticket> {
     const request = this.#request(session, spec);
-    const take = (): Promise<Ticket> => takeTicket(request, { signal: wait.ended, isPatient: true });
+    const take = (): Promise<Ticket> => takeTicket(request, { signal: wait.ended, retriesUnavailable: true });
     let taking = turn.ticket ? Promise.resolve(turn.ticket) : take();
     try {
       while (true) {
         wait.waitReason = noResponse;
         const ticket = await wait.race(taking);
         wait.waitReason = '';
-        const onBlocked = (older: Older, line: Line): void => {
+        const onBlocked = (older: Blockers, line: Line): void => {
           turn.blocked();
           if (!wait.mayTimeOut) return;
           const start = request.lines.length > 1 ? `; ${line.title} is` : ';';
@@ -231,7 +231,7 @@ export class Acquirer {
    */
   async #grant<H extends Hold>(ticket: Ticket, turn: LocalTurn, wait: Wait, make: MakeHold<H>): Promise<H> {
     try {
-      if (ticket.spots.some(({ line }) => line.delay)) await wait.race(untilLockDelaysPass(ticket, wait));
+      if (ticket.entries.some(({ line }) => line.delay)) await wait.race(untilLockDelaysPass(ticket, wait));
       if (!ticket.session.isValid()) wait.waitReason = noResponse;
       // Both checks must run in the same tick in which the hold is registered.
       while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
@@ -274,16 +274,19 @@ export class Acquirer {
     const { lines, isReentrant } = this.#options;
     const held = heldInContext
       .around()
-      .find(({ grant }) => grant.ticket.standsIn(this.connection.store, lines));
+      .find(({ grant }) => grant.ticket.isInAnyOf(this.connection.store, lines));
     if (!held) return undefined;
     const { ticket } = held.grant;
-    const isSame = held.spec === spec && ticket.spots.length === lines.length;
-    const isAll = lines.every((line) => ticket.standsIn(this.connection.store, [line]));
+    const isSame = held.spec === spec && ticket.entries.length === lines.length;
+    const isAll = lines.every((line) => ticket.isInAnyOf(this.connection.store, [line]));
     const reentrantGrant = isReentrant === true && isSame && isAll ? held.grant : undefined;
     return { ticket, isSameRequest: isSame && isAll, reentrantGrant };
   }
 
-  #alreadyHeld({ ticket: { spots, createRevision }, isSameRequest }: EnclosingHold): AlreadyHeldError {
+  #alreadyHeld({
+    ticket: { entries: spots, createRevision },
+    isSameRequest,
+  }: EnclosingHold): AlreadyHeldError {
     const { isReentrant, title, lines } = this.#options;
     const shared = spots.find(({ line }) => lines.some(({ prefix }) => prefix === line.prefix));
     const key = shared?.key ?? '';
@@ -315,7 +318,7 @@ export class Acquirer {
  * back to `take`.
  */
 async function moveToBack(ticket: Ticket, take: () => Promise<Ticket>): Promise<Ticket> {
-  const { wasThere, next } = await requeueTicket(ticket).catch((error: unknown) => {
+  const { existed: wasThere, next } = await requeueTicket(ticket).catch((error: unknown) => {
     ticket.session.runInBackground(leaveLine(ticket));
     throw error;
   });
@@ -349,7 +352,7 @@ async function releaseTicket(ticket: Ticket, turn: LocalTurn): Promise<boolean> 
   try {
     const removal = await (turn.hasSuccessor(ticket) ? requeueTicket(ticket) : removeTicket(ticket));
     next = removal.next;
-    return removal.wasThere;
+    return removal.existed;
   } catch (error) {
     ticket.session.runInBackground(leaveLine(ticket));
     throw error;

@@ -84,7 +84,7 @@ export class ClientContext {
     this.options = options;
     this.runtime = options.runtime;
     this.views = new LineViews(store, options.runtime);
-    this.idleViews = new LineViews(store, options.runtime, { restMs: idleBatchDelayMs });
+    this.idleViews = new LineViews(store, options.runtime, { batchDelayMs: idleBatchDelayMs });
     this.closing = this.#closer.signal;
     this.closed = this.#closedController.signal;
     this.lockDelayClock = parent?.lockDelayClock ?? new LockDelayClock();

@@ -83,14 +83,14 @@ export class Hold implements AsyncDisposable {
     this.fencingToken = ticket.createRevision;
     this.#messages = ticket.messages;
     this.#grantedAt = session.options.runtime.now();
-    this.#dependents = ticket.spots.map(({ key, line }) =>
+    this.#dependents = ticket.entries.map(({ key, line }) =>
       session.remember({
         key,
         createRevision: this.fencingToken,
         stop: (reason) => this.#stop(reason),
         sessionLost: (error) => this.#lose(error),
         keyGone: () => this.keyGone(key),
-        note: line.tellsHeldSince ? grant : undefined,
+        note: line.recordsHeldSince ? grant : undefined,
       }),
     );
     grant.join();
@@ -154,7 +154,7 @@ export class Hold implements AsyncDisposable {
   async commit<const Ops extends readonly Op[]>(ops: Ops): Promise<Answer<TxnResult<Ops, []>>> {
     const response = await this.#commit(ops);
     if (response) return response;
-    this.keyGone(this.grant.ticket.spots.map(({ key }) => key).join(' or '));
+    this.keyGone(this.grant.ticket.entries.map(({ key }) => key).join(' or '));
     throw fencedOutError(this.#title(), this);
   }
 

@@ -50,7 +50,7 @@ export async function untilLine(
   predicate: (state: LineState) => boolean,
 ): Promise<void> {
   const { signal } = wait;
-  const now = await retry(store.runtime, () => raceSignal(views.present(line), signal), {
+  const now = await retry(store.runtime, () => raceSignal(views.readCurrent(line), signal), {
     signal,
     again: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),
   });

@@ -214,7 +214,7 @@ export class TokenSupply {
     this.#waiters.forEach(({ count }) => (wanted += count));
     const count = Math.max(atLeast, Math.min(this.#share, Math.max(wanted, this.#expected)));
     const session = await raceSignal(this.#connection.session(), signal);
-    const ticket = await takeTicket(this.#request(session, count), { signal, isPatient: true });
+    const ticket = await takeTicket(this.#request(session, count), { signal, retriesUnavailable: true });
     this.#waiters.forEach(({ wait }) => (wait.waitReason = this.#exhaustedReason)); // replace any earlier transient error
     try {
       await untilAdmitted(ticket, signal, () => {});

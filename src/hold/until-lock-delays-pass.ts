@@ -8,7 +8,7 @@ import type { Ticket } from '../line/ticket.js';
  * @throws the same errors as `LockDelay.pass`
  */
 export async function untilLockDelaysPass(ticket: Ticket, wait: Wait): Promise<void> {
-  const { session, createRevision, spots } = ticket;
+  const { session, createRevision, entries: spots } = ticket;
   const onWaiting = (what: string): void => void (wait.waitReason = what);
   await withOwnSignal(wait.signal, (childSignal) =>
     Promise.all(

@@ -1,5 +1,5 @@
 import { isoTime } from '../base/runtime.js';
-import type { Older } from '../line/ticket.js';
+import type { Blockers } from '../line/ticket.js';
 import { describeTicket } from '../line/ticket-value.js';
 
 /** The wait reason while a request is in flight. Wait reasons are appended to timeout messages. */
@@ -7,7 +7,7 @@ import { describeTicket } from '../line/ticket-value.js';
 export const noResponse = '; etcd has not responded yet';
 
 /** Describes the tickets ahead of a waiter. @param start the prefix, such as `; mutex "a" is` */
-export function describeBlockers({ oldest, others }: Older, start: string, wallNow: number): string {
+export function describeBlockers({ oldest, others }: Blockers, start: string, wallNow: number): string {
   const held = `${start} held by ${describeTicket(oldest)}`;
   if (others === 0) return held;
   // Waiters are not notified of changes further ahead, so this information may be stale.

@@ -1,5 +1,5 @@
 import type { Signal } from '../base/cancellation.js';
-import { type LineState, placeOf } from './line.js';
+import { type LineState, positionOf } from './line.js';
 import { isAdmitted } from './rules.js';
 import type { OnBlocked, Ticket } from './ticket.js';
 import { untilFirst } from './until-first.js';
@@ -9,9 +9,9 @@ import { untilFirst } from './until-first.js';
  *
  * @throws ConflictError if the ticket can never be admitted
  */
-export function isAdmittedAtOnce(ticket: Ticket): boolean {
-  if (ticket.spots.every(({ isFirst }) => isFirst)) return true;
-  const verdict = judge(ticket, ticket.spots[0]?.taken, () => {});
+export function isAdmittedImmediately(ticket: Ticket): boolean {
+  if (ticket.entries.every(({ isFirst }) => isFirst)) return true;
+  const verdict = evaluate(ticket, ticket.entries[0]?.taken, () => {});
   if (typeof verdict === 'object') throw verdict.error;
   return verdict === 'admitted';
 }
@@ -30,7 +30,7 @@ export function untilAdmitted(
   signal: Signal,
   onBlocked: OnBlocked,
 ): Promise<'admitted' | 'yields'> {
-  const until = ticket.request.spec.follows === 'predecessor' ? untilFirst : untilLineAdmits;
+  const until = ticket.request.spec.watches === 'predecessor' ? untilFirst : untilLineAdmits;
   return until(ticket, signal, onBlocked);
 }
 
@@ -39,15 +39,16 @@ async function untilLineAdmits(
   signal: Signal,
   onBlocked: OnBlocked,
 ): Promise<'admitted' | 'yields'> {
-  const { request, session, spots } = ticket;
-  const [spot, ...others] = spots;
-  if (!spot || others.length > 0)
+  const { request, session, entries: spots } = ticket;
+  const [entry, ...others] = spots;
+  if (!entry || others.length > 0)
     throw new TypeError('a ticket in several wait queues must watch its predecessors');
-  let verdict = judge(ticket, spot.taken, onBlocked);
+  let verdict = evaluate(ticket, entry.taken, onBlocked);
   if (verdict === 'blocked') {
     session.options.runtime.probe('ticket.waiting');
-    const look = (state: LineState): boolean => (verdict = judge(ticket, state, onBlocked)) !== 'blocked';
-    await request.views.view(spot.line).until(spot.taken, look, signal);
+    const predicate = (state: LineState): boolean =>
+      (verdict = evaluate(ticket, state, onBlocked)) !== 'blocked';
+    await request.views.view(entry.line).until(entry.taken, predicate, signal);
   }
   if (verdict === 'gone') return ticket.explainGone(signal);
   if (typeof verdict === 'object') throw verdict.error;
@@ -56,15 +57,15 @@ async function untilLineAdmits(
 
 type Verdict = 'blocked' | 'admitted' | 'gone' | 'yields' | { readonly error: unknown };
 
-function judge(ticket: Ticket, state: LineState | undefined, onBlocked: OnBlocked): Verdict {
+function evaluate(ticket: Ticket, state: LineState | undefined, onBlocked: OnBlocked): Verdict {
   const { createRevision, key, request } = ticket;
   // A state that predates this ticket says nothing about it.
   if (!state || state.revision < createRevision) return 'blocked';
   const { rule, yields } = request.spec;
-  const place = placeOf(state.tickets, key, createRevision);
-  const mine = state.tickets[place];
+  const position = positionOf(state.tickets, key, createRevision);
+  const mine = state.tickets[position];
   if (!mine) return 'gone';
-  const older = state.tickets.slice(0, place);
+  const older = state.tickets.slice(0, position);
   try {
     if (isAdmitted(rule, older, mine, state.settings)) return 'admitted';
   } catch (error) {
@@ -73,5 +74,5 @@ function judge(ticket: Ticket, state: LineState | undefined, onBlocked: OnBlocke
   const [oldest] = older;
   const [line] = request.lines;
   if (oldest && line) onBlocked({ oldest, others: older.length - 1 }, line);
-  return yields?.({ older, mine, younger: state.tickets.slice(place + 1) }) ? 'yields' : 'blocked';
+  return yields?.({ older, mine, younger: state.tickets.slice(position + 1) }) ? 'yields' : 'blocked';
 }

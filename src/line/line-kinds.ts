@@ -20,15 +20,15 @@ interface Traits {
   readonly folder: LineFolder;
   /** The location of the tickets, relative to the prefix of the wait queue. */
   readonly tickets: string;
-  readonly divide: (standing: LineContents) => LineDivision;
+  readonly divide: (contents: LineContents) => LineDivision;
   /** Describes the kind in messages. */
   readonly title: string;
   /** See `LineSpec`. False for elections, because a leader identifies its successor by ticket key. */
   readonly reusesNames: boolean;
 }
 
-const byOrder: Traits['divide'] = (standing) => divide(noOlderTicket, standing);
-const byMode: Traits['divide'] = (standing) => divide(readersShare, standing);
+const byOrder: Traits['divide'] = (contents) => divide(noOlderTicket, contents);
+const byMode: Traits['divide'] = (contents) => divide(readersShare, contents);
 
 /** A multi-lock has no kind of its own, because it uses the wait queues of mutexes. */
 export const lineKinds: Readonly<Record<LineKind, Traits>> = {
@@ -55,8 +55,8 @@ export function lineOf(namespace: string, kind: LineKind, place: Place, spec: Pa
   const { folder, title } = lineKinds[kind];
   const prefix = linePrefix(namespace, folder, place);
   // In a `{ path }` election, the ticket's value belongs to the user.
-  const tellsHeldSince = kind !== 'election' || typeof place === 'string';
-  return lineAt(kind, { prefix, title: `${title} ${placeText(place)}`, tellsHeldSince, ...spec });
+  const recordsHeldSince = kind !== 'election' || typeof place === 'string';
+  return lineAt(kind, { prefix, title: `${title} ${placeText(place)}`, recordsHeldSince, ...spec });
 }
 
 export function lineAt(kind: LineKind, spec: LineSpec): Line {

@@ -17,10 +17,10 @@ import type { KeyValue, StoreEvent } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { Watch } from '../store/watch/watch.js';
 import type { Line, LineState } from './line.js';
-import { type Look, SlowLook, type SlowLookOptions, type Watcher } from './resync.js';
+import { type ResyncRead, PeriodicResync, type PeriodicResyncOptions, type Resyncable } from './resync.js';
 
 interface Waiter {
-  readonly look: (state: LineState) => boolean;
+  readonly predicate: (state: LineState) => boolean;
   readonly reject: (error: unknown) => void;
 }
 
@@ -35,27 +35,27 @@ interface Waiter {
  * current revision from its 100 ms catch-up loop. `created` reports the revision R0 after which the watch is
  * complete, and events may be applied only to a view at or above R0.
  */
-export class LineView implements Watcher {
+export class LineView implements Resyncable {
   readonly #line: Line;
   readonly #store: Store;
   readonly #runtime: Runtime;
-  readonly #slowLook: SlowLook;
+  readonly #resync: PeriodicResync;
   readonly #onIdle: () => void;
   readonly #waiters = new Set<Waiter>();
   readonly #kvs = new Map<string, KeyValue>();
   #revision = 0n;
   #state: LineState | undefined;
   #watch: Watch | undefined;
-  #link: Link<Watcher> | undefined;
+  #link: Link<Resyncable> | undefined;
   /** The watch delivers every event after this revision. Undefined until the watch is created. */
   #completeAfter: bigint | undefined;
   /** Events that cannot be applied yet, because the view is older than `#completeAfter`. */
-  #early: (readonly [revision: bigint, events: readonly StoreEvent[]])[] = [];
+  #buffered: (readonly [revision: bigint, events: readonly StoreEvent[]])[] = [];
 
-  constructor(store: Store, slowLook: SlowLook, line: Line, onIdle: () => void) {
+  constructor(store: Store, resync: PeriodicResync, line: Line, onIdle: () => void) {
     this.#store = store;
     this.#runtime = store.runtime;
-    this.#slowLook = slowLook;
+    this.#resync = resync;
     this.#line = line;
     this.#onIdle = onIdle;
   }
@@ -67,7 +67,7 @@ export class LineView implements Watcher {
    *
    * @param base the state of the wait queue from a recent response
    */
-  async until(base: LineState, look: (state: LineState) => boolean, signal: Signal): Promise<void> {
+  async until(base: LineState, predicate: (state: LineState) => boolean, signal: Signal): Promise<void> {
     let waiter: Waiter | undefined;
     let forget: (() => void) | undefined;
     try {
@@ -75,15 +75,15 @@ export class LineView implements Watcher {
         signal.throwIfAborted();
         waiter = {
           reject,
-          look: (state) => {
-            const isOver = look(state);
-            if (isOver) resolve();
-            return isOver;
+          predicate: (state) => {
+            const isDone = predicate(state);
+            if (isDone) resolve();
+            return isDone;
           },
         };
         this.#waiters.add(waiter);
         forget = whenAborted(signal, () => reject(signal.reason));
-        if (!this.#adopt(base)) this.#show(waiter);
+        if (!this.#adopt(base)) this.#notify(waiter);
         this.#watch ??= this.#open();
       });
     } finally {
@@ -93,13 +93,13 @@ export class LineView implements Watcher {
     }
   }
 
-  #show(waiter: Waiter): void {
-    if (waiter.look(this.#now())) this.#waiters.delete(waiter);
+  #notify(waiter: Waiter): void {
+    if (waiter.predicate(this.#now())) this.#waiters.delete(waiter);
   }
 
   #changed(): void {
     this.#state = undefined;
-    for (const waiter of [...this.#waiters]) this.#show(waiter);
+    for (const waiter of [...this.#waiters]) this.#notify(waiter);
   }
 
   #now(): LineState {
@@ -114,13 +114,13 @@ export class LineView implements Watcher {
     this.#kvs.clear();
     for (const kv of [...tickets, ...settings]) this.#kvs.set(keyText(kv.key), kv);
     this.#changed();
-    this.#applyEarly();
+    this.#applyBuffered();
     return true;
   }
 
   #open(): Watch {
     this.#completeAfter = undefined;
-    this.#early = [];
+    this.#buffered = [];
     const watch: Watch = this.#store.listen(
       this.#line.range,
       {},
@@ -128,23 +128,23 @@ export class LineView implements Watcher {
         created: (revision) => {
           this.#completeAfter = revision;
           this.#runtime.probe('line.watching');
-          if (this.#revision < revision) void this.#fill(watch, revision);
-          else this.#applyEarly();
+          if (this.#revision < revision) void this.#fillGap(watch, revision);
+          else this.#applyBuffered();
         },
         events: (revision, events) => {
-          this.#early.push([revision, events]);
-          this.#applyEarly();
+          this.#buffered.push([revision, events]);
+          this.#applyBuffered();
         },
-        ended: (error) => this.#broken(error),
+        ended: (error) => this.#onWatchEnded(error),
       },
     );
-    this.#link ??= this.#slowLook.add(this);
+    this.#link ??= this.#resync.add(this);
     return watch;
   }
 
-  #applyEarly(): void {
+  #applyBuffered(): void {
     if (this.#completeAfter === undefined || this.#revision < this.#completeAfter) return;
-    for (const [revision, events] of this.#early.splice(0)) {
+    for (const [revision, events] of this.#buffered.splice(0)) {
       if (revision <= this.#revision) continue;
       for (const { type, kv } of events) {
         if (type === 'delete') this.#kvs.delete(keyText(kv.key));
@@ -156,7 +156,7 @@ export class LineView implements Watcher {
   }
 
   /** Closes the gap between the view and the start of its watch by reading at exactly that revision. */
-  async #fill(watch: Watch, revision: bigint): Promise<void> {
+  async #fillGap(watch: Watch, revision: bigint): Promise<void> {
     const isCurrent = (): boolean => this.#watch === watch;
     try {
       const state = await retry(this.#runtime, () => this.#readAt(revision), {
@@ -194,20 +194,20 @@ export class LineView implements Watcher {
     return this.#line.stateOf(header.revision, kvs);
   }
 
-  look(): Look {
+  resyncRead(): ResyncRead {
     const watch = this.#watch;
     return {
       reads: [get(this.#line.range)],
       keys: Math.max(1, this.#kvs.size),
-      seen: (revision, [answer]) => {
-        if (!answer || !watch || this.#watch !== watch) return;
-        this.#adopt(this.#line.stateOf(revision, answer.kvs));
+      onResult: (revision, [response]) => {
+        if (!response || !watch || this.#watch !== watch) return;
+        this.#adopt(this.#line.stateOf(revision, response.kvs));
         watch.passOver(revision);
       },
     };
   }
 
-  #broken(error: ConclaveError): void {
+  #onWatchEnded(error: ConclaveError): void {
     this.#watch = undefined;
     if (!(error instanceof CompactedError)) return this.#fail(error);
     // Only the intermediate changes are lost, so restart the watch and read the wait queue there. A replaced
@@ -222,7 +222,7 @@ export class LineView implements Watcher {
   }
 
   #close(): void {
-    if (this.#link) this.#slowLook.remove(this.#link);
+    if (this.#link) this.#resync.remove(this.#link);
     this.#link = undefined;
     this.#watch?.cancel();
     this.#watch = undefined;
@@ -235,16 +235,16 @@ export class LineView implements Watcher {
  * waiter.
  */
 export class LineViews {
-  readonly slowLook: SlowLook;
+  readonly resync: PeriodicResync;
   readonly reads: ReadsOfATurn;
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #views = new Map<string, LineView>();
   /** Reads that are about to be sent. */
-  readonly #asked = new Map<string, Promise<LineState>>();
+  readonly #pendingReads = new Map<string, Promise<LineState>>();
 
-  constructor(store: Store, runtime: Runtime, options: SlowLookOptions = {}) {
-    this.slowLook = new SlowLook(store, runtime, options);
+  constructor(store: Store, runtime: Runtime, options: PeriodicResyncOptions = {}) {
+    this.resync = new PeriodicResync(store, runtime, options);
     this.reads = new ReadsOfATurn(store, runtime);
     this.#store = store;
     this.#runtime = runtime;
@@ -254,19 +254,19 @@ export class LineViews {
    * Reads the current state of a wait queue. Calls in the same event loop turn share one request, because
    * thousands may wait for one latch.
    */
-  present(line: Line): Promise<LineState> {
+  readCurrent(line: Line): Promise<LineState> {
     const runtime = this.#runtime;
     if (!runtime.afterArrivals) return this.#read(line);
     const id = idOf(line);
-    const asked = this.#asked.get(id);
-    if (asked) return asked;
+    const pending = this.#pendingReads.get(id);
+    if (pending) return pending;
     const state = new Promise<LineState>((resolve) =>
       runtime.afterArrivals?.(() => {
-        this.#asked.delete(id);
+        this.#pendingReads.delete(id);
         resolve(this.#read(line));
       }),
     );
-    this.#asked.set(id, state);
+    this.#pendingReads.set(id, state);
     return state;
   }
 
@@ -279,7 +279,7 @@ export class LineViews {
     const id = idOf(line);
     const existing = this.#views.get(id);
     if (existing) return existing;
-    const view = new LineView(this.#store, this.slowLook, line, () => {
+    const view = new LineView(this.#store, this.resync, line, () => {
       // Two waiters that leave in the same tick both report the view as idle, and a newer view may have
       // replaced it by then.
       if (this.#views.get(id) === view) this.#views.delete(id);

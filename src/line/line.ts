@@ -48,7 +48,7 @@ export interface LineSpec {
    * Explains why no ticket was created even though the transaction succeeded. @default a ticket is always
    * created
    */
-  readonly refusal?: (state: LineState) => Error | undefined;
+  readonly rejection?: (state: LineState) => Error | undefined;
   /** Delays the next holder after a crash. @default no delay */
   readonly delay?: LockDelay | undefined;
   /**
@@ -62,7 +62,7 @@ export interface LineSpec {
    * If true, a long-running holder records on its ticket when the hold started, for operators to see.
    * @default false
    */
-  readonly tellsHeldSince?: boolean;
+  readonly recordsHeldSince?: boolean;
 }
 
 /**
@@ -76,24 +76,24 @@ export class Line {
   readonly title: string;
   readonly delay: LockDelay | undefined;
   readonly reusesNames: boolean;
-  readonly tellsHeldSince: boolean;
+  readonly recordsHeldSince: boolean;
   readonly #ticketPrefix: string;
   readonly #isOneKey: boolean;
   readonly #opsToEnter: LineSpec['opsToEnter'];
   readonly #opsToLeave: LineSpec['opsToLeave'];
-  readonly #refusal: LineSpec['refusal'];
+  readonly #rejection: LineSpec['rejection'];
 
   constructor(spec: LineSpec) {
     this.prefix = spec.prefix;
     this.title = spec.title;
     this.delay = spec.delay;
     this.reusesNames = spec.reusesNames ?? false;
-    this.tellsHeldSince = spec.tellsHeldSince ?? false;
+    this.recordsHeldSince = spec.recordsHeldSince ?? false;
     this.#ticketPrefix = spec.ticketPrefix ?? spec.prefix;
     this.#isOneKey = spec.isOneKey ?? false;
     this.#opsToEnter = spec.opsToEnter;
     this.#opsToLeave = spec.opsToLeave;
-    this.#refusal = spec.refusal;
+    this.#rejection = spec.rejection;
   }
 
   /**
@@ -147,8 +147,8 @@ export class Line {
     return this.delay ? [...entering, this.delay.mark(this.#tickets, ticket.key)] : entering;
   }
 
-  refusal(state: LineState): Error | undefined {
-    return this.#refusal?.(state);
+  rejection(state: LineState): Error | undefined {
+    return this.#rejection?.(state);
   }
 
   /**
@@ -202,7 +202,7 @@ export class Line {
     const tickets: KeyValue[] = [];
     const settings: KeyValue[] = [];
     for (const kv of kvs) (isTicket(kv) ? tickets : settings).push(kv);
-    return { revision, tickets: tickets.sort(inOrder), settings };
+    return { revision, tickets: tickets.sort(compareTickets), settings };
   }
 }
 
@@ -213,7 +213,7 @@ const counting: GetOp = get('tickets', { countOnly: true });
  * Compares tickets in wait queue order. Two tickets share a revision only if another client created both in
  * one transaction.
  */
-export function inOrder(a: KeyValue, b: KeyValue): number {
+export function compareTickets(a: KeyValue, b: KeyValue): number {
   if (a.createRevision === b.createRevision) return compareBytes(a.key, b.key);
   return a.createRevision < b.createRevision ? -1 : 1;
 }
@@ -224,17 +224,17 @@ export function inOrder(a: KeyValue, b: KeyValue): number {
  *
  * @param tickets must be sorted
  */
-export function placeOf(tickets: readonly KeyValue[], key: string, createRevision: bigint): number {
-  let [place, end] = [0, tickets.length];
-  while (place < end) {
-    const middle = (place + end) >>> 1;
+export function positionOf(tickets: readonly KeyValue[], key: string, createRevision: bigint): number {
+  let [position, end] = [0, tickets.length];
+  while (position < end) {
+    const middle = (position + end) >>> 1;
     const found = tickets[middle];
-    if (found && found.createRevision < createRevision) place = middle + 1;
+    if (found && found.createRevision < createRevision) position = middle + 1;
     else end = middle;
   }
-  for (; tickets[place]?.createRevision === createRevision; place++) {
-    const ticket = tickets[place];
-    if (ticket && toText(ticket.key) === key) return place;
+  for (; tickets[position]?.createRevision === createRevision; position++) {
+    const ticket = tickets[position];
+    if (ticket && toText(ticket.key) === key) return position;
   }
   return -1;
 }

@@ -3,7 +3,7 @@
  * retries does not restart the lock delay. It has one entry for each wait queue whose holder crashed.
  */
 export class LockDelayClock {
-  readonly #seen = new Map<string, Sight>();
+  readonly #seen = new Map<string, FirstSeen>();
 
   /** Returns the monotonic time at which this marker was first seen. */
   since(key: string, modRevision: bigint, now: number): number {
@@ -19,7 +19,7 @@ export class LockDelayClock {
   }
 }
 
-interface Sight {
+interface FirstSeen {
   /** Uniquely identifies the marker. */
   readonly modRevision: bigint;
   readonly at: number;

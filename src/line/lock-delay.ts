@@ -20,7 +20,7 @@ import type { LockDelayClock } from './lock-delay-clock.js';
 import type { Session } from '../session/session.js';
 
 /** An admitted ticket that still has to pass the lock delay. */
-export interface Passing {
+export interface AdmittedTicket {
   readonly session: Session;
   readonly key: string;
   readonly createRevision: bigint;
@@ -88,7 +88,7 @@ export class LockDelay {
    * @param onWaiting called with the wait reason
    * @throws the signal's reason; ConflictError if another client removed the ticket; ResourceExhaustedError
    */
-  async pass(ticket: Passing, signal: Signal, onWaiting: (what: string) => void): Promise<void> {
+  async pass(ticket: AdmittedTicket, signal: Signal, onWaiting: (what: string) => void): Promise<void> {
     if (isMarkerOf(ticket, this.#markerIn(ticket.settings))) return;
     let marker = await this.#tryMark(ticket, this.isUnmarked(), signal);
     while (!isMarkerOf(ticket, marker)) {
@@ -111,29 +111,29 @@ export class LockDelay {
    * they require the ticket to exist and write the same value.
    */
   async #tryMark(
-    { session, key, createRevision }: Passing,
+    { session, key, createRevision }: AdmittedTicket,
     condition: Compare,
     signal: Signal,
   ): Promise<KeyValue | undefined> {
     const mine = compare.createRevision(key, '=', createRevision);
-    const look = [get(this.key), get(key)] as const;
-    const answer = await retry(
+    const reads = [get(this.key), get(key)] as const;
+    const response = await retry(
       this.#runtime,
       () =>
         session.store.txn(
-          { if: [mine, condition], then: [put(this.key, key), ...look], else: look },
+          { if: [mine, condition], then: [put(this.key, key), ...reads], else: reads },
           { timeoutMs: session.requestTimeoutMs },
         ),
       {
         signal,
         again: (error) => {
-          if (isSpaceExceeded(error)) throw new ResourceExhaustedError(fullText, { cause: error });
+          if (isSpaceExceeded(error)) throw new ResourceExhaustedError(overQuotaMessage, { cause: error });
           if (signal.aborted) return false;
           return isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE');
         },
       },
     );
-    const [marker, ticket] = answer.responses.flatMap((each) => (each.kind === 'get' ? [each.kvs[0]] : []));
+    const [marker, ticket] = response.responses.flatMap((each) => (each.kind === 'get' ? [each.kvs[0]] : []));
     if (ticket?.createRevision !== createRevision) {
       await session.confirm();
       throw session.messages.of(key).whyGone(key);
@@ -146,8 +146,8 @@ export class LockDelay {
   }
 }
 
-function isMarkerOf({ key }: Passing, marker: KeyValue | undefined): boolean {
+function isMarkerOf({ key }: AdmittedTicket, marker: KeyValue | undefined): boolean {
   return marker !== undefined && toText(marker.value) === key;
 }
 
-const fullText = 'etcd is over its space quota: cannot write the lock-delay marker';
+const overQuotaMessage = 'etcd is over its space quota: cannot write the lock-delay marker';

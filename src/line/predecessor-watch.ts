@@ -6,7 +6,7 @@ import { whenAborted } from '../base/when-aborted.js';
 import { get } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { Watch, WatchListener } from '../store/watch/watch.js';
-import type { Look, SlowLook, Watcher } from './resync.js';
+import type { ResyncRead, PeriodicResync, Resyncable } from './resync.js';
 import type { Ticket } from './ticket.js';
 
 /** Identifies an observed ticket. The key alone is not enough, because a later ticket may reuse it. */
@@ -15,7 +15,7 @@ export type SeenTicket = Pick<KeyValue, 'key' | 'createRevision'>;
 interface Waiting {
   /** The revision up to which the caller already knows the state. */
   readonly revision: bigint;
-  readonly resolve: (newsAt: bigint) => void;
+  readonly resolve: (changedAt: bigint) => void;
   readonly reject: (reason: unknown) => void;
 }
 
@@ -23,21 +23,21 @@ interface Waiting {
  * Watches the predecessors of a waiting ticket until they are removed. It keeps little state, because
  * thousands may exist at a time.
  */
-export class Follower implements Watcher {
+export class PredecessorWatch implements Resyncable {
   readonly ticket: Ticket;
-  readonly #slowLook: SlowLook;
-  readonly #link: Link<Watcher>;
-  #followed: readonly Followed[] = [];
+  readonly #resync: PeriodicResync;
+  readonly #link: Link<Resyncable>;
+  #watches: readonly TicketWatch[] = [];
   /** A revision at which the waiter must recheck, regardless of its predecessors. */
-  #mustLookAt = 0n;
+  #recheckAt = 0n;
   #failure: { readonly reason: unknown } | undefined;
   #waiting: Waiting | undefined;
 
   /** @param signal must belong to one call; aborts the wait with its reason */
   constructor(ticket: Ticket, signal: Signal) {
     this.ticket = ticket;
-    this.#slowLook = ticket.request.views.slowLook;
-    this.#link = this.#slowLook.add(this);
+    this.#resync = ticket.request.views.resync;
+    this.#link = this.#resync.add(this);
     whenAborted(signal, () => this.fail(signal.reason));
   }
 
@@ -49,11 +49,11 @@ export class Follower implements Watcher {
    * @throws AuthError or ClosedError if the watch fails permanently; the signal's reason
    */
   untilGone(tickets: readonly SeenTicket[], revision: bigint): Promise<bigint> {
-    const before = this.#followed;
-    this.#followed = tickets.map(
-      (ticket) => before.find((each) => each.isOf(ticket)) ?? new Followed(this, ticket, revision),
+    const before = this.#watches;
+    this.#watches = tickets.map(
+      (ticket) => before.find((each) => each.isOf(ticket)) ?? new TicketWatch(this, ticket, revision),
     );
-    for (const each of before) if (!this.#followed.includes(each)) each.end();
+    for (const each of before) if (!this.#watches.includes(each)) each.end();
     return new Promise((resolve, reject) => {
       this.#waiting = { revision, resolve, reject };
       this.wake();
@@ -64,15 +64,15 @@ export class Follower implements Watcher {
   wake(): void {
     if (!this.#waiting) return;
     const { revision, resolve, reject } = this.#waiting;
-    const news = this.#followed.map(({ newsAt }) => newsAt);
+    const changes = this.#watches.map(({ changedAt }) => changedAt);
     if (this.#failure) reject(this.#failure.reason);
-    else if (this.#mustLookAt > revision) resolve(this.#mustLookAt);
-    else if (news.every((at) => at > revision))
-      resolve(news.reduce((latest, at) => (at > latest ? at : latest)));
+    else if (this.#recheckAt > revision) resolve(this.#recheckAt);
+    else if (changes.every((at) => at > revision))
+      resolve(changes.reduce((latest, at) => (at > latest ? at : latest)));
   }
 
-  mustLook(revision: bigint): void {
-    if (revision > this.#mustLookAt) this.#mustLookAt = revision;
+  recheck(revision: bigint): void {
+    if (revision > this.#recheckAt) this.#recheckAt = revision;
     this.wake();
   }
 
@@ -84,43 +84,43 @@ export class Follower implements Watcher {
   /**
    * Reads the watched tickets and also the waiter's own ticket, so that its removal is detected eventually.
    */
-  look(): Look {
-    const { createRevision, spots } = this.ticket;
-    const followed = this.#followed; // the watched tickets may change before the response arrives
+  resyncRead(): ResyncRead {
+    const { createRevision, entries: spots } = this.ticket;
+    const watches = this.#watches; // the watched tickets may change before the response arrives
     const tickets = [
       ...spots.map(({ key }) => ({ key, createRevision })),
-      ...followed.map(({ ticket }) => ticket),
+      ...watches.map(({ ticket }) => ticket),
     ];
     return {
       reads: tickets.map(({ key }) => get(key, { keysOnly: true })),
       keys: tickets.length,
-      seen: (revision, results) => {
-        const isThere = (ticket: { readonly createRevision: bigint }, i: number): boolean =>
+      onResult: (revision, results) => {
+        const exists = (ticket: { readonly createRevision: bigint }, i: number): boolean =>
           results[i]?.kvs[0]?.createRevision === ticket.createRevision;
-        if (!tickets.every(isThere)) this.mustLook(revision);
-        else for (const each of followed) each.passOver(revision);
+        if (!tickets.every(exists)) this.recheck(revision);
+        else for (const each of watches) each.passOver(revision);
       },
     };
   }
 
   end(): void {
-    for (const each of this.#followed) each.end();
-    this.#slowLook.remove(this.#link);
+    for (const each of this.#watches) each.end();
+    this.#resync.remove(this.#link);
   }
 }
 
-class Followed implements WatchListener {
+class TicketWatch implements WatchListener {
   readonly ticket: SeenTicket;
-  readonly #follower: Follower;
+  readonly #owner: PredecessorWatch;
   readonly #seenAt: bigint;
   #watch: Watch;
   /** The ticket may have been removed by this revision. */
-  newsAt = 0n;
+  changedAt = 0n;
 
   /** @param seenAt a revision at which the ticket existed */
-  constructor(follower: Follower, ticket: SeenTicket, seenAt: bigint) {
+  constructor(owner: PredecessorWatch, ticket: SeenTicket, seenAt: bigint) {
     this.ticket = ticket;
-    this.#follower = follower;
+    this.#owner = owner;
     this.#seenAt = seenAt;
     this.#watch = this.#open();
   }
@@ -139,20 +139,20 @@ class Followed implements WatchListener {
   }
 
   created(revision: bigint): void {
-    const { runtime } = this.#follower.ticket.session.options;
+    const { runtime } = this.#owner.ticket.session.options;
     runtime.probe('line.watching');
     if (revision > this.#seenAt) runtime.probe('line.filled');
     this.events(revision);
   }
 
   events(revision: bigint): void {
-    this.newsAt = revision;
-    this.#follower.wake();
+    this.changedAt = revision;
+    this.#owner.wake();
   }
 
   ended(error: ConclaveError): void {
-    if (!(error instanceof CompactedError)) return this.#follower.fail(error);
-    this.#follower.ticket.session.options.runtime.probe('line.compacted');
+    if (!(error instanceof CompactedError)) return this.#owner.fail(error);
+    this.#owner.ticket.session.options.runtime.probe('line.compacted');
     this.#watch = this.#open();
   }
 
@@ -161,7 +161,7 @@ class Followed implements WatchListener {
    * revision. A read has to cover the gap.
    */
   #open(): Watch {
-    return this.#follower.ticket.session.store.listen(this.ticket, deletions, this);
+    return this.#owner.ticket.session.store.listen(this.ticket, deletions, this);
   }
 }
 

@@ -2,7 +2,7 @@ import { isConclaveError } from '../base/errors.js';
 import { compare, put, remove, txn, type TxnOp } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { retry } from '../store/request/retry.js';
-import { sightOf } from './take-reads.js';
+import { readStrategyOf } from './take-reads.js';
 import { namesOf, type Ticket } from './ticket.js';
 
 /** The result of removing a ticket. */
@@ -11,7 +11,7 @@ export interface TicketRemoval {
    * False if one of the ticket's keys was, or may have been, already gone. The hold was then lost before the
    * removal.
    */
-  readonly wasThere: boolean;
+  readonly existed: boolean;
   /** The new ticket, if one was created. */
   readonly next: Ticket | undefined;
 }
@@ -22,7 +22,7 @@ export interface TicketRemoval {
  * ticket.
  */
 export function removeTicket(ticket: Ticket): Promise<TicketRemoval> {
-  return giveUp(ticket, removeOnce);
+  return removeWithRetry(ticket, removeOnce);
 }
 
 /**
@@ -45,13 +45,13 @@ export async function leaveLine(ticket: Ticket): Promise<void> {
 export async function requeueTicket(ticket: Ticket): Promise<TicketRemoval> {
   const { messages } = ticket.session;
   const name = ticket.session.nextTicketName(ticket.title, namesOf(ticket.request.lines));
-  const nextKeys = ticket.spots.map(({ line }) => line.keyOf(name));
-  let given: TicketRemoval | undefined;
+  const nextKeys = ticket.entries.map(({ line }) => line.keyOf(name));
+  let removed: TicketRemoval | undefined;
   try {
-    given = await giveUp(ticket, (_, attempts) => exchangeOnce(ticket, nextKeys, attempts));
-    return given;
+    removed = await removeWithRetry(ticket, (_, attempts) => exchangeOnce(ticket, nextKeys, attempts));
+    return removed;
   } finally {
-    if (!given?.next) messages.end(name);
+    if (!removed?.next) messages.end(name);
   }
 }
 
@@ -59,36 +59,36 @@ interface Attempts {
   /** True if an earlier attempt may have been applied. */
   isRepeated: boolean;
   /** True if etcd is over quota. */
-  isFull: boolean;
+  isOverQuota: boolean;
 }
 
-async function giveUp(
+async function removeWithRetry(
   ticket: Ticket,
   attempt: (ticket: Ticket, attempts: Readonly<Attempts>) => Promise<TicketRemoval>,
 ): Promise<TicketRemoval> {
   const { session } = ticket;
-  const attempts: Attempts = { isRepeated: false, isFull: false };
+  const attempts: Attempts = { isRepeated: false, isOverQuota: false };
   const wasValid = session.isValid();
   try {
-    const { wasThere, next } = await retry(session.options.runtime, () => attempt(ticket, attempts), {
+    const { existed, next } = await retry(session.options.runtime, () => attempt(ticket, attempts), {
       signal: session.signal,
       maxDelayMs: 500,
       again: (error) => {
         if (isConclaveError(error, 'OUTCOME_UNKNOWN')) attempts.isRepeated = true;
         else if (!isConclaveError(error, 'UNAVAILABLE')) return false;
-        if (isSpaceExceeded(error)) attempts.isFull = true;
+        if (isSpaceExceeded(error)) attempts.isOverQuota = true;
         return session.isAlive();
       },
     });
-    ticket.hasLeft(wasThere && !attempts.isRepeated);
+    ticket.markRemoved(existed && !attempts.isRepeated);
     // An earlier attempt whose response was lost may have removed the ticket. In that case, "not found" means
     // success.
-    return { wasThere: wasThere || attempts.isRepeated || next !== undefined, next };
+    return { existed: existed || attempts.isRepeated || next !== undefined, next };
   } catch (error) {
-    if (isConclaveError(error, 'CLOSED')) return { wasThere: true, next: undefined };
+    if (isConclaveError(error, 'CLOSED')) return { existed: true, next: undefined };
     // The end of the lease removes the ticket. If that already happened, the hold may have been lost before
     // this call.
-    if (!session.isAlive()) return { wasThere: wasValid && !isRevoked(session), next: undefined };
+    if (!session.isAlive()) return { existed: wasValid && !isRevoked(session), next: undefined };
     throw error;
   }
 }
@@ -107,7 +107,7 @@ function isRevoked({ signal }: Ticket['session']): boolean {
  * others.
  */
 async function removeOnce(ticket: Ticket): Promise<TicketRemoval> {
-  const { session, spots, createRevision } = ticket;
+  const { session, entries: spots, createRevision } = ticket;
   const removals = spots.map(({ line, key }): TxnOp => {
     const mine = compare.createRevision(key, '=', createRevision);
     return { kind: 'txn', if: [mine], then: [remove(key), ...line.opsToLeave(key)], else: [] };
@@ -118,43 +118,49 @@ async function removeOnce(ticket: Ticket): Promise<TicketRemoval> {
       ? { ...only, then: [...only.then, ticket.removeRequest()] }
       : txn({ then: [...removals, ticket.removeMessages()] });
   const { requestTimeoutMs: timeoutMs, signal } = session;
-  const answer = await session.store.commit(removal, { timeoutMs, signal, isUrgent: ticket.isWanted });
+  const response = await session.store.commit(removal, { timeoutMs, signal, isUrgent: ticket.isContended });
   // The ticket was already gone, but messages about it may remain.
-  if (!answer.succeeded)
+  if (!response.succeeded)
     await session.store.commit(ticket.removeMessages(), { timeoutMs, signal }).catch(() => {});
   const hadEach =
-    others.length === 0 || answer.responses.every((each) => each.kind !== 'txn' || each.succeeded);
-  return { wasThere: answer.succeeded && hadEach, next: undefined };
+    others.length === 0 || response.responses.every((each) => each.kind !== 'txn' || each.succeeded);
+  return { existed: response.succeeded && hadEach, next: undefined };
 }
 
 async function exchangeOnce(
   ticket: Ticket,
   nextKeys: readonly string[],
-  { isFull }: Readonly<Attempts>,
+  { isOverQuota }: Readonly<Attempts>,
 ): Promise<TicketRemoval> {
-  const { session, spots, request } = ticket;
+  const { session, entries: spots, request } = ticket;
   const value = request.spec.ticketValue(session);
   const exchange = spots.flatMap(({ line, key }, i) => [
     remove(key),
     ...line.opsToLeave(key),
-    ...(isFull ? [] : [put(nextKeys[i] ?? '', value, { lease: session.leaseId })]),
+    ...(isOverQuota ? [] : [put(nextKeys[i] ?? '', value, { lease: session.leaseId })]),
   ]);
-  const sight = sightOf(request);
-  const reads = isFull ? [] : sight.readsAsPut(request.lines);
+  const strategy = readStrategyOf(request);
+  const reads = isOverQuota ? [] : strategy.readsOnCreate(request.lines);
   const { requestTimeoutMs: timeoutMs, signal } = session;
-  const answer = await session.store.commit(
+  const response = await session.store.commit(
     txn({
       if: ticket.guards(),
       then: [...exchange, ticket.removeRequest(), ...reads],
       // An earlier attempt may have created the next ticket.
-      else: [...sight.readsToFind(request.lines, nextKeys), ticket.removeMessages()],
+      else: [...strategy.readsToFind(request.lines, nextKeys), ticket.removeMessages()],
     }),
-    { timeoutMs, signal, apart: request.lines, isUrgent: ticket.isWanted },
+    { timeoutMs, signal, apart: request.lines, isUrgent: ticket.isContended },
   );
   session.options.runtime.probe('ticket.requeued');
-  const { revision } = answer.header;
-  if (!answer.succeeded)
-    return { wasThere: false, next: sight.found({ revision, results: answer.responses }, request, nextKeys) };
-  const results = answer.responses.slice(exchange.length + 1);
-  return { wasThere: true, next: isFull ? undefined : sight.asPut({ revision, results }, request, nextKeys) };
+  const { revision } = response.header;
+  if (!response.succeeded)
+    return {
+      existed: false,
+      next: strategy.ticketFromFind({ revision, results: response.responses }, request, nextKeys),
+    };
+  const results = response.responses.slice(exchange.length + 1);
+  return {
+    existed: true,
+    next: isOverQuota ? undefined : strategy.ticketFromCreate({ revision, results }, request, nextKeys),
+  };
 }

@@ -10,107 +10,108 @@ import type { Store } from '../store/store.js';
  * How often to re-read even without events. Some etcd versions drop watch events (3.4.23 does around
  * compactions).
  */
-const lookMs = 15_000;
+const resyncIntervalMs = 15_000;
 /**
  * etcd allows 128 operations per transaction, and a response with thousands of keys would block the event
  * loop.
  */
-const keysPerLook = 120;
+const maxKeysPerRead = 120;
 
 /** The reads that one watcher contributes to a resync. */
-export interface Look {
+export interface ResyncRead {
   readonly reads: readonly GetOp[];
   /** The approximate number of keys that the reads return. */
   readonly keys: number;
-  readonly seen: (revision: bigint, results: readonly GetResult[]) => void;
+  readonly onResult: (revision: bigint, results: readonly GetResult[]) => void;
 }
 
-export interface Watcher {
-  look(): Look;
+export interface Resyncable {
+  resyncRead(): ResyncRead;
 }
 
-export interface SlowLookOptions {
+export interface PeriodicResyncOptions {
   /**
    * The delay between two batches. It caps the cost for any number of watchers, but each watcher is resynced
    * less often.
    *
    * @default 0
    */
-  readonly restMs?: number;
+  readonly batchDelayMs?: number;
 }
 
 /** Periodically re-reads the keys that a client watches, because some etcd versions drop watch events. */
-export class SlowLook {
+export class PeriodicResync {
   readonly #store: Store;
   readonly #runtime: Runtime;
-  readonly #restMs: number;
-  readonly #watchers = new LinkedList<Watcher>();
+  readonly #batchDelayMs: number;
+  readonly #watchers = new LinkedList<Resyncable>();
   /** The watchers that remain in this round, in reverse order. */
-  #due: Link<Watcher>[] = [];
+  #due: Link<Resyncable>[] = [];
   #timer: Timer | undefined;
-  #isLooking = false;
+  #isRunning = false;
 
-  constructor(store: Store, runtime: Runtime, { restMs = 0 }: SlowLookOptions = {}) {
+  constructor(store: Store, runtime: Runtime, { batchDelayMs = 0 }: PeriodicResyncOptions = {}) {
     this.#store = store;
     this.#runtime = runtime;
-    this.#restMs = restMs;
+    this.#batchDelayMs = batchDelayMs;
   }
 
   /** Registers a watcher. @returns a handle to pass to `remove` */
-  add(watcher: Watcher): Link<Watcher> {
-    if (this.#watchers.isEmpty && !this.#isLooking) this.#lookLater();
+  add(watcher: Resyncable): Link<Resyncable> {
+    if (this.#watchers.isEmpty && !this.#isRunning) this.#schedule();
     return this.#watchers.add(watcher);
   }
 
   /** Unregisters a watcher. Idempotent. */
-  remove(watcher: Link<Watcher>): void {
+  remove(watcher: Link<Resyncable>): void {
     this.#watchers.remove(watcher);
     if (this.#watchers.isEmpty) this.#timer?.cancel();
   }
 
-  #lookLater(): void {
-    const pauseMs = this.#due.length > 0 ? this.#restMs : lookMs;
-    this.#timer = this.#runtime.setTimer(pauseMs, () => void this.#look(), { background: true });
+  #schedule(): void {
+    const delayMs = this.#due.length > 0 ? this.#batchDelayMs : resyncIntervalMs;
+    this.#timer = this.#runtime.setTimer(delayMs, () => void this.#resync(), { background: true });
   }
 
   /** Sends the batches sequentially, so that thousands of watchers do not cause a burst. Never rejects. */
-  async #look(): Promise<void> {
-    this.#isLooking = true;
+  async #resync(): Promise<void> {
+    this.#isRunning = true;
     if (this.#due.length === 0) this.#due = [...this.#watchers.links()].reverse();
-    do await this.#read(this.#nextLooks());
-    while (this.#due.length > 0 && this.#restMs === 0);
-    this.#isLooking = false;
-    if (!this.#watchers.isEmpty) this.#lookLater();
+    do await this.#read(this.#nextBatch());
+    while (this.#due.length > 0 && this.#batchDelayMs === 0);
+    this.#isRunning = false;
+    if (!this.#watchers.isEmpty) this.#schedule();
   }
 
   /** Collects as many reads as fit in one request. */
-  #nextLooks(): readonly Look[] {
-    const looks: Look[] = [];
+  #nextBatch(): readonly ResyncRead[] {
+    const batch: ResyncRead[] = [];
     let count = 0;
     for (let link = this.#due.at(-1); link; link = this.#due.at(-1)) {
-      const look = link.isLinked ? link.value.look() : undefined;
-      if (looks.length > 0 && look && count + look.keys > keysPerLook) break;
+      const resyncRead = link.isLinked ? link.value.resyncRead() : undefined;
+      if (batch.length > 0 && resyncRead && count + resyncRead.keys > maxKeysPerRead) break;
       this.#due.pop();
-      if (look) looks.push(look);
-      count += look?.keys ?? 0;
+      if (resyncRead) batch.push(resyncRead);
+      count += resyncRead?.keys ?? 0;
     }
-    return looks;
+    return batch;
   }
 
-  async #read(looks: readonly Look[]): Promise<void> {
-    if (looks.length === 0) return;
+  async #read(batch: readonly ResyncRead[]): Promise<void> {
+    if (batch.length === 0) return;
     try {
       const { revision, results } = await readTogether(
         this.#store,
-        looks.flatMap(({ reads }) => reads),
+        batch.flatMap(({ reads }) => reads),
       );
       let next = 0;
-      for (const { reads, seen } of looks) seen(revision, results.slice(next, (next += reads.length)));
+      for (const { reads, onResult } of batch)
+        onResult(revision, results.slice(next, (next += reads.length)));
     } catch (error) {
       // One watcher may have lost its permission, so retry each separately. Other errors are left to the next
       // resync.
-      if (!isConclaveError(error, 'AUTH') || looks.length === 1) return;
-      for (const look of looks) await this.#read([look]);
+      if (!isConclaveError(error, 'AUTH') || batch.length === 1) return;
+      for (const resyncRead of batch) await this.#read([resyncRead]);
     }
   }
 }

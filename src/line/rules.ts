@@ -197,7 +197,9 @@ function partition(
 ): LineDivision {
   const holders: KeyValue[] = [];
   const waiters: KeyValue[] = [];
-  tickets.forEach((mine, place) => (holds(mine, tickets.slice(0, place)) ? holders : waiters).push(mine));
+  tickets.forEach((mine, position) =>
+    (holds(mine, tickets.slice(0, position)) ? holders : waiters).push(mine),
+  );
   return { holders, waiters };
 }
 

@@ -2,84 +2,84 @@ import { toText } from '../base/bytes.js';
 import type { GetOp } from '../store/model/operations.js';
 import { type GetResult, kvsOf } from '../store/model/results.js';
 import type { Line, LineState } from './line.js';
-import { type LineReads, readsOf, type Spot, statesOf, Ticket, type TicketRequest } from './ticket.js';
+import { type LineReads, readsOf, type TicketEntry, statesOf, Ticket, type TicketRequest } from './ticket.js';
 
 /**
  * Defines what a take reads from its wait queues, and how it derives the ticket's position from the results.
  */
-export interface Sight {
+export interface ReadStrategy {
   /** Returns the reads for the transaction that creates the ticket. */
-  readsAsPut(lines: readonly Line[]): readonly GetOp[];
+  readsOnCreate(lines: readonly Line[]): readonly GetOp[];
   /**
    * Builds the ticket from the results of `readsOnCreate`. @returns undefined if a wait queue rejected the
    * ticket
    */
-  asPut(seen: LineReads, request: TicketRequest, keys: readonly string[]): Ticket | undefined;
+  ticketFromCreate(seen: LineReads, request: TicketRequest, keys: readonly string[]): Ticket | undefined;
   /** Returns the reads that find a ticket that may have been created by a request whose response was lost. */
   readsToFind(lines: readonly Line[], keys: readonly string[]): readonly GetOp[];
   /** Builds the ticket from the results of `readsToFind`. @returns undefined if it was not created */
-  found(seen: LineReads, request: TicketRequest, keys: readonly string[]): Ticket | undefined;
+  ticketFromFind(seen: LineReads, request: TicketRequest, keys: readonly string[]): Ticket | undefined;
   /** Returns the wait queue states from the results of `readsToFind`, if this strategy reads them. */
   linesIn(seen: LineReads, lines: readonly Line[]): ReturnType<typeof statesOf>;
 }
 
-export function sightOf({ spec, reads }: TicketRequest): Sight {
-  return spec.follows === 'predecessor' || reads === 'place' ? place : whole;
+export function readStrategyOf({ spec, reads }: TicketRequest): ReadStrategy {
+  return spec.watches === 'predecessor' || reads === 'place' ? positionRead : fullRead;
 }
 
-const whole: Sight = {
-  readsAsPut: readsOf,
-  asPut: (...args) => Ticket.among(...args, true),
+const fullRead: ReadStrategy = {
+  readsOnCreate: readsOf,
+  ticketFromCreate: (...args) => Ticket.among(...args, true),
   readsToFind: readsOf,
-  found: (...args) => Ticket.among(...args),
+  ticketFromFind: (...args) => Ticket.among(...args),
   linesIn: (seen, lines) => statesOf(lines, seen),
 };
 
-const unseen: LineState = { revision: 0n, tickets: [], settings: [] };
+const unread: LineState = { revision: 0n, tickets: [], settings: [] };
 
 /** Reads only whether the ticket is first. A count is cheap no matter how long the wait queue is. */
-const place: Sight = {
-  readsAsPut: (lines) => lines.flatMap((line) => line.counts()),
+const positionRead: ReadStrategy = {
+  readsOnCreate: (lines) => lines.flatMap((line) => line.counts()),
 
-  asPut(seen, request, keys) {
-    const spots = spotsOf(request, keys, seen, 1, ([count]) => count?.count === 1);
-    return new Ticket(request, spots, seen.revision, true);
+  ticketFromCreate(seen, request, keys) {
+    const entries = entriesOf(request, keys, seen, 1, ([count]) => count?.count === 1);
+    return new Ticket(request, entries, seen.revision, true);
   },
 
   readsToFind: (lines, keys) => lines.flatMap((line, i) => line.finds(keys[i] ?? '')),
 
-  found(seen, request, keys) {
+  ticketFromFind(seen, request, keys) {
     const mine = kvsOf(seen.results).find(({ key }) => keys.includes(toText(key)));
     if (!mine) return undefined;
-    const spots = spotsOf(request, keys, seen, 2, ([self, oldest]) => {
+    const entries = entriesOf(request, keys, seen, 2, ([self, oldest]) => {
       const { createRevision } = self?.kvs[0] ?? {};
       return createRevision !== undefined && oldest?.kvs[0]?.createRevision === createRevision;
     });
-    return new Ticket(request, spots, mine.createRevision, false);
+    return new Ticket(request, entries, mine.createRevision, false);
   },
 
   linesIn: () => [],
 };
 
 /** @param readsPerLine the number of results per wait queue, excluding the read of its lock-delay marker */
-function spotsOf(
+function entriesOf(
   { lines }: TicketRequest,
   keys: readonly string[],
   { results }: LineReads,
-  looks: number,
+  readsPerLine: number,
   isFirst: (results: readonly GetResult[]) => boolean,
-): readonly Spot[] {
-  const answers = results as readonly GetResult[];
+): readonly TicketEntry[] {
+  const responses = results as readonly GetResult[];
   let next = 0;
   return lines.map((line, i) => {
     const first = next;
-    next += looks + (line.delay ? 1 : 0);
-    const settings = kvsOf(answers.slice(first + looks, next));
+    next += readsPerLine + (line.delay ? 1 : 0);
+    const settings = kvsOf(responses.slice(first + readsPerLine, next));
     return {
       line,
       key: keys[i] ?? '',
-      taken: settings.length > 0 ? { ...unseen, settings } : unseen,
-      isFirst: isFirst(answers.slice(first, next)),
+      taken: settings.length > 0 ? { ...unread, settings } : unread,
+      isFirst: isFirst(responses.slice(first, next)),
     };
   });
 }

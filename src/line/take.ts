@@ -4,17 +4,17 @@ import { isConclaveError, ResourceExhaustedError } from '../base/errors.js';
 import { retry } from '../store/request/retry.js';
 import { compare, type Compare, type Op, put, remove } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
-import { isAdmittedAtOnce } from './admission.js';
+import { isAdmittedImmediately } from './admission.js';
 import { leaveLine } from './remove-ticket.js';
 import { commitAndSettle } from '../session/commit-and-settle.js';
-import { sightOf } from './take-reads.js';
+import { readStrategyOf } from './take-reads.js';
 import { namesOf, type TicketRequest, statesOf, Ticket } from './ticket.js';
 
 export interface TakeOptions {
   /** Stops further attempts. The outcome of an in-flight attempt is still determined. */
   readonly signal: Signal;
   /** If true, retries while etcd is unreachable, until `signal` aborts or the session ends. @default false */
-  readonly isPatient?: boolean;
+  readonly retriesUnavailable?: boolean;
 }
 
 export interface ConditionalTake extends TakeOptions {
@@ -71,7 +71,7 @@ export async function takeTicketIf(
       signal: options.signal,
       maxDelayMs: 500,
       again: (error) =>
-        Boolean(options.isPatient) && isConclaveError(error, 'UNAVAILABLE') && session.isAlive(),
+        Boolean(options.retriesUnavailable) && isConclaveError(error, 'UNAVAILABLE') && session.isAlive(),
     });
     return taken;
   } finally {
@@ -90,10 +90,10 @@ export async function takeIfAdmitted(request: TicketRequest, signal: Signal): Pr
   const free = request.lines.flatMap((line) => line.isFree());
   const taken = await takeTicketIf(request, { signal, if: free });
   if (taken instanceof Ticket) return keepIfAdmitted(taken);
-  const { rule, ticketValue, follows } = request.spec;
+  const { rule, ticketValue, watches: follows } = request.spec;
   if (follows === 'predecessor') return undefined; // the wait queue is not empty
-  const refusal = refusalIn(taken);
-  if (refusal) throw refusal;
+  const rejection = rejectionIn(taken);
+  if (rejection) throw rejection;
   const value = toBytes(ticketValue(request.session));
   if (!taken.every(([line, state]) => line.wouldAdmit(rule, value, state))) return undefined;
   return keepIfAdmitted(await takeTicket(request, { signal }));
@@ -101,7 +101,7 @@ export async function takeIfAdmitted(request: TicketRequest, signal: Signal): Pr
 
 async function keepIfAdmitted(ticket: Ticket): Promise<Ticket | undefined> {
   try {
-    if (isAdmittedAtOnce(ticket)) return ticket;
+    if (isAdmittedImmediately(ticket)) return ticket;
     await leaveLine(ticket);
     return undefined;
   } catch (error) {
@@ -122,8 +122,8 @@ async function tryToTake(
   const entering = lines.flatMap((line, i) =>
     line.opsToEnter(put(keys[i] ?? '', value, { lease: session.leaseId })),
   );
-  const sight = sightOf(request);
-  const reads = sight.readsAsPut(lines);
+  const strategy = readStrategyOf(request);
+  const reads = strategy.readsOnCreate(lines);
   // Without conditions, the transaction fails only in the rare case that an earlier attempt already created
   // the ticket.
   const isTry = conditions.length > 0;
@@ -131,20 +131,21 @@ async function tryToTake(
     probes: ['ticket.take', 'ticket.taken'],
     if: [...keys.map((key) => compare.createRevision(key, '=', 0n)), ...conditions],
     then: [...then, ...entering, ...reads],
-    else: isTry ? sight.readsToFind(lines, keys) : [],
+    else: isTry ? strategy.readsToFind(lines, keys) : [],
     apart: lines,
     done: ({ revision, responses }) => {
       const seen = { revision, results: responses.slice(-reads.length) };
-      const mine = sight.asPut(seen, request, keys);
+      const mine = strategy.ticketFromCreate(seen, request, keys);
       if (mine) return mine;
       throw (
-        refusalIn(statesOf(lines, seen)) ??
+        rejectionIn(statesOf(lines, seen)) ??
         new TypeError('the transaction succeeded without creating the ticket')
       );
     },
-    doneBefore: ({ revision, responses }) => sight.found({ revision, results: responses }, request, keys),
+    doneBefore: ({ revision, responses }) =>
+      strategy.ticketFromFind({ revision, results: responses }, request, keys),
     refused: ({ revision, responses }) =>
-      isTry ? sight.linesIn({ revision, results: responses }, lines) : find(request, keys),
+      isTry ? strategy.linesIn({ revision, results: responses }, lines) : find(request, keys),
     settle: async (error) => {
       session.assertAlive();
       const settled = await settle(request, keys, error);
@@ -177,9 +178,9 @@ async function settle(
 
 /** @returns undefined if the ticket was not created and never will be */
 async function find(request: TicketRequest, keys: readonly string[]): Promise<Ticket | undefined> {
-  const sight = sightOf(request);
-  const reads = sight.readsToFind(request.lines, keys);
-  return sight.found(await request.session.epoch.fenceThenRead(reads), request, keys);
+  const strategy = readStrategyOf(request);
+  const reads = strategy.readsToFind(request.lines, keys);
+  return strategy.ticketFromFind(await request.session.epoch.fenceThenRead(reads), request, keys);
 }
 
 /**
@@ -199,6 +200,6 @@ async function removeKeys({ session, lines }: TicketRequest, keys: readonly stri
   );
 }
 
-function refusalIn(states: NotTaken): Error | undefined {
-  return states.map(([line, state]) => line.refusal(state)).find((refusal) => refusal !== undefined);
+function rejectionIn(states: NotTaken): Error | undefined {
+  return states.map(([line, state]) => line.rejection(state)).find((rejection) => rejection !== undefined);
 }

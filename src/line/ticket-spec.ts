@@ -15,39 +15,39 @@ export interface TicketSpec {
    *
    * @default 'line'
    */
-  readonly follows?: 'line' | 'predecessor';
+  readonly watches?: 'line' | 'predecessor';
   /**
    * Distinguishes tickets that use the same rule for different purposes.
    *
    * @default the ticket cannot be handed over to a request with another spec
    */
-  readonly wish?: string;
+  readonly intent?: string;
   /**
    * Decides whether to move to the back of the wait queue to let a younger ticket go first. Yielding is
    * voluntary and never part of a rule, so no guarantee may depend on it.
    */
-  readonly yields?: (line: Neighbours) => boolean;
+  readonly yields?: (line: Neighbors) => boolean;
 }
 
 /** The wait queue as seen from a waiting ticket. */
-export interface Neighbours {
+export interface Neighbors {
   readonly older: readonly KeyValue[];
   readonly mine: KeyValue;
   readonly younger: readonly KeyValue[];
 }
 
-export function ticketSpec(rule: Rule | RuleBySettings, wish: TicketFields = {}): TicketSpec {
+export function ticketSpec(rule: Rule | RuleBySettings, intent: TicketFields = {}): TicketSpec {
   return {
     rule,
-    wish: JSON.stringify(wish),
-    ticketValue: ({ options: { holder, runtime } }) => encodeTicket(holder, runtime.wallNow(), wish),
+    intent: JSON.stringify(intent),
+    ticketValue: ({ options: { holder, runtime } }) => encodeTicket(holder, runtime.wallNow(), intent),
   };
 }
 
 /** Checks whether a ticket created for one spec can be used for the other. */
-export function isSameWish(a: TicketSpec, b: TicketSpec): boolean {
-  return a === b || (a.rule === b.rule && a.wish !== undefined && a.wish === b.wish);
+export function isSameIntent(a: TicketSpec, b: TicketSpec): boolean {
+  return a === b || (a.rule === b.rule && a.intent !== undefined && a.intent === b.intent);
 }
 
 /** The spec for exclusive access. Used by mutexes, shards and each wait queue of a multi-lock. */
-export const exclusive: TicketSpec = { ...ticketSpec(noOlderTicket), follows: 'predecessor' };
+export const exclusive: TicketSpec = { ...ticketSpec(noOlderTicket), watches: 'predecessor' };

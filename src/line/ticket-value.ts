@@ -56,8 +56,8 @@ export interface TicketFields {
   readonly entered?: string;
 }
 
-export function encodeTicket(holder: Holder, wallNow: number, wish: TicketFields = {}): string {
-  return JSON.stringify({ v: version, holder, since: wallNow, ...wish });
+export function encodeTicket(holder: Holder, wallNow: number, fields: TicketFields = {}): string {
+  return JSON.stringify({ v: version, holder, since: wallNow, ...fields });
 }
 
 /**
@@ -122,9 +122,9 @@ export function describeTicket(kv: KeyValue): string {
 
 function describe(kv: KeyValue): string {
   const content = parse(kv.value);
-  const who = content?.holder ? describeHolder(content.holder) : 'another program';
+  const owner = content?.holder ? describeHolder(content.holder) : 'another program';
   const since = content?.since === undefined ? '' : ` since ${isoTime(content.since)}`;
-  return `${who}${since}, token ${kv.createRevision}`;
+  return `${owner}${since}, token ${kv.createRevision}`;
 }
 
 interface Content extends TicketFields {

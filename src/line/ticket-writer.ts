@@ -15,7 +15,7 @@ import type { Ticket } from './ticket.js';
  */
 export class TicketWriter {
   readonly #ticket: Ticket;
-  readonly #oneByOne = new Mutex();
+  readonly #mutex = new Mutex();
   #modRevision: bigint;
 
   constructor(ticket: Ticket) {
@@ -31,13 +31,13 @@ export class TicketWriter {
    * @throws ResourceExhaustedError if etcd is over quota. The value may or may not have been written.
    */
   async write(value: Bytes): Promise<bigint> {
-    return this.#oneByOne.runExclusive(async () => {
+    return this.#mutex.runExclusive(async () => {
       const { session } = this.#ticket;
       const writing = retry(session.options.runtime, () => this.#writeOnce(value), {
         signal: session.signal,
         maxDelayMs: 500,
         again: (error) => {
-          if (isSpaceExceeded(error)) throw new ResourceExhaustedError(fullText, { cause: error });
+          if (isSpaceExceeded(error)) throw new ResourceExhaustedError(overQuotaMessage, { cause: error });
           if (!isConclaveError(error, 'OUTCOME_UNKNOWN') && !isConclaveError(error, 'UNAVAILABLE'))
             return false;
           session.assertAlive();
@@ -53,7 +53,7 @@ export class TicketWriter {
   async #writeOnce(value: Bytes): Promise<bigint> {
     const { session, key, createRevision } = this.#ticket;
     session.assertAlive();
-    const answer = await session.store.txn(
+    const response = await session.store.txn(
       {
         if: [compare.modRevision(key, '=', this.#modRevision)],
         then: [put(key, value, { lease: session.leaseId })],
@@ -62,17 +62,17 @@ export class TicketWriter {
       { timeoutMs: session.requestTimeoutMs, signal: session.signal },
     );
     session.options.runtime.probe('ticket.rewritten');
-    if (answer.succeeded) return this.#standsAt(answer.header.revision);
-    const [kv] = answer.responses[0].kvs;
+    if (response.succeeded) return this.#setModRevision(response.header.revision);
+    const [kv] = response.responses[0].kvs;
     if (kv?.createRevision !== createRevision) throw this.#gone();
     // Only this session writes the key, so the change came from a delayed duplicate or the `heldSince`
     // update. Overwrite it if the value differs.
-    this.#standsAt(kv.modRevision);
+    this.#setModRevision(kv.modRevision);
     if (equalBytes(kv.value, toBytes(value))) return kv.modRevision;
     return this.#writeOnce(value);
   }
 
-  #standsAt(modRevision: bigint): bigint {
+  #setModRevision(modRevision: bigint): bigint {
     this.#modRevision = modRevision;
     return modRevision;
   }
@@ -85,4 +85,4 @@ export class TicketWriter {
   }
 }
 
-const fullText = 'etcd is over its space quota: the write may or may not have been applied';
+const overQuotaMessage = 'etcd is over its space quota: the write may or may not have been applied';

@@ -14,7 +14,7 @@ import {
 } from '../store/model/operations.js';
 import { type KeyValue, kvsOf, type OpResult } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
-import { isSameWish, type TicketSpec } from './ticket-spec.js';
+import { isSameIntent, type TicketSpec } from './ticket-spec.js';
 import { type Line, type LineState } from './line.js';
 import type { LineViews } from './line-view.js';
 import type { TicketMessages } from '../session/ticket-messages.js';
@@ -44,7 +44,7 @@ export interface TicketRequest {
  * After this long, an operator may have seen the ticket and may refer to it by key, so its name is not
  * reused.
  */
-const knownAfterMs = 1_000;
+const nameReuseLimitMs = 1_000;
 
 /** The results of `readsOf` for some wait queues, at one revision. */
 export interface LineReads {
@@ -53,16 +53,16 @@ export interface LineReads {
 }
 
 /** The tickets ahead of a ticket in one of its wait queues. */
-export interface Older {
+export interface Blockers {
   readonly oldest: KeyValue;
   /** The number of tickets ahead besides `oldest`. Undefined if there are some but they were not counted. */
   readonly others: number | undefined;
 }
 
-export type OnBlocked = (older: Older, line: Line) => void;
+export type OnBlocked = (older: Blockers, line: Line) => void;
 
 /** A ticket's entry in one of its wait queues. */
-export interface Spot {
+export interface TicketEntry {
   readonly line: Line;
   readonly key: string;
   /**
@@ -84,12 +84,12 @@ export class Ticket {
   readonly session: Session;
   /** The ticket's key in its first wait queue. */
   readonly key: string;
-  readonly spots: readonly Spot[];
+  readonly entries: readonly TicketEntry[];
   readonly createRevision: bigint;
   /** The messages that other clients have sent about this ticket. */
   readonly messages: TicketMessages;
   /** True if the request that created the ticket got a response, so no duplicate of it can be in flight. */
-  readonly #wasAnswered: boolean;
+  readonly #gotResponse: boolean;
   readonly #takenAt: number;
   #isGone = false;
 
@@ -103,25 +103,30 @@ export class Ticket {
     seen: LineReads,
     request: TicketRequest,
     keys: readonly string[],
-    wasAnswered = false,
+    gotResponse = false,
   ): Ticket | undefined {
     const mine = kvsOf(seen.results).find(({ key }) => keys.includes(toText(key)));
     if (!mine) return undefined;
-    const spots = statesOf(request.lines, seen).map(([line, taken], i): Spot => {
+    const entries = statesOf(request.lines, seen).map(([line, taken], i): TicketEntry => {
       return { line, taken, key: keys[i] ?? '', isFirst: false };
     });
-    return new Ticket(request, spots, mine.createRevision, wasAnswered);
+    return new Ticket(request, entries, mine.createRevision, gotResponse);
   }
 
-  constructor(request: TicketRequest, spots: readonly Spot[], createRevision: bigint, wasAnswered: boolean) {
+  constructor(
+    request: TicketRequest,
+    entries: readonly TicketEntry[],
+    createRevision: bigint,
+    gotResponse: boolean,
+  ) {
     this.request = request;
     this.session = request.session;
-    this.key = spots[0]?.key ?? '';
-    this.spots = spots;
+    this.key = entries[0]?.key ?? '';
+    this.entries = entries;
     this.createRevision = createRevision;
     this.messages = request.session.messages.of(this.key);
     this.messages.standsSince(createRevision);
-    this.#wasAnswered = wasAnswered;
+    this.#gotResponse = gotResponse;
     this.#takenAt = request.session.options.runtime.now();
   }
 
@@ -131,30 +136,30 @@ export class Ticket {
   }
 
   /** Checks whether the ticket is in at least one of these wait queues. */
-  standsIn(store: Store, lines: readonly Line[]): boolean {
+  isInAnyOf(store: Store, lines: readonly Line[]): boolean {
     if (this.session.store !== store) return false;
-    return this.spots.some((spot) => lines.some(({ prefix }) => prefix === spot.line.prefix));
+    return this.entries.some((entry) => lines.some(({ prefix }) => prefix === entry.line.prefix));
   }
 
   /** Checks whether this ticket can be handed over to a request with `spec` for the same wait queues. */
   serves(spec: TicketSpec, lines: readonly Line[]): boolean {
     const areSame = lines.every(({ delay }, i) => delay?.delayMs === this.request.lines[i]?.delay?.delayMs);
-    return areSame && isSameWish(spec, this.request.spec);
+    return areSame && isSameIntent(spec, this.request.spec);
   }
 
   /**
    * True if the ticket had to wait. Others may then be waiting behind it, so its release is
    * latency-sensitive.
    */
-  get isWanted(): boolean {
-    return this.request.spec.follows === 'predecessor' && this.spots.some(({ isFirst }) => !isFirst);
+  get isContended(): boolean {
+    return this.request.spec.watches === 'predecessor' && this.entries.some(({ isFirst }) => !isFirst);
   }
 
   /**
    * Returns conditions that are true in etcd exactly as long as this ticket exists in all its wait queues.
    */
   guards(): readonly Compare[] {
-    return this.spots.map(({ key }) => compare.createRevision(key, '=', this.createRevision));
+    return this.entries.map(({ key }) => compare.createRevision(key, '=', this.createRevision));
   }
 
   /**
@@ -183,14 +188,14 @@ export class Ticket {
    *
    * @param isSettled true if no duplicate of the removal request can be in flight
    */
-  hasLeft(isSettled: boolean): void {
+  markRemoved(isSettled: boolean): void {
     if (this.#isGone) return;
     this.#isGone = true;
     const { names, messages } = this.session;
     messages.end(this.key);
     const line = namesOf(this.request.lines);
-    const isKnown = this.session.options.runtime.now() - this.#takenAt >= knownAfterMs;
-    if (line === undefined || !isSettled || !this.#wasAnswered || isKnown) return;
+    const isKnown = this.session.options.runtime.now() - this.#takenAt >= nameReuseLimitMs;
+    if (line === undefined || !isSettled || !this.#gotResponse || isKnown) return;
     names.giveBack(line, ticketNameIn(this.key));
   }
 

@@ -4,8 +4,8 @@ import { raceSignal } from '../base/wait.js';
 import { get, type GetOp } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { retry } from '../store/request/retry.js';
-import { Follower, type SeenTicket } from './predecessor-watch.js';
-import type { OnBlocked, Spot, Ticket } from './ticket.js';
+import { PredecessorWatch, type SeenTicket } from './predecessor-watch.js';
+import type { OnBlocked, TicketEntry, Ticket } from './ticket.js';
 
 /**
  * Resolves when the ticket is first in all its wait queues.
@@ -18,29 +18,31 @@ import type { OnBlocked, Spot, Ticket } from './ticket.js';
  */
 export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBlocked): Promise<'admitted'> {
   const { createRevision, messages, session } = ticket;
-  let blocked: readonly Spot[] = ticket.spots.filter(({ isFirst }) => !isFirst);
+  let blocked: readonly TicketEntry[] = ticket.entries.filter(({ isFirst }) => !isFirst);
   if (blocked.length === 0) return 'admitted';
   session.options.runtime.probe('ticket.waiting');
-  const follower = new Follower(ticket, signal);
-  messages.onForced = (revision) => follower.mustLook(revision);
+  const predecessors = new PredecessorWatch(ticket, signal);
+  messages.onForced = (revision) => predecessors.recheck(revision);
   try {
-    let newsAt = createRevision;
+    let changedAt = createRevision;
     while (true) {
-      const ahead = await lookAhead(ticket, { blocked, atLeast: newsAt, onBlocked }, signal);
+      const ahead = await checkAhead(ticket, { blocked, atLeast: changedAt, onBlocked }, signal);
       if (!ahead || messages.forced) return await ticket.explainGone(signal);
       ({ blocked } = ahead);
       if (blocked.length === 0) return 'admitted';
-      newsAt = ahead.isTold ? await follower.untilGone(ahead.before, ahead.revision) : ahead.revision;
+      changedAt = ahead.isReported
+        ? await predecessors.untilGone(ahead.before, ahead.revision)
+        : ahead.revision;
     }
   } finally {
     messages.onForced = undefined;
-    follower.end();
+    predecessors.end();
   }
 }
 
-interface Look {
+interface CheckOptions {
   /** The entries that had, or may have had, older tickets at the last check. */
-  readonly blocked: readonly Spot[];
+  readonly blocked: readonly TicketEntry[];
   readonly atLeast: bigint;
   readonly onBlocked: OnBlocked;
 }
@@ -52,36 +54,36 @@ interface Look {
 interface Ahead {
   readonly revision: bigint;
   /** The entries that still have older tickets. */
-  readonly blocked: readonly Spot[];
+  readonly blocked: readonly TicketEntry[];
   /** The immediate predecessor of each blocked entry. */
   readonly before: readonly SeenTicket[];
   /**
    * False if a different wait queue has become the first blocked one, so its holder has yet to be read and
    * reported.
    */
-  readonly isTold: boolean;
+  readonly isReported: boolean;
 }
 
 /** @returns undefined if the ticket is missing from one of its wait queues */
-async function lookAhead(
+async function checkAhead(
   ticket: Ticket,
-  { blocked, atLeast, onBlocked }: Look,
+  { blocked, atLeast, onBlocked }: CheckOptions,
   signal: Signal,
 ): Promise<Ahead | undefined> {
-  const { createRevision, spots } = ticket;
+  const { createRevision, entries: spots } = ticket;
   const reads = [
     ...spots.map(({ key }) => get(key, { keysOnly: true })),
     ...blocked.map(({ line }) => line.findsBefore(createRevision)),
     ...blocked.slice(0, 1).map(({ line }) => line.findsOldest()),
   ];
-  const { revision, found } = await look(ticket, reads, atLeast, signal);
+  const { revision, found } = await readAtLeast(ticket, reads, atLeast, signal);
   if (!spots.every((_, i) => found[i]?.createRevision === createRevision)) return undefined;
   const before = found.slice(spots.length, -1);
   const [predecessor] = before;
   const [next] = blocked;
   const oldest = found.at(-1);
-  const isTold = predecessor !== undefined && oldest !== undefined && next !== undefined;
-  if (isTold) {
+  const isReported = predecessor !== undefined && oldest !== undefined && next !== undefined;
+  if (isReported) {
     const isHolder = oldest.createRevision === predecessor.createRevision;
     onBlocked({ oldest, others: isHolder ? 0 : undefined }, next.line);
   }
@@ -89,7 +91,7 @@ async function lookAhead(
     revision,
     blocked: blocked.filter((_, i) => before[i]),
     before: before.flatMap((kv) => (kv ? [{ key: kv.key.slice(), createRevision: kv.createRevision }] : [])),
-    isTold,
+    isReported,
   };
 }
 
@@ -99,13 +101,13 @@ async function lookAhead(
  *
  * @throws AuthError
  */
-async function look(
+async function readAtLeast(
   { session, request }: Ticket,
   reads: readonly GetOp[],
   atLeast: bigint,
   signal: Signal,
 ): Promise<{ readonly revision: bigint; readonly found: readonly (KeyValue | undefined)[] }> {
-  const attempt = async (): Promise<Awaited<ReturnType<typeof look>>> => {
+  const attempt = async (): Promise<Awaited<ReturnType<typeof readAtLeast>>> => {
     const { revision, results } = await raceSignal(request.views.reads.read(reads), signal);
     // Some etcd versions serve stale reads (3.4.20 to 3.4.41).
     if (revision < atLeast)

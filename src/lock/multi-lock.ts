@@ -86,6 +86,6 @@ export class MultiHold extends Hold {
   /** @internal */
   constructor(grant: Grant) {
     super(grant);
-    this.keys = grant.ticket.spots.map(({ key }) => key);
+    this.keys = grant.ticket.entries.map(({ key }) => key);
   }
 }

@@ -146,7 +146,7 @@ export class ReadHold extends Hold {
  * checks for newer tickets cannot detect that a writer left and thereby admitted a reader behind it.
  */
 async function exchangeIfAlone(ticket: Ticket): ReturnType<typeof takeTicketIf> {
-  const { session, request, spots, key } = ticket;
+  const { session, request, entries: spots, key } = ticket;
   return takeTicketIf(
     { ...request, spec: writing },
     {

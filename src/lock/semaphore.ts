@@ -90,7 +90,7 @@ export class Semaphore {
     this.#limitKey = `${prefix}limit`;
     this.#line = lineOf(connection.namespace, 'semaphore', place, {
       opsToEnter: (ticket) => this.#entering(ticket),
-      refusal: (state) => this.#refusal(state),
+      rejection: (state) => this.#refusal(state),
     });
     this.#acquirer = new Acquirer(connection, {
       lines: [this.#line],
@@ -223,7 +223,7 @@ export class Semaphore {
   #spec(permits: number): TicketSpec {
     const spec = ticketSpec(withinLimit, { weight: permits });
     // A ticket that was checked against one limit cannot be handed over to a caller that specifies another.
-    return { ...spec, wish: `${permits} of ${this.#limit ?? 'as many as there are'}` };
+    return { ...spec, intent: `${permits} of ${this.#limit ?? 'as many as there are'}` };
   }
 
   #permitOptions<Options extends PermitOptions>(options: Options): Options & { readonly permits: number } {

@@ -43,7 +43,7 @@ export class Registration extends Hold {
   }
 }
 
-function writtenOn({ ticket: { key, spots } }: Grant): string | undefined {
+function writtenOn({ ticket: { key, entries: spots } }: Grant): string | undefined {
   const tickets = spots[0]?.taken.tickets ?? [];
   const mine = tickets.find((each) => toText(each.key) === key);
   return mine && toText(mine.value);

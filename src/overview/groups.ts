@@ -1,6 +1,6 @@
 import { toText } from '../base/bytes.js';
 import { decodeName } from '../base/keys.js';
-import { inOrder } from '../line/line.js';
+import { compareTickets } from '../line/line.js';
 import { contentOf } from '../line/ticket-value.js';
 import type { KeyValue } from '../store/model/results.js';
 import { holderOf, sinceOf } from './lines.js';
@@ -47,7 +47,7 @@ function groupOf({ name: namespace, folders }: NamespaceCopy, encoded: string): 
 /** The oldest ticket of each id is the member. */
 function membersIn(entry: Entry | undefined): readonly { readonly id: string; readonly ticket: KeyValue }[] {
   const members = new Map<string, KeyValue>();
-  for (const ticket of [...(entry?.kvs.values() ?? [])].sort(inOrder)) {
+  for (const ticket of [...(entry?.kvs.values() ?? [])].sort(compareTickets)) {
     const [id] = toText(ticket.key).split('/').slice(-2);
     if (id && !members.has(id)) members.set(id, ticket);
   }
@@ -69,7 +69,7 @@ function shardCountIn(entry: Entry | undefined): number | undefined {
 
 /** The lease of who has the shard. */
 function ownerIn(entry: Entry | undefined): bigint | undefined {
-  return [...(entry?.kvs.values() ?? [])].sort(inOrder)[0]?.lease;
+  return [...(entry?.kvs.values() ?? [])].sort(compareTickets)[0]?.lease;
 }
 
 /** All gates that are closed. */

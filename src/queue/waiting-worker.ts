@@ -5,10 +5,10 @@ import { raceSignal, withOwnSignal } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { ticketSpec } from '../line/ticket-spec.js';
 import { leaveLine } from '../line/remove-ticket.js';
-import { Line, type LineState, placeOf } from '../line/line.js';
+import { Line, type LineState, positionOf } from '../line/line.js';
 import { noOlderTicket } from '../line/rules.js';
 import type { Session } from '../session/session.js';
-import type { Look, Watcher } from '../line/resync.js';
+import type { ResyncRead, Resyncable } from '../line/resync.js';
 import { takeTicket } from '../line/take.js';
 import type { Ticket } from '../line/ticket.js';
 import { type Compare, prefix, remove, type RemoveOp } from '../store/model/operations.js';
@@ -38,7 +38,7 @@ export interface Candidates {
  * not all try to claim the same one. A worker that is not the first claims its job only if all jobs before it are taken: a
  * stuck worker delays the others for a moment, but the order is kept.
  */
-export class WaitingWorker implements Watcher {
+export class WaitingWorker implements Resyncable {
   readonly session: Session;
   readonly #connection: ClientContext;
   readonly #layout: QueueLayout;
@@ -52,7 +52,7 @@ export class WaitingWorker implements Watcher {
   /** `#jobs` contains all changes up to this revision; undefined while the jobs are being read. */
   #syncedTo: bigint | undefined;
   #watch: Watch | undefined;
-  #link: Link<Watcher> | undefined;
+  #link: Link<Resyncable> | undefined;
   /** Aborts when it has left the line. */
   readonly #closed = new AbortController();
   #onChange: () => void = () => {};
@@ -128,7 +128,7 @@ export class WaitingWorker implements Watcher {
    */
   async nextCandidates(signal: AbortSignal): Promise<Candidates | undefined> {
     const { idleViews } = this.#connection;
-    const [spot] = this.#ticket.spots;
+    const [spot] = this.#ticket.entries;
     if (!spot) throw new TypeError('the worker has no position in the wait queue');
     const headTimer = new HeadTimer(this.#connection.runtime);
     try {
@@ -164,13 +164,13 @@ export class WaitingWorker implements Watcher {
   }
 
   /** Some etcd versions lose events (3.4.23 around compactions). */
-  look(): Look {
+  resyncRead(): ResyncRead {
     const watch = this.#watch;
     const reads = this.#search.readsOfAny();
     return {
       reads,
       keys: reads.length,
-      seen: (_revision, results) => {
+      onResult: (_revision, results) => {
         const isMissed = this.#jobs.all.length === 0 && this.#search.showsAny(results);
         if (isMissed && watch && watch === this.#watch) void this.#reload(watch);
       },
@@ -179,7 +179,7 @@ export class WaitingWorker implements Watcher {
 
   #isInLine({ revision, tickets }: LineState): boolean {
     const { key, createRevision } = this.#ticket;
-    return revision < createRevision || placeOf(tickets, key, createRevision) >= 0;
+    return revision < createRevision || positionOf(tickets, key, createRevision) >= 0;
   }
 
   /** The jobs that may be taken, as far as they are known: none while the queue is paused. */
@@ -190,7 +190,7 @@ export class WaitingWorker implements Watcher {
 
   get #place(): number {
     const { key, createRevision } = this.#ticket;
-    return Math.max(0, placeOf(this.#workers?.tickets ?? [], key, createRevision));
+    return Math.max(0, positionOf(this.#workers?.tickets ?? [], key, createRevision));
   }
 
   #candidates(isLate: boolean): Candidates | undefined {
@@ -242,7 +242,7 @@ export class WaitingWorker implements Watcher {
       if (this.#watch !== watch) return;
       this.#jobs.reset(jobs, limit);
       this.#syncedTo = revision;
-      this.#link ??= this.#connection.idleViews.slowLook.add(this);
+      this.#link ??= this.#connection.idleViews.resync.add(this);
       this.#onChange();
       this.#apply(watch);
     } catch (error) {
@@ -280,7 +280,7 @@ export class WaitingWorker implements Watcher {
   }
 
   #stopWatching(): void {
-    if (this.#link) this.#connection.idleViews.slowLook.remove(this.#link);
+    if (this.#link) this.#connection.idleViews.resync.remove(this.#link);
     this.#link = undefined;
     this.#watch?.cancel();
     this.#watch = undefined;

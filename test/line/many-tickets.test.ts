@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 
 import type { KeyValue } from '../../src/index.js';
-import { placeOf } from '../../src/line/line.js';
+import { positionOf } from '../../src/line/line.js';
 import { isAdmitted, withinLimit } from '../../src/line/rules.js';
 import { encodeTicket } from '../../src/line/ticket-value.js';
 
@@ -35,13 +35,13 @@ describe('in a line of thousands, where each looks at each change, a ticket', ()
     const { tickets, looks } = longLine(5_000);
     for (const place of [0, 1, 2, 2_501, 4_998, 4_999]) {
       const revision = BigInt(10 + (place >> 1));
-      expect(placeOf(tickets, `line/${place}`, revision)).toBe(place);
-      expect(placeOf(tickets, 'line/another', revision)).toBe(-1);
+      expect(positionOf(tickets, `line/${place}`, revision)).toBe(place);
+      expect(positionOf(tickets, 'line/another', revision)).toBe(-1);
     }
-    expect(placeOf(tickets, 'line/0', 9n)).toBe(-1);
-    expect(placeOf(tickets, 'line/0', 11n)).toBe(-1);
-    expect(placeOf(tickets, 'line/4999', 99_999n)).toBe(-1);
-    expect(placeOf([], 'line/0', 10n)).toBe(-1);
+    expect(positionOf(tickets, 'line/0', 9n)).toBe(-1);
+    expect(positionOf(tickets, 'line/0', 11n)).toBe(-1);
+    expect(positionOf(tickets, 'line/4999', 99_999n)).toBe(-1);
+    expect(positionOf([], 'line/0', 10n)).toBe(-1);
     expect(looks()).toBeLessThan(50);
   });
 

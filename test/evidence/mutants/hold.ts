@@ -103,7 +103,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a mutex gets a multi-lock once more',
     file: 'src/hold/acquirer.ts',
-    find: 'held.spec === spec && ticket.spots.length === lines.length',
+    find: 'held.spec === spec && ticket.entries.length === lines.length',
     replace: 'held.spec === spec',
     test: 'lock-88',
   },
@@ -118,7 +118,7 @@ export const holdMutants: readonly Mutant[] = [
     name: 'the local successor does not wait for the store',
     file: 'src/hold/acquirer.ts',
     find: 'turn.hasSuccessor(ticket) ? requeueTicket(ticket)',
-    replace: 'turn.hasSuccessor(ticket) ? (void requeueTicket(ticket), { wasThere: true, next: undefined })',
+    replace: 'turn.hasSuccessor(ticket) ? (void requeueTicket(ticket), { existed: true, next: undefined })',
     test: 'lock-33',
     simulation: { workload: 'mutex', size: 'micro', seed: 3, rule: 'liveness' },
   },
@@ -133,7 +133,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a hand-over that finds nothing is called a release',
     file: 'src/hold/acquirer.ts',
-    find: 'return removal.wasThere;',
+    find: 'return removal.existed;',
     replace: 'return true;',
     test: 'lock-16',
   },
@@ -308,8 +308,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a hold on many looks after the first',
     file: 'src/hold/hold.ts',
-    find: 'ticket.spots.map(({ key, line }) =>\n      session.remember({',
-    replace: 'ticket.spots.slice(0, 1).map(({ key }) =>\n      session.remember({',
+    find: 'ticket.entries.map(({ key, line }) =>\n      session.remember({',
+    replace: 'ticket.entries.slice(0, 1).map(({ key }) =>\n      session.remember({',
     test: 'lock-70',
   },
   {

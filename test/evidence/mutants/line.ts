@@ -4,15 +4,15 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'early events are dropped when the gap is closed',
     file: 'src/line/line-view.ts',
-    find: '    this.#changed();\n    this.#applyEarly();\n    return true;',
-    replace: '    this.#early = [];\n    this.#changed();\n    return true;',
+    find: '    this.#changed();\n    this.#applyBuffered();\n    return true;',
+    replace: '    this.#buffered = [];\n    this.#changed();\n    return true;',
     test: 'lock-12',
   },
   {
     name: 'the gap before a watch is not closed',
     file: 'src/line/line-view.ts',
-    find: 'if (this.#revision < revision) void this.#fill(watch, revision);\n          else this.#applyEarly();',
-    replace: 'if (this.#revision < revision) this.#revision = revision;\n          this.#applyEarly();',
+    find: 'if (this.#revision < revision) void this.#fillGap(watch, revision);\n          else this.#applyBuffered();',
+    replace: 'if (this.#revision < revision) this.#revision = revision;\n          this.#applyBuffered();',
     test: 'lock-11',
     simulation: { workload: 'rw-lock', size: 'micro', seed: 28, rule: 'liveness' },
   },
@@ -69,7 +69,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a try overlooks who has come since it looked',
     file: 'src/line/take.ts',
-    find: 'if (isAdmittedAtOnce(ticket)) return ticket;',
+    find: 'if (isAdmittedImmediately(ticket)) return ticket;',
     replace: 'return ticket;',
     test: 'lock-124',
     simulation: { workload: 'semaphore', size: 'micro', seed: 11, rule: 'I1' },
@@ -100,7 +100,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a predecessor whose watch was compacted away is waited for',
     file: 'src/line/predecessor-watch.ts',
-    find: "this.#follower.ticket.session.options.runtime.probe('line.compacted');\n    this.#watch = this.#open();",
+    find: "this.#owner.ticket.session.options.runtime.probe('line.compacted');\n    this.#watch = this.#open();",
     replace: '',
     test: 'lock-27',
     simulation: { workload: 'mutex', size: 'micro', seed: 2, rule: 'I9' },
@@ -108,8 +108,8 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'the name of a ticket comes back although a request about it may still come',
     file: 'src/line/remove-ticket.ts',
-    find: 'ticket.hasLeft(wasThere && !attempts.isRepeated);',
-    replace: 'ticket.hasLeft(true);',
+    find: 'ticket.markRemoved(existed && !attempts.isRepeated);',
+    replace: 'ticket.markRemoved(true);',
     test: 'lock-75',
   },
   {
@@ -131,7 +131,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a line takes the order of the keys',
     file: 'src/line/line.ts',
-    find: 'tickets: tickets.sort(inOrder), settings',
+    find: 'tickets: tickets.sort(compareTickets), settings',
     replace: 'tickets, settings',
     test: 'lock-10',
     simulation: { workload: 'rw-lock', size: 'micro', seed: 2, rule: 'I10' },
@@ -182,7 +182,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a mark waits for space',
     file: 'src/line/lock-delay.ts',
-    find: 'if (isSpaceExceeded(error)) throw new ResourceExhaustedError(fullText, { cause: error });',
+    find: 'if (isSpaceExceeded(error)) throw new ResourceExhaustedError(overQuotaMessage, { cause: error });',
     replace: '',
     test: 'lock-67',
   },
@@ -196,37 +196,37 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a repeated release that finds nothing is called a loss',
     file: 'src/line/remove-ticket.ts',
-    find: 'wasThere: wasThere || attempts.isRepeated || next',
-    replace: 'wasThere: wasThere || next',
+    find: 'existed: existed || attempts.isRepeated || next',
+    replace: 'existed: existed || next',
     test: 'lock-31',
     simulation: { workload: 'mutex', size: 'full', seed: 1, rule: 'I10' },
   },
   {
     name: 'a release that finds nothing is always called a release',
     file: 'src/line/remove-ticket.ts',
-    find: 'wasThere: wasThere || attempts.isRepeated || next !== undefined',
-    replace: 'wasThere: true',
+    find: 'existed: existed || attempts.isRepeated || next !== undefined',
+    replace: 'existed: true',
     test: 'lock-36',
   },
   {
     name: 'a full store is asked for a new ticket for ever',
     file: 'src/line/remove-ticket.ts',
-    find: 'if (isSpaceExceeded(error)) attempts.isFull = true;',
+    find: 'if (isSpaceExceeded(error)) attempts.isOverQuota = true;',
     replace: '',
     test: 'lock-35',
   },
   {
     name: 'a release that a revoked lease may have overtaken is called a release',
     file: 'src/line/remove-ticket.ts',
-    find: 'wasThere: wasValid && !isRevoked(session)',
-    replace: 'wasThere: wasValid',
+    find: 'existed: wasValid && !isRevoked(session)',
+    replace: 'existed: wasValid',
     test: 'lock-94',
   },
   {
     name: 'a release after the machine has slept is called one although nobody answers',
     file: 'src/line/remove-ticket.ts',
-    find: 'wasThere: wasValid && !isRevoked(session)',
-    replace: 'wasThere: !isRevoked(session)',
+    find: 'existed: wasValid && !isRevoked(session)',
+    replace: 'existed: !isRevoked(session)',
     test: 'lock-95',
   },
   {
@@ -255,15 +255,15 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'asked: a hold whose ticket is gone leaves the request behind',
     file: 'src/line/remove-ticket.ts',
-    find: '// The ticket was already gone, but messages about it may remain.\n  if (!answer.succeeded)',
+    find: '// The ticket was already gone, but messages about it may remain.\n  if (!response.succeeded)',
     replace: 'if (Number.isNaN(timeoutMs))',
     test: 'hold-19',
   },
   {
     name: 'a loss of one of many is not told',
     file: 'src/line/remove-ticket.ts',
-    find: 'wasThere: answer.succeeded && hadEach',
-    replace: 'wasThere: answer.succeeded',
+    find: 'existed: response.succeeded && hadEach',
+    replace: 'existed: response.succeeded',
     test: 'lock-72',
   },
   {
@@ -347,7 +347,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a try does not look at the limit while nothing is free',
     file: 'src/line/take.ts',
-    find: 'if (refusal) throw refusal;',
+    find: 'if (rejection) throw rejection;',
     replace: '',
     test: 'lock-129',
   },
@@ -383,7 +383,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'rewrites are sent all at once',
     file: 'src/line/ticket-writer.ts',
-    find: 'return this.#oneByOne.runExclusive(async () => {',
+    find: 'return this.#mutex.runExclusive(async () => {',
     replace: 'return Promise.resolve().then(async () => {',
     test: 'election-38',
   },
@@ -448,8 +448,8 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'the guard of many is that of the first',
     file: 'src/line/ticket.ts',
-    find: 'return this.spots.map(({ key }) => compare.createRevision',
-    replace: 'return this.spots.slice(0, 1).map(({ key }) => compare.createRevision',
+    find: 'return this.entries.map(({ key }) => compare.createRevision',
+    replace: 'return this.entries.slice(0, 1).map(({ key }) => compare.createRevision',
     test: 'lock-71',
   },
   {
@@ -485,8 +485,9 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'who waits for many permits lets pass whoever wants fewer',
     file: 'src/line/admission.ts',
-    find: 'yields?.({ older, mine, younger: state.tickets.slice(place + 1) })',
-    replace: `!Buffer.from(mine.value).includes('"weight":1') && state.tickets.slice(place + 1).some(({ value }) => Buffer.from(value).includes('"weight":1'))`,
+    find: 'yields?.({ older, mine, younger: state.tickets.slice(position + 1) })',
+    replace:
+      '!Buffer.from(mine.value).includes(\'"weight":1\') && state.tickets.slice(position + 1).some(({ value }) => Buffer.from(value).includes(\'"weight":1\'))',
     simulation: { workload: 'semaphore', size: 'micro', seed: 5, rule: 'I11' },
   },
   {
@@ -506,15 +507,15 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a line is never read beside its watch',
     file: 'src/line/line-view.ts',
-    find: 'this.#link ??= this.#slowLook.add(this);',
+    find: 'this.#link ??= this.#resync.add(this);',
     replace: '',
     test: 'line-1',
   },
   {
     name: 'a retry over the quota overlooks the ticket that an applied exchange created',
     file: 'src/line/remove-ticket.ts',
-    find: 'if (!answer.succeeded)\n    return { wasThere: false, next:',
-    replace: 'if (!answer.succeeded)\n    return { wasThere: false, next: isFull ? undefined :',
+    find: 'if (!response.succeeded)\n    return { existed: false, next:',
+    replace: 'if (!response.succeeded)\n    return { existed: false, next: isOverQuota ? undefined :',
     test: 'lock-34',
   },
   {
