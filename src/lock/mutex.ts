@@ -69,12 +69,12 @@ export class Mutex extends Lock<Hold> {
 
 const holdOf = (grant: Grant): Hold => new Hold(grant);
 
-export function mutexState({ revision, tickets }: LineState = nobody): MutexState {
+export function mutexState({ revision, tickets }: LineState = emptyLine): MutexState {
   const [holder, ...waiters] = tickets.map(readTicket);
   return { revision, holder, waiters };
 }
 
-const nobody: LineState = { revision: 0n, tickets: [], settings: [] };
+const emptyLine: LineState = { revision: 0n, tickets: [], settings: [] };
 
 /**
  * Returns the wait queue of a mutex, which multi-locks also use.

@@ -118,10 +118,10 @@ export class ReadHold extends Hold {
     this.assertActive(); // if released or lost in the meantime, that path releases the new ticket
     this.#isUpgrading = false;
     if (taken instanceof Ticket) return this.#becomeWriter(taken);
-    const isThere = taken.some(([, { tickets }]) =>
+    const exists = taken.some(([, { tickets }]) =>
       tickets.some(({ createRevision }) => createRevision === this.fencingToken),
     );
-    if (!isThere) this.keyGone(ticket.key);
+    if (!exists) this.keyGone(ticket.key);
     this.assertActive();
     return undefined;
   }

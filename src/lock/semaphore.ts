@@ -90,7 +90,7 @@ export class Semaphore {
     this.#limitKey = `${prefix}limit`;
     this.#line = lineOf(connection.namespace, 'semaphore', place, {
       opsToEnter: (ticket) => this.#entering(ticket),
-      rejection: (state) => this.#refusal(state),
+      rejection: (state) => this.#rejection(state),
     });
     this.#acquirer = new Acquirer(connection, {
       lines: [this.#line],
@@ -209,7 +209,7 @@ export class Semaphore {
     return [txn({ if: [compare.value(this.#limitKey, '=', limit)], then: [ticket], else: [first] })];
   }
 
-  #refusal({ settings }: LineState): ConflictError | undefined {
+  #rejection({ settings }: LineState): ConflictError | undefined {
     const { title } = this.#line;
     const stored = limitIn(settings);
     if (stored === undefined)

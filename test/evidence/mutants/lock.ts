@@ -60,7 +60,7 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'an upgrade does not see that its ticket is gone',
     file: 'src/lock/rw-lock.ts',
-    find: 'if (!isThere) this.keyGone(ticket.key);',
+    find: 'if (!exists) this.keyGone(ticket.key);',
     replace: '',
     test: 'lock-108',
   },
