@@ -11,7 +11,7 @@ export class MemberTicketValue {
   readonly #connection: ClientContext;
   readonly #since: number;
   #text: string;
-  #begun: ValueChange = 0;
+  #lastStarted: ValueChange = 0;
   #last: ValueChange = 0;
 
   constructor(connection: ClientContext, text: string) {
@@ -28,8 +28,8 @@ export class MemberTicketValue {
     return this.#last;
   }
 
-  begin(): ValueChange {
-    return ++this.#begun;
+  startChange(): ValueChange {
+    return ++this.#lastStarted;
   }
 
   /** Sets the value, unless an update that started later has already set it. */

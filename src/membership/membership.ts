@@ -36,10 +36,13 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   readonly #parts: MembershipParts;
   readonly #controller = new PublicAbortController();
   readonly #leaving = new AbortController();
-  readonly #life: Promise<void>;
+  readonly #lifecycle: Promise<void>;
   #registration: Registration | undefined;
   /** Resolves at the next registration. */
-  #next: { readonly registered: Promise<Registration>; readonly tell: (registration: Registration) => void };
+  #next: {
+    readonly registered: Promise<Registration>;
+    readonly resolveNext: (registration: Registration) => void;
+  };
 
   /**
    * @internal
@@ -52,8 +55,8 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
     setMaxListeners(0, this.signal, this.#leaving.signal); // every waiting call adds a listener, so many listeners are not a leak
     this.#next = deferred();
     this.#registration = first;
-    this.#life = this.#live(first);
-    this.#life.catch((error: unknown) => this.#controller.abort(error));
+    this.#lifecycle = this.#keepRegistered(first);
+    this.#lifecycle.catch((error: unknown) => this.#controller.abort(error));
   }
 
   /**
@@ -87,7 +90,7 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
     const wait = Wait.start(connection.runtime, options, `${title}: update`);
     wait.abortOn(this.signal);
     wait.abortOn(this.#leaving.signal);
-    const change = ticketValue.begin();
+    const change = ticketValue.startChange();
     try {
       const text = await wait.race(values.write(value, `the value of ${title}`));
       wait.signal.throwIfAborted();
@@ -106,7 +109,7 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   async leave(): Promise<void> {
     if (this.signal.aborted) return;
     this.#leaving.abort(new ClosedError(`${this.#parts.title} has left`));
-    await this.#life;
+    await this.#lifecycle;
   }
 
   /** Leaves like `leave`, but never rejects. */
@@ -119,7 +122,7 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
     return AbortSignal.any([this.signal, this.#leaving.signal]);
   }
 
-  async #live(first: Registration): Promise<void> {
+  async #keepRegistered(first: Registration): Promise<void> {
     const { connection, title, acquire } = this.#parts;
     let waiting: Registration | undefined = first;
     await wheneverHeld(
@@ -141,7 +144,7 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   async #untilEnded(registration: Registration): Promise<void> {
     const { signal } = registration;
     this.#registration = registration;
-    this.#next.tell(registration);
+    this.#next.resolveNext(registration);
     this.#next = deferred();
     await new Promise<void>((resolve) => void whenAborted(signal, resolve));
     this.#registration = undefined;
@@ -167,9 +170,9 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
 
 function deferred(): {
   readonly registered: Promise<Registration>;
-  readonly tell: (registration: Registration) => void;
+  readonly resolveNext: (registration: Registration) => void;
 } {
-  let tell: (registration: Registration) => void = () => {};
-  const registered = new Promise<Registration>((resolve) => (tell = resolve));
-  return { registered, tell };
+  let resolveNext: (registration: Registration) => void = () => {};
+  const registered = new Promise<Registration>((resolve) => (resolveNext = resolve));
+  return { registered, resolveNext };
 }

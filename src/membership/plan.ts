@@ -18,8 +18,8 @@ interface Stored {
 
 export function encodePlan(assignment: Assignment): string {
   const members = [...new Set(assignment)].filter((member) => member !== undefined);
-  const places = new Map(members.map((member, place) => [member, place]));
-  const owners = assignment.map((member) => (member === undefined ? -1 : (places.get(member) ?? -1)));
+  const indexes = new Map(members.map((member, index) => [member, index]));
+  const owners = assignment.map((member) => (member === undefined ? -1 : (indexes.get(member) ?? -1)));
   return JSON.stringify({ v: version, members, owners } satisfies Stored);
 }
 
@@ -33,7 +33,7 @@ export function readPlan(kv: KeyValue | undefined, shards: number): Assignment {
   const stored = kv && parse(kv.value);
   if (kv && stored) checkFormat(kv.key, stored.v, version);
   if (stored?.owners.length !== shards) return [];
-  return stored.owners.map((place) => stored.members[place]);
+  return stored.owners.map((index) => stored.members[index]);
 }
 
 function parse(bytes: Uint8Array): Stored | undefined {

@@ -17,7 +17,7 @@ import type { ShardsLayout } from './shards-layout.js';
 const minIntervalMs = 100;
 
 /** Thrown when a client specifies a different number of shards than the leader. */
-export class Disagreement extends ConflictError {}
+export class ShardCountMismatchError extends ConflictError {}
 
 /**
  * Returns the rule that makes the oldest candidate the planner, and rejects a candidate whose number of
@@ -28,7 +28,7 @@ export function oldestWithSameCount({ shards, title }: Pick<ShardsLayout, 'shard
     // Only the leader's number matters, because the candidates in between may be about to be rejected too.
     const other = older[0] && contentOf(older[0])?.parties;
     if (other !== undefined && other !== shards) {
-      throw new Disagreement(
+      throw new ShardCountMismatchError(
         `${title}: this client specifies ${shards} shards, but the running members use ${other}. Use the same number in every client`,
       );
     }
@@ -58,12 +58,12 @@ export async function plan(
     const members = membersIn(state, shards);
     await writePlan(connection, layout, members, { signal, guard });
     await sleep(connection.runtime, minIntervalMs, { signal });
-    const isOther = (now: LineState): boolean => {
+    const hasChanged = (now: LineState): boolean => {
       if (JSON.stringify(membersIn(now, shards)) === JSON.stringify(members)) return false;
       state = now;
       return true;
     };
-    await connection.views.view(candidates).until(state, isOther, signal);
+    await connection.views.view(candidates).until(state, hasChanged, signal);
   }
 }
 
@@ -92,13 +92,13 @@ async function writePlan(
       },
       { signal },
     );
-    if (!succeeded) throw refused;
+    if (!succeeded) throw planConflict;
     runtime.probe('shards.planned');
   };
   await retry(runtime, attempt, {
     signal,
     maxDelayMs: 500,
-    again: (error) => !signal.aborted && (error === refused || isPassing(error)),
+    again: (error) => !signal.aborted && (error === planConflict || isRetryable(error)),
   });
 }
 
@@ -106,9 +106,9 @@ async function writePlan(
  * Signals that another process has written a plan or become the leader. In the second case, the signal aborts
  * shortly.
  */
-const refused = new Error('the plan has changed');
+const planConflict = new Error('the plan has changed');
 
-function isPassing(error: unknown): boolean {
+function isRetryable(error: unknown): boolean {
   return isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN', 'RESOURCE_EXHAUSTED');
 }
 

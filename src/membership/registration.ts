@@ -10,15 +10,15 @@ import type { MemberTicketValue, ValueChange } from './member-ticket-value.js';
 export class Registration extends Hold {
   readonly #ticketValue: MemberTicketValue;
   readonly #rewriter: TicketWriter;
-  readonly #oneByOne = new Mutex();
+  readonly #writeMutex = new Mutex();
   /** The latest update that the ticket contains. */
-  #shown: ValueChange;
+  #lastWritten: ValueChange;
 
   constructor(grant: Grant, ticketValue: MemberTicketValue) {
     super(grant);
     this.#ticketValue = ticketValue;
     this.#rewriter = new TicketWriter(grant.ticket);
-    this.#shown = writtenOn(grant) === ticketValue.encode() ? ticketValue.last : -1;
+    this.#lastWritten = writtenOn(grant) === ticketValue.encode() ? ticketValue.last : -1;
   }
 
   /**
@@ -28,9 +28,9 @@ export class Registration extends Hold {
    * @throws HoldLostError if the registration is lost; AuthError
    */
   async write(change: ValueChange): Promise<void> {
-    await this.#oneByOne.runExclusive(async () => {
+    await this.#writeMutex.runExclusive(async () => {
       this.assertActive();
-      if (change <= this.#shown) return;
+      if (change <= this.#lastWritten) return;
       const { last } = this.#ticketValue;
       try {
         await this.#rewriter.write(this.#ticketValue.encode());
@@ -38,7 +38,7 @@ export class Registration extends Hold {
         if (isConclaveError(error, 'HOLD_LOST')) this.keyGone(this.key);
         throw error;
       }
-      this.#shown = last;
+      this.#lastWritten = last;
     });
   }
 }

@@ -45,9 +45,9 @@ export class ShardWorkers {
    *
    * @param reason the reason with which `hold.signal` aborts
    */
-  want(shards: ReadonlySet<number>, why: unknown): void {
+  want(shards: ReadonlySet<number>, reason: unknown): void {
     this.#wanted = shards;
-    for (const [shard, { stop }] of this.#running) if (!shards.has(shard)) stop.abort(why);
+    for (const [shard, { stop }] of this.#running) if (!shards.has(shard)) stop.abort(reason);
     for (const shard of shards) if (!this.#running.has(shard)) this.#start(shard);
   }
 

@@ -11,7 +11,7 @@ import { readTicket, type TicketInfo } from '../line/ticket-value.js';
 import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../hold/whenever-held.js';
 import { get, prefix } from '../store/model/operations.js';
 import { readTogether } from '../store/read/read-together.js';
-import { candidateSpec, Disagreement, plan, shardsOf } from './planner.js';
+import { candidateSpec, ShardCountMismatchError, plan, shardsOf } from './planner.js';
 import { readPlan } from './plan.js';
 import { type ShardWork, ShardWorkers } from './shard-workers.js';
 import type { ShardsLayout } from './shards-layout.js';
@@ -160,27 +160,27 @@ export class Shards<Membership extends ShardMember = ShardMember> {
   async #runAs(member: ShardMember, work: ShardWork, options: WheneverHeldOptions): Promise<void> {
     const { signal, drainTimeoutMs = 10_000, ...others } = options;
     const { runtime, closed } = this.#connection;
-    const life = new AbortController();
+    const controller = new AbortController();
     let failure: { readonly error: unknown } | undefined;
     const end = (error: unknown): void => {
-      if (life.signal.aborted) return;
+      if (controller.signal.aborted) return;
       failure = { error };
-      life.abort(error);
+      controller.abort(error);
     };
-    const forgetStop = signal && whenAborted(signal, () => life.abort(signal.reason));
+    const forgetStop = signal && whenAborted(signal, () => controller.abort(signal.reason));
     const forgetLeft = whenAborted(member.ending, () =>
-      member.signal.aborted ? end(member.signal.reason) : life.abort(left),
+      member.signal.aborted ? end(member.signal.reason) : controller.abort(left),
     );
     const workers = new ShardWorkers(this.#connection, this.#layout, { ...others, work, onFailed: end });
-    const taking = Promise.all([
-      this.#campaign(member.id, life.signal).catch(end),
-      this.#follow(member.id, workers, life.signal).catch(end),
+    const participating = Promise.all([
+      this.#campaign(member.id, controller.signal).catch(end),
+      this.#watchPlan(member.id, workers, controller.signal).catch(end),
     ]);
-    await untilAborted(life.signal);
-    workers.want(new Set(), life.signal.reason);
+    await untilAborted(controller.signal);
+    workers.want(new Set(), controller.signal.reason);
     forgetStop?.();
     forgetLeft();
-    const ended = raceSignal(Promise.all([taking, workers.ended()]), closed);
+    const ended = raceSignal(Promise.all([participating, workers.ended()]), closed);
     await settledWithin(runtime, ended, drainTimeoutMs);
     if (failure) throw failure.error;
   }
@@ -197,14 +197,14 @@ export class Shards<Membership extends ShardMember = ShardMember> {
         title,
         acquire: (until) => acquirer.acquire(spec, { signal: until }, (grant) => new Hold(grant)),
         work: (hold) => plan(connection, this.#layout, { signal: hold.signal, guard: () => hold.guard() }),
-        isFinal: (error) => error instanceof Disagreement,
+        isFinal: (error) => error instanceof ShardCountMismatchError,
       },
       { signal },
     );
   }
 
   /** Acquires and releases shards according to the plan. */
-  async #follow(id: string, workers: ShardWorkers, signal: AbortSignal): Promise<void> {
+  async #watchPlan(id: string, workers: ShardWorkers, signal: AbortSignal): Promise<void> {
     const { planKey, title } = this.#layout;
     try {
       for await (const state of mirror(this.#connection.store, planKey, { signal, latestOnly: true })) {

@@ -74,7 +74,7 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'group: leaving does not wait',
     file: 'src/membership/membership.ts',
-    find: 'await this.#life;',
+    find: 'await this.#lifecycle;',
     replace: '',
     test: 'membership-15',
   },
@@ -147,7 +147,7 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'shards: a refused plan is given up',
     file: 'src/membership/planner.ts',
-    find: 'if (!succeeded) throw refused;',
+    find: 'if (!succeeded) throw planConflict;',
     replace: 'if (!succeeded) return;',
     test: 'membership-10',
   },
@@ -161,15 +161,15 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'group: a registration shows what is on the card',
     file: 'src/membership/registration.ts',
-    find: 'this.#shown = writtenOn(grant) === ticketValue.encode() ? ticketValue.last : -1;',
-    replace: 'this.#shown = ticketValue.last;',
+    find: 'this.#lastWritten = writtenOn(grant) === ticketValue.encode() ? ticketValue.last : -1;',
+    replace: 'this.#lastWritten = ticketValue.last;',
     test: 'membership-1',
     simulation: { workload: 'group', size: 'micro', seed: 43, rule: 'liveness' },
   },
   {
     name: 'group: each update is written, however many there are',
     file: 'src/membership/registration.ts',
-    find: 'if (change <= this.#shown) return;',
+    find: 'if (change <= this.#lastWritten) return;',
     replace: '',
     test: 'membership-3',
     simulation: { workload: 'group', size: 'micro', seed: 13, rule: 'I7' },
@@ -177,8 +177,8 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'shards: what is wanted no more goes on',
     file: 'src/membership/shard-workers.ts',
-    find: 'if (!shards.has(shard)) stop.abort(why);',
-    replace: 'if (shards.size === 0) stop.abort(why);',
+    find: 'if (!shards.has(shard)) stop.abort(reason);',
+    replace: 'if (shards.size === 0) stop.abort(reason);',
     test: 'membership-21',
   },
   {
@@ -219,14 +219,14 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'shards: a membership that ends is not noticed',
     file: 'src/membership/shards.ts',
-    find: 'whenAborted(member.ending, () =>\n      member.signal.aborted ? end(member.signal.reason) : life.abort(left),\n    )',
+    find: 'whenAborted(member.ending, () =>\n      member.signal.aborted ? end(member.signal.reason) : controller.abort(left),\n    )',
     replace: '(): void => {}',
     test: 'membership-24',
   },
   {
     name: 'shards: a disagreement is tried again',
     file: 'src/membership/shards.ts',
-    find: 'isFinal: (error) => error instanceof Disagreement,',
+    find: 'isFinal: (error) => error instanceof ShardCountMismatchError,',
     replace: '',
     test: 'membership-23',
   },
