@@ -22,7 +22,7 @@ import { KeepAliveStream } from './keep-alive-stream.js';
 import { Lessor } from './lessor.js';
 import { Mvcc, type WriteTransaction } from './mvcc.js';
 import { read } from './reading.js';
-import { refusal } from './refusal.js';
+import { etcdError } from './refusal.js';
 import { checkRequest } from './request-check.js';
 import { type ServedStream, StreamSet } from './served-stream.js';
 import { WatcherGroup } from './watcher.js';
@@ -65,12 +65,12 @@ const version = '3.5.35';
  * History is compacted in batches of this many revisions. Compacting each one is expensive, and 100 extra
  * revisions are harmless.
  */
-const compactedAtATime = 100;
+const compactionBatchSize = 100;
 /**
  * This exceeds what a write adds on average, because a transaction puts at most 128 keys and each can be
  * deleted once.
  */
-const maxForgottenPerWrite = 300;
+const maxPurgedPerWrite = 300;
 
 /**
  * An in-process implementation of etcd: a single member that is always the leader, with no disk or network.
@@ -126,11 +126,11 @@ export class Engine {
     this.#store = new Mvcc((changes) => {
       this.#journal?.({ kind: 'revision', changes });
       onRevision?.(this.#store.revision);
-      this.#lessor.follow(changes);
+      this.#lessor.trackKeys(changes);
       this.#watchers.publish(changes, this.#store.revision);
       this.#compactBefore(Number(this.#store.revision) - keptRevisions);
     });
-    for (const entry of past) this.#repeat(entry);
+    for (const entry of past) this.#replay(entry);
     this.#lessor.extendAll();
     this.#journal = journal;
   }
@@ -173,7 +173,7 @@ export class Engine {
    * @hidden
    */
   execute<M extends Method>(method: M, request: Calls[M]['request']): Calls[M]['response'] {
-    if (this.#closed) throw refusal('stopped');
+    if (this.#closed) throw etcdError('stopped');
     return this.#handlers[method](request);
   }
 
@@ -221,7 +221,7 @@ export class Engine {
   close(): void {
     this.#closed = true;
     this.#lessor.close();
-    this.#streams.endAll(refusal('stopped'));
+    this.#streams.endAll(etcdError('stopped'));
   }
 
   readonly #handlers: Handlers = {
@@ -231,11 +231,11 @@ export class Engine {
     txn: (op) => this.#txn(op),
     compact: ({ revision }) => {
       this.#compact(revision);
-      this.#store.forget();
+      this.#store.purge();
       return { header: this.#header() };
     },
     leaseGrant: ({ id, ttlSeconds }) => {
-      if (this.noSpace) throw refusal('noSpace');
+      if (this.noSpace) throw etcdError('noSpace');
       const grant = this.#lessor.grant(id, ttlSeconds);
       this.#journal?.({ kind: 'grant', ...grant });
       return { ...grant, header: this.#header() };
@@ -262,7 +262,7 @@ export class Engine {
 
   #put(op: PutOp): Answer<PutResult> {
     checkRequest(op);
-    if (this.noSpace) throw refusal('noSpace');
+    if (this.noSpace) throw etcdError('noSpace');
     checkLease(op, (lease) => this.#lessor.has(lease));
     checkPresent(this.#store, op);
     return this.#write((write) => runPut(write, op));
@@ -275,7 +275,8 @@ export class Engine {
 
   #txn(op: TxnOp): Answer<TxnResult> {
     checkRequest(op);
-    if (this.noSpace && [...op.then, ...op.else].some(({ kind }) => kind === 'put')) throw refusal('noSpace');
+    if (this.noSpace && [...op.then, ...op.else].some(({ kind }) => kind === 'put'))
+      throw etcdError('noSpace');
     const plan = planTxn(this.#store, op);
     checkPlan(this.#store, plan, (lease) => this.#lessor.has(lease));
     return this.#write((write) => runPlan(write, plan));
@@ -286,8 +287,9 @@ export class Engine {
    * history does not depend on time.
    */
   #compactBefore(revision: number): void {
-    if (revision >= Number(this.#store.compactedRevision) + compactedAtATime) this.#compact(BigInt(revision));
-    this.#store.forget(maxForgottenPerWrite);
+    if (revision >= Number(this.#store.compactedRevision) + compactionBatchSize)
+      this.#compact(BigInt(revision));
+    this.#store.purge(maxPurgedPerWrite);
   }
 
   #compact(revision: bigint): void {
@@ -295,14 +297,14 @@ export class Engine {
     this.#journal?.({ kind: 'compaction', revision });
   }
 
-  #repeat(entry: JournalEntry): void {
+  #replay(entry: JournalEntry): void {
     switch (entry.kind) {
       case 'base':
-        return this.#store.beginAt(entry);
+        return this.#store.startAt(entry);
       case 'pair':
-        return this.#lessor.follow([this.#store.restore(entry.kv)]);
+        return this.#lessor.trackKeys([this.#store.restore(entry.kv)]);
       case 'revision':
-        return this.#store.repeat(entry.changes);
+        return this.#store.replay(entry.changes);
       case 'compaction':
         // An engine that retains less history than the one that wrote the journal may have compacted further
         // already.
@@ -335,7 +337,7 @@ export class Engine {
 
   #serve<Command>(stream: ServedStream<Command>): ServedStream<Command> {
     const served = this.#streams.add(stream);
-    if (this.#closed) served.end(refusal('stopped'));
+    if (this.#closed) served.end(etcdError('stopped'));
     return served;
   }
 }

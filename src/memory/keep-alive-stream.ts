@@ -7,8 +7,8 @@ import type {
   TransportError,
 } from '../store/transport.js';
 import type { Lessor } from './lessor.js';
-import { refusal } from './refusal.js';
-import { Outbox } from './served-stream.js';
+import { etcdError } from './refusal.js';
+import { SendQueue } from './served-stream.js';
 
 /**
  * The server side of a keep-alive stream. As in etcd, renewals are handled sequentially. A renewal that has
@@ -18,7 +18,7 @@ export class KeepAliveStream implements Stream<KeepAliveCommand> {
   readonly #lessor: Lessor;
   readonly #forbidden: ReadonlySet<bigint>;
   readonly #header: () => Header;
-  readonly #outbox: Outbox<KeepAliveMessage>;
+  readonly #sendQueue: SendQueue<KeepAliveMessage>;
   readonly #waiting: bigint[] = [];
   #busy = false;
 
@@ -29,7 +29,7 @@ export class KeepAliveStream implements Stream<KeepAliveCommand> {
     this.#lessor = lessor;
     this.#forbidden = forbidden;
     this.#header = header;
-    this.#outbox = new Outbox(listener);
+    this.#sendQueue = new SendQueue(listener);
   }
 
   send({ lease }: KeepAliveCommand): void {
@@ -38,25 +38,25 @@ export class KeepAliveStream implements Stream<KeepAliveCommand> {
   }
 
   end(error: TransportError): void {
-    this.#outbox.end(error);
+    this.#sendQueue.end(error);
   }
 
   close(): void {
-    this.#outbox.close();
+    this.#sendQueue.close();
   }
 
   #renewNext(): void {
-    if (this.#busy || !this.#outbox.isOpen) return;
+    if (this.#busy || !this.#sendQueue.isOpen) return;
     const lease = this.#waiting.shift();
     if (lease === undefined) return;
-    if (this.#forbidden.has(lease) && this.#lessor.has(lease)) return this.end(refusal('permissionDenied'));
+    if (this.#forbidden.has(lease) && this.#lessor.has(lease)) return this.end(etcdError('permissionDenied'));
     this.#busy = true;
     // Read the header first, because a client must not see a renewal at a revision where the lease is already
     // gone.
     const header = this.#header();
     this.#lessor.renew(lease, (ttlSeconds) => {
       this.#busy = false;
-      this.#outbox.push({ header, lease, ttlSeconds });
+      this.#sendQueue.push({ header, lease, ttlSeconds });
       this.#renewNext();
     });
   }

@@ -1,7 +1,7 @@
 import type { Runtime, Timer } from '../base/runtime.js';
 import type { KeyChange } from './key-history.js';
 import type { KeyText } from '../store/model/key-text.js';
-import { refusal } from './refusal.js';
+import { etcdError } from './refusal.js';
 
 /** 1.5 times etcd's default election timeout, rounded up. Shorter TTLs are raised to this value. */
 const minTtlSeconds = 2;
@@ -49,8 +49,8 @@ export class Lessor {
    */
   grant(wantedId: bigint, ttlSeconds: number): { id: bigint; ttlSeconds: number } {
     const id = wantedId === 0n ? this.#runtime.id() : wantedId;
-    if (ttlSeconds > maxTtlSeconds) throw refusal('leaseTtlTooLarge');
-    if (this.has(id)) throw refusal('leaseExists');
+    if (ttlSeconds > maxTtlSeconds) throw etcdError('leaseTtlTooLarge');
+    if (this.has(id)) throw etcdError('leaseExists');
     const lease: LeaseRecord = {
       id,
       ttlSeconds: Math.max(ttlSeconds, minTtlSeconds),
@@ -67,26 +67,26 @@ export class Lessor {
   /** @throws TransportError if the lease does not exist */
   revoke(id: bigint): void {
     const lease = this.#leases.get(id);
-    if (lease === undefined) throw refusal('leaseNotFound');
+    if (lease === undefined) throw etcdError('leaseNotFound');
     this.#ended(id, sortedKeys(lease));
     this.#leases.delete(id);
     if (this.#leases.size === 0) this.close();
-    answerLate(lease);
+    respondToLateRenewals(lease);
   }
 
   /**
    * Resets the lease to its full TTL and responds with that TTL, or with 0 if the lease does not exist. A
    * renewal that arrives between the expiry and the scan gets its response only after the scan.
    */
-  renew(id: bigint, answer: (ttlSeconds: number) => void): void {
+  renew(id: bigint, respond: (ttlSeconds: number) => void): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) {
-      answer(0);
+      respond(0);
     } else if (this.#hasExpired(lease)) {
-      lease.late.push(() => this.renew(id, answer));
+      lease.late.push(() => this.renew(id, respond));
     } else {
       this.#refresh(lease);
-      answer(lease.ttlSeconds);
+      respond(lease.ttlSeconds);
     }
   }
 
@@ -117,7 +117,7 @@ export class Lessor {
   }
 
   /** Tracks which keys are attached to which lease. */
-  follow(changes: readonly KeyChange[]): void {
+  trackKeys(changes: readonly KeyChange[]): void {
     for (const { key, kv } of changes) {
       this.#leaseOf.get(key)?.keys.delete(key);
       this.#leaseOf.delete(key);
@@ -135,7 +135,7 @@ export class Lessor {
   extendAll(): void {
     for (const lease of this.#leases.values()) {
       this.#refresh(lease);
-      answerLate(lease);
+      respondToLateRenewals(lease);
     }
   }
 
@@ -169,10 +169,10 @@ export class Lessor {
   }
 }
 
-function answerLate(lease: LeaseRecord): void {
+function respondToLateRenewals(lease: LeaseRecord): void {
   const late = lease.late;
   lease.late = [];
-  for (const answer of late) answer();
+  for (const respond of late) respond();
 }
 
 function sortedKeys({ keys }: LeaseRecord): readonly Uint8Array[] {

@@ -2,7 +2,7 @@ import type { KeyRange } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { type KeyChange, KeyHistory } from './key-history.js';
 import { keyText, type Span, spanOf } from '../store/model/key-text.js';
-import { refusal } from './refusal.js';
+import { etcdError } from './refusal.js';
 import { SortedMap } from './sorted-map.js';
 
 /** A readable view of the keyspace: either the committed state or the state seen by a running transaction. */
@@ -36,7 +36,7 @@ export class Mvcc implements View {
    */
   keysWalked = 0;
   /** The current pairs. Reads at the current revision use this map, so they skip deleted keys. */
-  readonly #present = new SortedMap<KeyValue>();
+  readonly #current = new SortedMap<KeyValue>();
   readonly #histories = new SortedMap<KeyHistory>();
   /** The revision of the latest change, including changes by a running transaction. */
   #changedAt = 1n;
@@ -65,7 +65,7 @@ export class Mvcc implements View {
   pairs(range: KeyRange, at: bigint = this.#revision): Iterable<KeyValue> {
     const span = spanOf(range);
     this.keysWalked += this.#histories.count(span.first, span.end);
-    return at >= this.#changedAt ? this.#present.walk(span.first, span.end) : this.#pastPairs(span, at);
+    return at >= this.#changedAt ? this.#current.walk(span.first, span.end) : this.#pastPairs(span, at);
   }
 
   *#pastPairs({ first, end }: Span, at: bigint): Generator<KeyValue> {
@@ -93,8 +93,8 @@ export class Mvcc implements View {
     let history = this.#histories.get(key);
     if (history === undefined) this.#histories.set(key, (history = new KeyHistory()));
     history.add(change);
-    if (type === 'put') this.#present.set(key, kv);
-    else this.#present.delete(key);
+    if (type === 'put') this.#current.set(key, kv);
+    else this.#current.delete(key);
     this.#changedAt = kv.modRevision;
   }
 
@@ -107,13 +107,13 @@ export class Mvcc implements View {
   }
 
   /** Replays journaled changes as the next revision. */
-  repeat(changes: readonly KeyChange[]): void {
+  replay(changes: readonly KeyChange[]): void {
     for (const change of changes) this.#record(change);
     this.append(changes);
   }
 
   /** Sets the starting point of an empty keyspace that is being restored from an image. */
-  beginAt({ revision, compactedRevision }: Base): void {
+  startAt({ revision, compactedRevision }: Base): void {
     this.#revision = revision;
     this.#compactedRevision = compactedRevision;
     this.#logStart = revision + 1n;
@@ -151,20 +151,20 @@ export class Mvcc implements View {
    * @throws TransportError if the revision is already compacted or in the future
    */
   compact(revision: bigint): void {
-    if (revision <= this.#compactedRevision) throw refusal('compacted');
-    if (revision > this.#revision) throw refusal('futureRevision');
+    if (revision <= this.#compactedRevision) throw etcdError('compacted');
+    if (revision > this.#revision) throw etcdError('futureRevision');
     this.#compactedRevision = revision;
     // Only keys that changed since the last compaction can have history to purge.
     const end = Math.max(0, Number(revision - this.#logStart) + 1);
     this.#outdated = this.#outdated.concat(this.#log.slice(0, end).flat());
     // The compacted revision itself can still be watched.
-    const forgotten = Math.max(0, end - 1);
-    this.#log.splice(0, forgotten);
-    this.#logStart += BigInt(forgotten);
+    const dropped = Math.max(0, end - 1);
+    this.#log.splice(0, dropped);
+    this.#logStart += BigInt(dropped);
   }
 
   /** Frees compacted history, processing at most `maxChanges` changes. */
-  forget(maxChanges: number = Infinity): void {
+  purge(maxChanges: number = Infinity): void {
     for (let count = 0; count < maxChanges; count++) {
       const key = this.#outdated.pop()?.key;
       if (key === undefined) return;

@@ -2,7 +2,7 @@ import { compareBytes } from '../base/bytes.js';
 import type { Compare, GetOp, SortTarget } from '../store/model/operations.js';
 import type { GetResult, KeyValue } from '../store/model/results.js';
 import type { View } from './mvcc.js';
-import { refusal } from './refusal.js';
+import { etcdError } from './refusal.js';
 
 /**
  * Executes a range request. As in etcd, `count` is the number of keys in the range before revision bounds and
@@ -27,8 +27,8 @@ export function read(view: View, op: GetOp): GetResult {
 
 /** @throws TransportError if the revision is compacted or in the future. 0n means the current revision */
 export function checkRevision(view: View, revision: bigint): void {
-  if (revision > view.revision) throw refusal('futureRevision');
-  if (revision !== 0n && revision < view.compactedRevision) throw refusal('compacted');
+  if (revision > view.revision) throw etcdError('futureRevision');
+  if (revision !== 0n && revision < view.compactedRevision) throw etcdError('compacted');
 }
 
 /**

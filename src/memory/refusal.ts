@@ -1,6 +1,6 @@
 import { TransportError, type TransportStatus } from '../store/transport.js';
 
-export type Reason =
+export type EtcdErrorReason =
   | 'emptyKey'
   | 'keyNotFound'
   | 'valueProvided'
@@ -17,7 +17,7 @@ export type Reason =
   | 'permissionDenied'
   | 'stopped';
 
-const answers: Record<Reason, readonly [TransportStatus, string]> = {
+const errorsByReason: Record<EtcdErrorReason, readonly [TransportStatus, string]> = {
   emptyKey: ['invalid-argument', 'etcdserver: key is not provided'],
   keyNotFound: ['invalid-argument', 'etcdserver: key not found'],
   valueProvided: ['invalid-argument', 'etcdserver: value is provided'],
@@ -39,7 +39,7 @@ const answers: Record<Reason, readonly [TransportStatus, string]> = {
  * Creates the error with which the engine rejects a request. It has etcd's exact status and text, because
  * higher layers inspect both and must not be able to distinguish the engine from a real server.
  */
-export function refusal(reason: Reason): TransportError {
-  const [status, text] = answers[reason];
+export function etcdError(reason: EtcdErrorReason): TransportError {
+  const [status, text] = errorsByReason[reason];
   return new TransportError(status, text);
 }

@@ -1,6 +1,6 @@
 import type { KeyRange, Op, PutOp, TxnOp } from '../store/model/operations.js';
 import { type KeyText, keyText } from '../store/model/key-text.js';
-import { refusal } from './refusal.js';
+import { etcdError } from './refusal.js';
 
 /**
  * The limit for each list in a transaction. A nested transaction can use what remains after the longest
@@ -21,7 +21,7 @@ const maxBytes = 1.5 * 1024 * 1024;
  */
 export function checkRequest(op: Op): void {
   checkOp(op, maxOps);
-  if (mayWrite(op) && sizeOf(op) > maxBytes) throw refusal('tooLarge');
+  if (mayWrite(op) && sizeOf(op) > maxBytes) throw etcdError('tooLarge');
   // Check for duplicates after the limits, which bound the cost of this check.
   if (op.kind === 'txn') {
     writesOf(op.then);
@@ -64,19 +64,19 @@ function checkOp(op: Op, opsLeft: number): void {
 
 function checkPut(op: PutOp): void {
   checkKey(op.key);
-  if (op.ignoreValue && op.value.length > 0) throw refusal('valueProvided');
-  if (op.ignoreLease && op.lease !== 0n) throw refusal('leaseProvided');
+  if (op.ignoreValue && op.value.length > 0) throw etcdError('valueProvided');
+  if (op.ignoreLease && op.lease !== 0n) throw etcdError('leaseProvided');
 }
 
 function checkTxn(txn: TxnOp, opsLeft: number): void {
   const longest = Math.max(txn.if.length, txn.then.length, txn.else.length);
-  if (longest > opsLeft) throw refusal('tooManyOps');
+  if (longest > opsLeft) throw etcdError('tooManyOps');
   for (const { range } of txn.if) checkKey(range.key);
   for (const op of [...txn.then, ...txn.else]) checkOp(op, opsLeft - longest);
 }
 
 function checkKey(key: Uint8Array): void {
-  if (key.length === 0) throw refusal('emptyKey');
+  if (key.length === 0) throw etcdError('emptyKey');
 }
 
 interface Writes {
@@ -112,7 +112,7 @@ function addNested(writes: Writes, nested: TxnOp): void {
 }
 
 function addPut({ puts, removed }: Writes, key: KeyText): void {
-  if (puts.has(key) || removed.some((range) => removes(range, key))) throw refusal('duplicateKey');
+  if (puts.has(key) || removed.some((range) => removes(range, key))) throw etcdError('duplicateKey');
   puts.add(key);
 }
 

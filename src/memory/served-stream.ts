@@ -35,7 +35,7 @@ export class StreamSet {
  * The sending side of a stream. Messages are delivered in order in a later microtask, never inside the call
  * that caused them, so a watcher's code never runs on a writer's stack.
  */
-export class Outbox<Message> {
+export class SendQueue<Message> {
   readonly #listener: StreamListener<Message>;
   #waiting: Message[] = [];
   #end: TransportError | undefined;

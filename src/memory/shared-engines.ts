@@ -17,7 +17,7 @@ interface Registry {
  * errors changed.
  */
 const version = 1;
-const place = Symbol.for('conclave.memory');
+const registryKey = Symbol.for('conclave.memory');
 
 /**
  * Returns the engines that are shared by name. A process may load this package twice, in two versions or
@@ -26,9 +26,9 @@ const place = Symbol.for('conclave.memory');
  * @throws UnsupportedError if a copy that was loaded earlier shares its engines in an incompatible way
  */
 export function sharedEngines(): Map<string, SharedEngine> {
-  const common = globalThis as { [place]?: Registry | undefined };
-  common[place] ??= { version, engines: new Map() };
-  const registry = common[place];
+  const common = globalThis as { [registryKey]?: Registry | undefined };
+  common[registryKey] ??= { version, engines: new Map() };
+  const registry = common[registryKey];
   if (registry.version === version) return registry.engines;
   throw new UnsupportedError(
     'another version of conclave in this process shares `memory:NAME` engines in an incompatible way. ' +

@@ -20,7 +20,7 @@ export class SortedMap<Value> {
 
   get(key: string): Value | undefined {
     const chunk = this.#chunks[this.#chunkFor(key)];
-    const entry = chunk?.[placeIn(chunk, key)];
+    const entry = chunk?.[positionIn(chunk, key)];
     return entry?.key === key ? entry.value : undefined;
   }
 
@@ -32,8 +32,8 @@ export class SortedMap<Value> {
       this.#chunks.push([{ key, value }]);
       return;
     }
-    const place = placeIn(chunk, key);
-    chunk.splice(place, chunk[place]?.key === key ? 1 : 0, { key, value });
+    const position = positionIn(chunk, key);
+    chunk.splice(position, chunk[position]?.key === key ? 1 : 0, { key, value });
     if (chunk.length > maxChunkLength) this.#chunks.splice(index + 1, 0, chunk.splice(maxChunkLength / 2));
   }
 
@@ -41,9 +41,9 @@ export class SortedMap<Value> {
     const index = this.#chunkFor(key);
     const chunk = this.#chunks[index];
     if (chunk === undefined) return;
-    const place = placeIn(chunk, key);
-    if (chunk[place]?.key !== key) return;
-    chunk.splice(place, 1);
+    const position = positionIn(chunk, key);
+    if (chunk[position]?.key !== key) return;
+    chunk.splice(position, 1);
     if (chunk.length === 0) this.#chunks.splice(index, 1);
   }
 
@@ -55,8 +55,12 @@ export class SortedMap<Value> {
     const startChunk = this.#chunkFor(first);
     for (let index = startChunk; index < this.#chunks.length; index++) {
       const chunk = this.#chunks[index] ?? [];
-      for (let place = index === startChunk ? placeIn(chunk, first) : 0; place < chunk.length; place++) {
-        const entry = chunk[place];
+      for (
+        let position = index === startChunk ? positionIn(chunk, first) : 0;
+        position < chunk.length;
+        position++
+      ) {
+        const entry = chunk[position];
         if (entry === undefined || (end !== undefined && entry.key >= end)) return;
         yield entry.value;
       }
@@ -69,8 +73,8 @@ export class SortedMap<Value> {
     const startChunk = this.#chunkFor(first);
     for (let index = startChunk; index < this.#chunks.length; index++) {
       const chunk = this.#chunks[index] ?? [];
-      const from = index === startChunk ? placeIn(chunk, first) : 0;
-      const to = end === undefined ? chunk.length : placeIn(chunk, end);
+      const from = index === startChunk ? positionIn(chunk, first) : 0;
+      const to = end === undefined ? chunk.length : positionIn(chunk, end);
       count += Math.max(0, to - from);
       if (to < chunk.length) break;
     }
@@ -86,7 +90,7 @@ export class SortedMap<Value> {
   }
 }
 
-function placeIn(chunk: readonly Entry<unknown>[], key: string): number {
+function positionIn(chunk: readonly Entry<unknown>[], key: string): number {
   return firstIndex(chunk, (entry) => entry.key >= key);
 }
 

@@ -41,10 +41,10 @@ export class MemoryTransport implements Transport {
   ): Promise<Calls[M]['response']> {
     const connection = this.#connect(endpoint);
     connection.check(signal);
-    const answer = this.#engine.execute(method, request);
+    const response = this.#engine.execute(method, request);
     await Promise.resolve(); // the return trip, during which the response can be lost
     connection.check(signal);
-    return answer;
+    return response;
   }
 
   watchStream(endpoint: string, listener: StreamListener<WatchMessage>): Stream<WatchCommand> {

@@ -10,8 +10,8 @@ import type {
   WatchRequest,
 } from '../store/transport.js';
 import type { Mvcc } from './mvcc.js';
-import { refusal } from './refusal.js';
-import { Outbox } from './served-stream.js';
+import { etcdError } from './refusal.js';
+import { SendQueue } from './served-stream.js';
 import { Watcher, type WatcherGroup } from './watcher.js';
 
 /** The maximum number of revisions per message for a watch that starts at a past revision. */
@@ -28,7 +28,7 @@ export class WatchStream implements Stream<WatchCommand> {
   readonly #store: Mvcc;
   readonly #group: WatcherGroup;
   readonly #header: (revision: bigint) => Header;
-  readonly #outbox: Outbox<WatchMessage>;
+  readonly #sendQueue: SendQueue<WatchMessage>;
   /**
    * Includes watchers that ended because their start revision was compacted. Their ids stay in use until they
    * are canceled.
@@ -46,35 +46,35 @@ export class WatchStream implements Stream<WatchCommand> {
     this.#store = store;
     this.#group = watchers;
     this.#header = header;
-    this.#outbox = new Outbox(listener);
+    this.#sendQueue = new SendQueue(listener);
   }
 
   send(command: WatchCommand): void {
-    if (!this.#outbox.isOpen) return;
+    if (!this.#sendQueue.isOpen) return;
     switch (command.kind) {
       case 'create':
         return this.#create(command);
       case 'cancel':
         return this.#cancel(command.watchId);
       case 'progress':
-        if (this.#isInStep()) this.#push({ watchId: noWatch });
+        if (this.#isSynced()) this.#push({ watchId: noWatch });
     }
   }
 
   end(error: TransportError): void {
-    this.#forgetAll();
-    this.#outbox.end(error);
+    this.#removeAll();
+    this.#sendQueue.end(error);
   }
 
   close(): void {
-    this.#forgetAll();
-    this.#outbox.close();
+    this.#removeAll();
+    this.#sendQueue.close();
   }
 
   #create(command: WatchRequest): void {
     const request = { ...command, range: watchedRange(command.range) };
     const { watchId } = request;
-    const cancelReason = this.#reasonToRefuse(request);
+    const cancelReason = this.#rejectionReason(request);
     if (cancelReason !== undefined) {
       this.#push({ watchId: noWatch, created: true, canceled: true, cancelReason });
       return;
@@ -96,8 +96,8 @@ export class WatchStream implements Stream<WatchCommand> {
     this.#group.add(watcher);
   }
 
-  #reasonToRefuse({ watchId, startRevision, range: { key, end } }: WatchRequest): string | undefined {
-    if (startRevision < 0n) return refusal('compacted').detail;
+  #rejectionReason({ watchId, startRevision, range: { key, end } }: WatchRequest): string | undefined {
+    if (startRevision < 0n) return etcdError('compacted').detail;
     const isFromKey = end?.length === 1 && end[0] === 0;
     if (end !== undefined && end.length > 0 && !isFromKey && compareBytes(key, end) >= 0)
       return 'mvcc: watcher range is empty';
@@ -127,7 +127,7 @@ export class WatchStream implements Stream<WatchCommand> {
    * etcd reports progress only if all watches are synced, which means that none starts at a future or
    * compacted revision.
    */
-  #isInStep(): boolean {
+  #isSynced(): boolean {
     const watchers = [...this.#watchers.values()];
     const { revision } = this.#store;
     return (
@@ -135,13 +135,13 @@ export class WatchStream implements Stream<WatchCommand> {
     );
   }
 
-  #forgetAll(): void {
+  #removeAll(): void {
     for (const watcher of this.#watchers.values()) this.#group.remove(watcher);
     this.#watchers.clear();
   }
 
   #push(message: Partial<WatchMessage> & { watchId: bigint }, revision: bigint = this.#store.revision): void {
-    this.#outbox.push({
+    this.#sendQueue.push({
       header: this.#header(revision),
       created: false,
       canceled: false,

@@ -2,7 +2,7 @@ import type { GetOp, Op, PutOp, RemoveOp, TxnOp } from '../store/model/operation
 import type { OpResult, PutResult, RemoveResult, TxnResult } from '../store/model/results.js';
 import type { View, WriteTransaction } from './mvcc.js';
 import { checkRevision, copyOf, holds, read } from './reading.js';
-import { refusal } from './refusal.js';
+import { etcdError } from './refusal.js';
 
 /** Returns whether a lease exists. */
 export type LeaseCheck = (lease: bigint) => boolean;
@@ -48,12 +48,12 @@ export function checkPlan(view: View, plan: TxnPlan, leaseExists: LeaseCheck): v
 
 /** @throws TransportError if the put keeps the current value or lease, and the key does not exist */
 export function checkPresent(view: View, { key, ignoreValue, ignoreLease }: PutOp): void {
-  if ((ignoreValue || ignoreLease) && view.pair(key) === undefined) throw refusal('keyNotFound');
+  if ((ignoreValue || ignoreLease) && view.pair(key) === undefined) throw etcdError('keyNotFound');
 }
 
 /** @throws TransportError if the put specifies a lease that does not exist */
 export function checkLease({ lease }: PutOp, leaseExists: LeaseCheck): void {
-  if (lease !== 0n && !leaseExists(lease)) throw refusal('leaseNotFound');
+  if (lease !== 0n && !leaseExists(lease)) throw etcdError('leaseNotFound');
 }
 
 export function runPlan(write: WriteTransaction, plan: TxnPlan): TxnResult {

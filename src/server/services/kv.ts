@@ -1,5 +1,5 @@
 import type { Engine } from '../../memory/engine.js';
-import { refusal } from '../../memory/refusal.js';
+import { etcdError } from '../../memory/refusal.js';
 import type { Compare, GetOp, Op, PutOp, RemoveOp, TxnOp } from '../../store/model/operations.js';
 import type {
   Answer,
@@ -110,7 +110,7 @@ const maxOps = 128;
 let enclosingOps = 0;
 
 function withinLimit<T>(ops: number, read: () => T): T {
-  if (enclosingOps + ops > maxOps) throw refusal('tooManyOps');
+  if (enclosingOps + ops > maxOps) throw etcdError('tooManyOps');
   enclosingOps += ops;
   try {
     return read();
@@ -223,7 +223,7 @@ function innerOp(op: ValuesOf<typeof RequestOp>): Op {
   if (op.request_put) return putOp(op.request_put);
   if (op.request_delete_range) return removeOp(op.request_delete_range);
   if (op.request_txn) return txnOp(op.request_txn);
-  throw refusal('keyNotFound'); // etcd returns this error for an empty operation
+  throw etcdError('keyNotFound'); // etcd returns this error for an empty operation
 }
 
 function comparison(request: ValuesOf<typeof CompareMessage>): Compare {
