@@ -43,8 +43,8 @@ export function CronOnce(
       throw new TypeError(
         "an application name is required to separate its jobs from those of other applications. Pass one to ConclaveModule, as in { application: 'shop' }.",
       );
-    const place = `cron/${application}/${name}`;
-    const queue = conclave.queue<null>(place, { timeoutMs });
+    const queueName = `cron/${application}/${name}`;
+    const queue = conclave.queue<null>(queueName, { timeoutMs });
     const schedule = (): Promise<unknown> => queue.schedule(name, timing, null, { ...others, overlap });
     // The replica that started last may run an old version, so the oldest live replica periodically reapplies
     // its schedule.
@@ -56,8 +56,8 @@ export function CronOnce(
     };
     await schedule();
     return [
-      (until) => queue.work(call, { ...until, onError }),
-      (until) => conclave.election(place).lead(reschedule, { ...until, onError }),
+      (loopOptions) => queue.work(call, { ...loopOptions, onError }),
+      (loopOptions) => conclave.election(queueName).lead(reschedule, { ...loopOptions, onError }),
     ];
   });
 }

@@ -52,10 +52,10 @@ export function handlersIn(provided: readonly Provided[]): BoundHandler[] {
         throw new Error(
           `${title} also has @Cron, @Interval or @Timeout, which would call it in every replica. Use only @CronOnce.`,
         );
-      const rival = found.get(decorator);
-      if (rival)
+      const duplicate = found.get(decorator);
+      if (duplicate)
         throw new Error(
-          `${title} competes with ${rival.title} and may never run. Use each name once, and provide its class in only one module.`,
+          `${title} competes with ${duplicate.title} and may never run. Use each name once, and provide its class in only one module.`,
         );
       found.set(decorator, { ...handler, instance, body });
     }

@@ -38,8 +38,8 @@ export function handlerDecorator(kind: string, name: string, prepare: Handler['p
   if (typeof name !== 'string' || name === '')
     throw new TypeError(`${kind} requires a name, which must be a non-empty string`);
   const decorator = `${kind}(${JSON.stringify(name)})`;
-  return (...place) => {
-    const method = decoratedMethod(decorator, place);
+  return (...decoratorArgs) => {
+    const method = decoratedMethod(decorator, decoratorArgs);
     injectOwner(method);
     const others = declaredHandlers.get(method.prototype) ?? [];
     declaredHandlers.set(method.prototype, [...others, { ...method, decorator, prepare }]);

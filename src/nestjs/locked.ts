@@ -60,11 +60,11 @@ export function Locked(
     async function locked(this: Owned | undefined, ...args: never[]): Promise<unknown> {
       const owner = ownerOf(this, method);
       const { conclave } = owner;
-      const wanted = typeof names === 'function' ? checkNames(names(...args), title) : names;
+      const lockNames = typeof names === 'function' ? checkNames(names(...args), title) : names;
       const lock =
-        typeof wanted === 'string'
-          ? conclave.mutex(wanted, lockOptions)
-          : conclave.multiLock(wanted, lockOptions);
+        typeof lockNames === 'string'
+          ? conclave.mutex(lockNames, lockOptions)
+          : conclave.multiLock(lockNames, lockOptions);
       const work = (hold: Hold): unknown => holds.run(hold, async () => await body.apply(this, args));
       const signal = this && handlerSignal(this, method, args[0]);
       return checkResult(method, await owner.track(title, lock.run(work, { timeoutMs, signal })));

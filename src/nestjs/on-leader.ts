@@ -15,6 +15,6 @@ export function OnLeader(election: string, options: OnLeaderOptions = {}): Metho
   if (typeof value !== 'string') throw new TypeError('@OnLeader: value must be a string');
   if (!Number.isFinite(priority)) throw new TypeError('@OnLeader: priority must be a finite number');
   return handlerDecorator('@OnLeader', election, ({ conclave, call, onError }) => [
-    (until) => conclave.election(election).lead(call, { ...options, ...until, onError }),
+    (loopOptions) => conclave.election(election).lead(call, { ...options, ...loopOptions, onError }),
   ]);
 }

@@ -16,6 +16,6 @@ export function Processor(name: string, options: ProcessorOptions = {}): MethodD
   const { queue: queueOptions, ...workOptions } = options;
   return handlerDecorator('@Processor', name, ({ conclave, call, onError }) => {
     const queue = conclave.queue(name, queueOptions);
-    return [(until) => queue.work(call, { ...workOptions, ...until, onError })];
+    return [(loopOptions) => queue.work(call, { ...workOptions, ...loopOptions, onError })];
   });
 }

@@ -131,8 +131,8 @@ export class Supervisor implements Owner {
     while (this.#running.size > 0) await Promise.allSettled(this.#running.keys());
   }
 
-  #log(what: string, error: unknown): void {
-    this.#logger.error(`${what}: ${messageOf(error)}`, error instanceof Error ? error.stack : undefined);
+  #log(label: string, error: unknown): void {
+    this.#logger.error(`${label}: ${messageOf(error)}`, error instanceof Error ? error.stack : undefined);
   }
 }
 
