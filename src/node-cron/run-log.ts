@@ -21,7 +21,7 @@ export interface CronRun {
  * Part of the storage format: a version with a higher limit would mistake a full log for one that has never
  * dropped an entry.
  */
-const keptRuns = 100;
+const maxRuns = 100;
 
 /**
  * The most recent claimed occurrences of a task, one key each. Once the log is full, each claim evicts the
@@ -61,7 +61,7 @@ export class RunLog {
         const { kvs, header } = await store.get(log, { keysOnly: true, signal });
         const keys = kvs.map((kv) => toText(kv.key));
         if (keys.includes(key)) return false;
-        const dropped = [...keys, key].sort().slice(0, -keptRuns);
+        const dropped = [...keys, key].sort().slice(0, -maxRuns);
         if (dropped.includes(key)) throw this.#tooOld(instant);
         const claim = {
           if: [compare.modRevision(log, '<', header.revision + 1n)],
@@ -88,7 +88,7 @@ export class RunLog {
 
   #tooOld(instant: string): ConflictError {
     return new ConflictError(
-      `${this.#title}: skipping ${instant} because ${keptRuns} later occurrences were claimed, so it may have run already. ` +
+      `${this.#title}: skipping ${instant} because ${maxRuns} later occurrences were claimed, so it may have run already. ` +
         `If this clock is behind, correct it. If another clock was ahead, correct that one, then delete the keys under ${this.#prefix}`,
     );
   }
