@@ -18,7 +18,7 @@ export function contextOf(hold: Hold): Context {
 }
 
 /** Stores the context for `contextOf`. */
-export function keepContext({ hold }: Scope, inner: Context): void {
+export function storeContext({ hold }: Scope, inner: Context): void {
   if (hold) contexts.set(hold, inner);
 }
 

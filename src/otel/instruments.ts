@@ -6,9 +6,9 @@ export type Instruments = Readonly<
 >;
 
 /** Bucket boundaries in seconds, as recommended by the messaging semantic conventions. */
-const short = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10];
+const shortBuckets = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10];
 /** Jobs and holds can take minutes, and an estimated quantile never exceeds the last bucket boundary. */
-const long = [...short, 30, 60, 300, 900, 3_600];
+const longBuckets = [...shortBuckets, 30, 60, 300, 900, 3_600];
 
 export function createInstruments(meter: Meter): Instruments {
   const seconds = (name: string, explicitBucketBoundaries: number[], description: string): Histogram =>
@@ -18,32 +18,32 @@ export function createInstruments(meter: Meter): Instruments {
   const instruments = {
     waits: seconds(
       'conclave.lock.wait.duration',
-      long,
+      longBuckets,
       'Time from requesting a lock until it is acquired or the wait is abandoned.',
     ),
     holds: seconds(
       'conclave.lock.hold.duration',
-      long,
+      longBuckets,
       'Time from acquiring a lock until it is released or lost.',
     ),
     operations: seconds(
       'messaging.client.operation.duration',
-      short,
+      shortBuckets,
       'Duration of enqueue and settle operations.',
     ),
     processing: seconds(
       'messaging.process.duration',
-      long,
+      longBuckets,
       'Time from the delivery of a job until it is settled or lost.',
     ),
     renewals: seconds(
       'conclave.session.renewal.duration',
-      short,
+      shortBuckets,
       'Time for etcd to respond to a lease renewal.',
     ),
     lags: seconds(
       'conclave.event_loop.lag',
-      long,
+      longBuckets,
       'Delay of lease renewals that were more than 100 ms late.',
     ),
     sent: count(

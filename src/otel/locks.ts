@@ -1,13 +1,13 @@
 import { type Attributes, context, trace } from '@opentelemetry/api';
 import type { LockFacts } from '../base/activity.js';
-import { enterContext, keepContext } from './hold-context.js';
+import { enterContext, storeContext } from './hold-context.js';
 import type { Telemetry } from './telemetry.js';
 
 /**
  * These kinds can be held for days. If their spans were active, all work during that time would form one
  * trace, which is sampled entirely or not at all.
  */
-const lasting: readonly LockFacts['kind'][] = ['election', 'shard'];
+const longLivedKinds: readonly LockFacts['kind'][] = ['election', 'shard'];
 
 /** Records spans and metrics for lock waits and holds. */
 export function observeLocks(telemetry: Telemetry): void {
@@ -32,8 +32,8 @@ export function observeLocks(telemetry: Telemetry): void {
     };
     const span = tracer.startSpan(`hold ${hold.kind}`, { attributes });
     const inner = trace.setSpan(context.active(), span);
-    keepContext(hold, inner);
-    if (!lasting.includes(hold.kind)) enterContext(hold, inner);
+    storeContext(hold, inner);
+    if (!longLivedKinds.includes(hold.kind)) enterContext(hold, inner);
     return {
       span,
       onEnd: (seconds, outcome) =>

@@ -11,7 +11,7 @@ import {
 } from '@opentelemetry/api';
 import type { QueueFacts } from '../base/activity.js';
 import { boundedLabel } from './bounded-label.js';
-import { enterContext, keepContext } from './hold-context.js';
+import { enterContext, storeContext } from './hold-context.js';
 import type { Telemetry } from './telemetry.js';
 
 const spanKinds = { send: SpanKind.PRODUCER, process: SpanKind.CONSUMER, settle: SpanKind.CLIENT };
@@ -77,7 +77,7 @@ export function observeQueues(telemetry: Telemetry, maxQueues: number): void {
       attributes: { 'messaging.message.id': job.id, 'conclave.job.attempt': job.attempt },
     });
     const inner = trace.setSpan(parent, span);
-    keepContext(job, inner);
+    storeContext(job, inner);
     enterContext(job, inner);
     return {
       span,

@@ -31,7 +31,7 @@ export class Telemetry {
   readonly #subscriptions = new Map<string, (message: unknown) => void>();
   readonly #recordings = new WeakMap<object, Recording>();
   readonly #errorLabel = boundedLabel(maxErrorTypes);
-  #made: { readonly provider: MeterProvider; readonly instruments: Instruments } | undefined;
+  #cached: { readonly provider: MeterProvider; readonly instruments: Instruments } | undefined;
 
   constructor(tracerProvider: TracerProvider, meterProvider: () => MeterProvider) {
     this.tracer = tracerProvider.getTracer(scope);
@@ -45,9 +45,9 @@ export class Telemetry {
    */
   get instruments(): Instruments {
     const provider = this.#meterProvider();
-    if (this.#made?.provider !== provider)
-      this.#made = { provider, instruments: createInstruments(provider.getMeter(scope)) };
-    return this.#made.instruments;
+    if (this.#cached?.provider !== provider)
+      this.#cached = { provider, instruments: createInstruments(provider.getMeter(scope)) };
+    return this.#cached.instruments;
   }
 
   onEvent<Name extends keyof DiagnosticEvents>(
