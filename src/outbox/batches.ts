@@ -10,7 +10,7 @@ export interface RowJob<Id> extends JobToPut {
 }
 
 /** The most rejected rows to read past. Each of them is read and validated again with every batch. */
-const maxRefused = 1_000;
+const maxRejected = 1_000;
 
 /**
  * Converts rows to jobs. Rows that the queue rejects stay in the table, so this class tracks how many extra
@@ -19,7 +19,7 @@ const maxRefused = 1_000;
 export class Batches<T, Id extends OutboxId> {
   readonly #options: CheckedOutboxOptions<T, Id>;
   /** The rejected rows in the most recent read. */
-  #refused: ReadonlySet<Id> = new Set();
+  #rejected: ReadonlySet<Id> = new Set();
 
   constructor(options: CheckedOutboxOptions<T, Id>) {
     this.#options = options;
@@ -27,7 +27,7 @@ export class Batches<T, Id extends OutboxId> {
 
   /** The number of rows to read. */
   get limit(): number {
-    return jobsPerTransaction + Math.min(this.#refused.size, maxRefused);
+    return jobsPerTransaction + Math.min(this.#rejected.size, maxRejected);
   }
 
   /**
@@ -38,25 +38,25 @@ export class Batches<T, Id extends OutboxId> {
    */
   async of(
     rows: readonly OutboxRow<InputOf<T>, Id>[],
-    onRefused: (error: Error, row: OutboxRow<unknown, Id>) => void,
+    onRejected: (error: Error, row: OutboxRow<unknown, Id>) => void,
   ): Promise<readonly RowJob<Id>[]> {
     const { title } = this.#options;
     const jobs: RowJob<Id>[] = [];
-    const refused = new Set<Id>();
+    const rejected = new Set<Id>();
     for (const row of rows) {
       try {
         jobs.push(await this.#prepare(row));
       } catch (cause) {
-        refused.add(row.id);
-        if (this.#refused.has(row.id)) continue;
+        rejected.add(row.id);
+        if (this.#rejected.has(row.id)) continue;
         const message = `${title}: row ${row.id} cannot be enqueued and stays in the table until you correct or delete it`;
-        onRefused(new Error(`${message}: ${String(cause)}`, { cause }), row);
+        onRejected(new Error(`${message}: ${String(cause)}`, { cause }), row);
       }
     }
-    this.#refused = refused;
-    if (jobs.length === 0 && refused.size >= this.limit)
+    this.#rejected = rejected;
+    if (jobs.length === 0 && rejected.size >= this.limit)
       throw new ConflictError(
-        `${title}: the first ${refused.size} rows cannot be enqueued and are blocking all other rows. Correct or delete them.`,
+        `${title}: the first ${rejected.size} rows cannot be enqueued and are blocking all other rows. Correct or delete them.`,
       );
     const [first = []] = splitForTransactions(jobs.map(({ job }) => job));
     return jobs.slice(0, first.length);

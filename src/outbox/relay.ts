@@ -20,7 +20,7 @@ interface Admitted<Id> extends Move {
   readonly jobs: readonly RowJob<Id>[];
 }
 
-const maxPauseAfterRefusalMs = 50;
+const maxConflictBackoffMs = 50;
 
 /**
  * The leader's loop:
@@ -65,7 +65,7 @@ export class Relay<T, Id extends OutboxId> {
       const { kvs } = await store.get(this.#key, { signal });
       let checkpoint: Checkpoint<Id> | undefined = decodeCheckpoint(kvs[0]);
       while (checkpoint) checkpoint = await this.#advance(checkpoint, leadership);
-      await sleep(runtime, runtime.random() * maxPauseAfterRefusalMs, { signal });
+      await sleep(runtime, runtime.random() * maxConflictBackoffMs, { signal });
     }
   }
 
@@ -85,10 +85,10 @@ export class Relay<T, Id extends OutboxId> {
     const { title, onError } = this.#options;
     const rows = await this.#table.read(this.#batches.limit, signal);
     const removed = new Set(checkpoint.ids.map(String));
-    const survivor = rows.find(({ id }) => removed.has(String(id)));
-    if (survivor)
+    const unremoved = rows.find(({ id }) => removed.has(String(id)));
+    if (unremoved)
       throw new ConflictError(
-        `${title}: read returned row ${survivor.id} after remove had resolved, so nothing is enqueued until the row is gone. ` +
+        `${title}: read returned row ${unremoved.id} after remove had resolved, so nothing is enqueued until the row is gone. ` +
           'Make remove wait for its commit, read from the primary, and never reuse a row id.',
       );
     return this.#batches.of(rows, (error, row) => {

@@ -24,7 +24,7 @@ export class Table<T, Id extends OutboxId> {
    */
   async read(limit: number, signal: AbortSignal): Promise<readonly OutboxRow<InputOf<T>, Id>[]> {
     const { read, title } = this.#options;
-    const rows = await this.#call('read', signal, async (over) => read(limit, over));
+    const rows = await this.#call('read', signal, async (callSignal) => read(limit, callSignal));
     checkRows(rows, `${title}: read`);
     return rows;
   }
@@ -37,16 +37,17 @@ export class Table<T, Id extends OutboxId> {
    */
   async remove(ids: readonly Id[], signal: AbortSignal): Promise<void> {
     const { remove } = this.#options;
-    if (ids.length > 0) await this.#call('remove', signal, (over) => Promise.resolve(remove([...ids], over)));
+    if (ids.length > 0)
+      await this.#call('remove', signal, (callSignal) => Promise.resolve(remove([...ids], callSignal)));
   }
 
   async #call<Result>(
-    what: string,
+    label: string,
     signal: AbortSignal,
-    call: (over: AbortSignal) => Promise<Result>,
+    call: (callSignal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
     const { title, timeoutMs } = this.#options;
-    const wait = Wait.start(this.#runtime, { signal, timeoutMs }, `${title}: ${what}`);
+    const wait = Wait.start(this.#runtime, { signal, timeoutMs }, `${title}: ${label}`);
     wait.waitReason = '; no rows are lost. Check the database, or increase timeoutMs.';
     try {
       return await wait.race(call(wait.signal));
@@ -56,21 +57,21 @@ export class Table<T, Id extends OutboxId> {
   }
 }
 
-function checkRows(rows: readonly OutboxRow[], what: string): void {
+function checkRows(rows: readonly OutboxRow[], label: string): void {
   if (!Array.isArray(rows) || !rows.every((row) => typeof row === 'object' && row !== null))
     throw new TypeError(
-      `${what} must return an array of { id, value }. With pg, return the rows property of the result.`,
+      `${label} must return an array of { id, value }. With pg, return the rows property of the result.`,
     );
   const ids = new Set<string>();
   for (const row of rows as readonly OutboxRow[]) {
     const { id } = row;
-    checkOptions(row, ['id', 'value', 'options'], `${what}: row ${inspect(id)}`);
+    checkOptions(row, ['id', 'value', 'options'], `${label}: row ${inspect(id)}`);
     if (!isId(id))
       throw new TypeError(
-        `${what}: a row id must be a string of up to ${maxIdLength} characters, a safe integer or a bigint, got ${inspect(id)}`,
+        `${label}: a row id must be a string of up to ${maxIdLength} characters, a safe integer or a bigint, got ${inspect(id)}`,
       );
     if (ids.has(String(id)))
-      throw new TypeError(`${what}: two rows have the id ${id}. Row ids must be unique.`);
+      throw new TypeError(`${label}: two rows have the id ${id}. Row ids must be unique.`);
     ids.add(String(id));
   }
 }

@@ -4,7 +4,7 @@ export const outboxMutants: readonly Mutant[] = [
   {
     name: 'refused rows hold up the outbox',
     file: 'src/outbox/batches.ts',
-    find: ' + Math.min(this.#refused.size, maxRefused)',
+    find: ' + Math.min(this.#rejected.size, maxRejected)',
     replace: '',
     test: 'outbox-6',
   },
@@ -25,7 +25,7 @@ export const outboxMutants: readonly Mutant[] = [
   {
     name: 'enqueues a row that has survived remove',
     file: 'src/outbox/relay.ts',
-    find: 'if (survivor)',
+    find: 'if (unremoved)',
     replace: 'if (false)',
     test: 'outbox-4',
   },
