@@ -58,11 +58,11 @@ export class RateLimiter {
   async take(options: TakeOptions = {}): Promise<void> {
     const { tokens, ...wait } = this.#checked(options, ['tokens', 'timeoutMs', 'signal']);
     if (wait.timeoutMs !== 0)
-      return withWait(this.#connection, wait, this.#title, (over) => this.#supply.take(tokens, over));
-    return withWait(this.#connection, wait, this.#title, async (over) => {
-      if (await this.#supply.tryToTake(tokens, over)) return;
-      over.waitReason = '; the rate limit is exhausted';
-      throw over.timeout();
+      return withWait(this.#connection, wait, this.#title, (call) => this.#supply.take(tokens, call));
+    return withWait(this.#connection, wait, this.#title, async (call) => {
+      if (await this.#supply.tryToTake(tokens, call)) return;
+      call.waitReason = '; the rate limit is exhausted';
+      throw call.timeout();
     });
   }
 
