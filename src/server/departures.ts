@@ -11,7 +11,7 @@ export type Flushed = (() => Promise<void>) | undefined;
  * Queues the outgoing messages of one stream. They are sent in order, and only after the state that they
  * reflect is on disk. This includes reads, because data that a client has seen must survive a crash.
  */
-export class Departures {
+export class ResponseQueue {
   readonly #flushed: Flushed;
   readonly #failed: (error: TransportError) => void;
   #last: Promise<void> = Promise.resolve();
@@ -25,12 +25,12 @@ export class Departures {
     this.#failed = failed;
   }
 
-  add(leave: () => void): void {
-    if (!this.#flushed) return leave();
-    const isKept = this.#flushed();
-    isKept.catch(() => {}); // handled below, but possibly later
+  add(send: () => void): void {
+    if (!this.#flushed) return send();
+    const persisted = this.#flushed();
+    persisted.catch(() => {}); // handled below, but possibly later
     this.#last = this.#last
-      .then(() => isKept)
-      .then(leave, (error: unknown) => this.#failed(asTransportError(error)));
+      .then(() => persisted)
+      .then(send, (error: unknown) => this.#failed(asTransportError(error)));
   }
 }

@@ -6,8 +6,8 @@ import { checkOptions } from '../base/wait.js';
 import { Engine, type EngineOptions } from '../memory/engine.js';
 import { openData } from './data/open-data.js';
 import type { Flushed } from './departures.js';
-import { GrpcDoor } from './grpc.js';
-import { HttpDoor } from './http.js';
+import { GrpcHandler } from './grpc.js';
+import { HttpHandler } from './http.js';
 import { servicesOf } from './services/all.js';
 
 /** Loopback only, so that other machines cannot connect. */
@@ -54,18 +54,18 @@ export class DevServer implements AsyncDisposable {
   /** The engine behind the server. Use it to inspect state or inject faults. */
   readonly engine: Engine;
   readonly #listener: Server;
-  readonly #grpc: GrpcDoor;
-  readonly #http: HttpDoor;
+  readonly #grpc: GrpcHandler;
+  readonly #http: HttpHandler;
   readonly #sockets = new Set<Socket>();
-  readonly #closeStore: () => Promise<void>;
+  readonly #closeBackend: () => Promise<void>;
   readonly #runtime: Runtime;
   #port = 0;
   #closing: Promise<void> | undefined;
 
-  private constructor({ engine, flushed, close }: Store, options: DevServerOptions) {
+  private constructor({ engine, flushed, close }: Backend, options: DevServerOptions) {
     const { runtime = systemRuntime, progressNotifyMs = 10 * 60_000 } = options;
     this.engine = engine;
-    this.#closeStore = close;
+    this.#closeBackend = close;
     this.#runtime = runtime;
     const rpcs = servicesOf(engine, {
       runtime,
@@ -73,8 +73,8 @@ export class DevServer implements AsyncDisposable {
       fragmentBytes: maxRequestBytes,
       address: () => this.address,
     });
-    this.#grpc = new GrpcDoor(rpcs, flushed);
-    this.#http = new HttpDoor(engine, rpcs, flushed);
+    this.#grpc = new GrpcHandler(rpcs, flushed);
+    this.#http = new HttpHandler(engine, rpcs, flushed);
     this.#listener = createServer((socket) => this.#receive(socket));
   }
 
@@ -88,7 +88,7 @@ export class DevServer implements AsyncDisposable {
     checkOptions(options, ['port', 'data', 'runtime', 'progressNotifyMs'], 'devServer');
     const { runtime = systemRuntime, port = 0, data } = options;
     checkIntegerRange(port, 'port', { min: 0, max: 65_535 });
-    const store = await openStore(data, { runtime, keptRevisions });
+    const store = await openBackend(data, { runtime, keptRevisions });
     const server = new DevServer(store, options);
     try {
       await server.#listen(port);
@@ -117,7 +117,7 @@ export class DevServer implements AsyncDisposable {
   async #end(): Promise<void> {
     const isClosed = new Promise((resolve) => this.#listener.close(resolve));
     try {
-      await this.#closeStore();
+      await this.#closeBackend();
     } finally {
       this.#grpc.finish();
       this.#http.finish();
@@ -144,38 +144,38 @@ export class DevServer implements AsyncDisposable {
     socket.setNoDelay(true);
     socket.on('error', () => {}); // 'close' is emitted too
     socket.on('close', () => this.#sockets.delete(socket));
-    let begun = Buffer.alloc(0);
-    const look = (): void => {
+    let firstBytes = Buffer.alloc(0);
+    const detectProtocol = (): void => {
       const chunk = socket.read() as Buffer | null;
       if (!chunk) return;
-      begun = Buffer.concat([begun, chunk]);
-      const door = this.#doorFor(begun);
-      if (!door) return; // more bytes are needed to detect the protocol
-      socket.off('readable', look);
-      socket.unshift(begun);
-      door.take(socket);
+      firstBytes = Buffer.concat([firstBytes, chunk]);
+      const handler = this.#handlerFor(firstBytes);
+      if (!handler) return; // more bytes are needed to detect the protocol
+      socket.off('readable', detectProtocol);
+      socket.unshift(firstBytes);
+      handler.accept(socket);
     };
-    socket.on('readable', look);
+    socket.on('readable', detectProtocol);
   }
 
   /** Selects the protocol from the first bytes of a connection, because both protocols share one port. */
-  #doorFor(begun: Buffer): GrpcDoor | HttpDoor | undefined {
-    const text = begun.toString('latin1', 0, http2Greeting.length);
-    if (text === http2Greeting) return this.#grpc;
-    return http2Greeting.startsWith(text) ? undefined : this.#http;
+  #handlerFor(firstBytes: Buffer): GrpcHandler | HttpHandler | undefined {
+    const text = firstBytes.toString('latin1', 0, http2Preface.length);
+    if (text === http2Preface) return this.#grpc;
+    return http2Preface.startsWith(text) ? undefined : this.#http;
   }
 }
 
 /** No HTTP/1 method starts with these characters. */
-const http2Greeting = 'PRI';
+const http2Preface = 'PRI';
 
-interface Store {
+interface Backend {
   readonly engine: Engine;
   readonly flushed?: Flushed;
   readonly close: () => Promise<void>;
 }
 
-async function openStore(path: string | undefined, options: EngineOptions): Promise<Store> {
+async function openBackend(path: string | undefined, options: EngineOptions): Promise<Backend> {
   if (path !== undefined) return openData(path, options);
   const engine = new Engine(options);
   return {

@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { asTransportError, statuses } from '../etcd/transport-error.js';
 import { MalformedMessage } from '../etcd/wire/reader.js';
 import { TransportError, type TransportStatus } from '../store/transport.js';
-import { Departures, type Flushed } from './departures.js';
+import { ResponseQueue, type Flushed } from './departures.js';
 import type { Requests, Rpc } from './rpc.js';
 
 /** The limit for a JSON body. etcd accepts 1.5 MiB, and base64 encoding makes the data larger. */
@@ -36,44 +36,44 @@ export async function serveJson(
 ): Promise<void> {
   const fail = (error: TransportError): void => {
     if (response.headersSent) response.end();
-    else refuse(response, error);
+    else sendError(response, error);
   };
   try {
     const messages = parse(await bodyOf(request)).map((json) => rpc.request.fromJson(json));
-    const requests = begin(rpc, response, new Departures(flushed, fail), fail);
+    const requests = startCall(rpc, response, new ResponseQueue(flushed, fail), fail);
     for (const message of messages) requests.message(message);
     requests.end();
   } catch (error) {
-    const isOfCaller = error instanceof MalformedMessage || error instanceof SyntaxError;
-    fail(isOfCaller ? new TransportError('invalid-argument', error.message) : asTransportError(error));
+    const isClientError = error instanceof MalformedMessage || error instanceof SyntaxError;
+    fail(isClientError ? new TransportError('invalid-argument', error.message) : asTransportError(error));
   }
 }
 
-export function refuse(response: ServerResponse, { status, detail }: TransportError): void {
+export function sendError(response: ServerResponse, { status, detail }: TransportError): void {
   const code = statuses.lastIndexOf(status);
   response.writeHead(httpStatuses[status] ?? 500, { 'content-type': 'application/json' });
   response.end(JSON.stringify({ error: detail, code, message: detail }));
 }
 
-function begin(
+function startCall(
   rpc: Rpc,
   response: ServerResponse,
-  departures: Departures,
+  responses: ResponseQueue,
   fail: (error: TransportError) => void,
 ): Requests<object> {
-  const gone = new AbortController();
-  response.on('close', () => gone.abort());
+  const disconnected = new AbortController();
+  response.on('close', () => disconnected.abort());
   return rpc.serve({
-    signal: gone.signal,
+    signal: disconnected.signal,
     send: (message) => {
       const json = rpc.response.toJson(message);
       const text = rpc.isStream ? `${JSON.stringify({ result: json })}\n` : JSON.stringify(json);
-      departures.add(() => {
+      responses.add(() => {
         if (!response.headersSent) response.writeHead(200, { 'content-type': 'application/json' });
         response.write(text);
       });
     },
-    end: (error) => departures.add(() => (error ? fail(error) : response.end())),
+    end: (error) => responses.add(() => (error ? fail(error) : response.end())),
   });
 }
 

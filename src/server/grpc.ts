@@ -10,8 +10,8 @@ import type { Socket } from 'node:net';
 import { asTransportError, statuses } from '../etcd/transport-error.js';
 import { Splitter } from '../etcd/wire/splitter.js';
 import { TransportError } from '../store/transport.js';
-import { Departures, type Flushed } from './departures.js';
-import type { Caller, Requests, Rpc } from './rpc.js';
+import { ResponseQueue, type Flushed } from './departures.js';
+import type { RpcCaller, Requests, Rpc } from './rpc.js';
 
 /** etcd's default limit: 1.5 MiB for the request plus 512 KiB of gRPC overhead. */
 const maxRequestBytes = 2 * 1024 * 1024;
@@ -20,7 +20,7 @@ const windowBytes = 8 * 1024 * 1024;
 const contentType = 'application/grpc';
 
 /** Serves gRPC over HTTP/2 without TLS, on sockets accepted by the caller. */
-export class GrpcDoor {
+export class GrpcHandler {
   readonly #server: Http2Server;
   readonly #sessions = new Set<ServerHttp2Session>();
 
@@ -44,7 +44,7 @@ export class GrpcDoor {
   }
 
   /** @param socket an unread socket; the caller must unshift any bytes that it has read */
-  take(socket: Socket): void {
+  accept(socket: Socket): void {
     this.#server.emit('connection', socket);
   }
 
@@ -67,7 +67,7 @@ function serveCall(
   }
   const path = String(headers[':path']);
   const rpc = rpcs.get(path);
-  if (rpc) new Call(stream, rpc, flushed).begin();
+  if (rpc) new Call(stream, rpc, flushed).start();
   else sendEnd(stream, new TransportError('unimplemented', unknownCall(path, [...rpcs.keys()])));
 }
 
@@ -78,49 +78,49 @@ function unknownCall(path: string, known: readonly string[]): string {
   return `unknown method ${method} for service ${service}`;
 }
 
-class Call implements Caller<object> {
+class Call implements RpcCaller<object> {
   readonly #stream: ServerHttp2Stream;
   readonly #rpc: Rpc;
-  readonly #departures: Departures;
-  readonly #gone = new AbortController();
+  readonly #responses: ResponseQueue;
+  readonly #disconnected = new AbortController();
   readonly #messages = new Splitter(
     maxRequestBytes,
     (bytes) => `grpc: received message larger than max (${bytes} vs. ${maxRequestBytes})`,
   );
-  #isOver = false;
+  #isEnded = false;
 
   constructor(stream: ServerHttp2Stream, rpc: Rpc, flushed: Flushed) {
     this.#stream = stream;
     this.#rpc = rpc;
-    this.#departures = new Departures(flushed, (error) => {
-      this.#isOver = true;
+    this.#responses = new ResponseQueue(flushed, (error) => {
+      this.#isEnded = true;
       sendEnd(stream, error);
     });
   }
 
   get signal(): AbortSignal {
-    return this.#gone.signal;
+    return this.#disconnected.signal;
   }
 
-  begin(): void {
+  start(): void {
     const requests = this.#rpc.serve(this);
     this.#stream.on('close', () => {
-      this.#isOver = true;
-      this.#gone.abort();
+      this.#isEnded = true;
+      this.#disconnected.abort();
     });
     // Always drain the stream, or the connection stalls.
     this.#stream.on('data', (chunk: Buffer) => {
-      if (!this.#isOver) this.#receive(chunk, requests);
+      if (!this.#isEnded) this.#receive(chunk, requests);
     });
     this.#stream.on('end', () => {
-      if (!this.#isOver) requests.end();
+      if (!this.#isEnded) requests.end();
     });
   }
 
   send(response: object): void {
-    if (this.#isOver) return;
+    if (this.#isEnded) return;
     const frame = this.#rpc.response.toFrame(response);
-    this.#departures.add(() => {
+    this.#responses.add(() => {
       if (this.#stream.closed || this.#stream.writableEnded) return;
       if (!this.#stream.headersSent)
         this.#stream.respond({ ':status': 200, 'content-type': contentType }, { waitForTrailers: true });
@@ -129,9 +129,9 @@ class Call implements Caller<object> {
   }
 
   end(error?: TransportError): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#departures.add(() => sendEnd(this.#stream, error));
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    this.#responses.add(() => sendEnd(this.#stream, error));
   }
 
   #receive(chunk: Buffer, requests: Requests<object>): void {

@@ -4,11 +4,11 @@ import type { Socket } from 'node:net';
 import type { Engine } from '../memory/engine.js';
 import { TransportError } from '../store/transport.js';
 import type { Flushed } from './departures.js';
-import { refuse, serveJson } from './gateway.js';
+import { sendError, serveJson } from './gateway.js';
 import type { Rpc } from './rpc.js';
 
 /** Serves etcd's HTTP endpoints and JSON gateway, on sockets accepted by the caller. */
-export class HttpDoor {
+export class HttpHandler {
   readonly #server: Server;
 
   constructor(engine: Engine, rpcs: readonly Rpc[], flushed: Flushed) {
@@ -20,14 +20,14 @@ export class HttpDoor {
       const page = path.startsWith('/') ? pages[path] : undefined;
       if (isFromWebsite(request)) forbid(response);
       else if (rpc && request.method === 'POST') void serveJson(rpc, request, response, flushed);
-      else if (rpc) refuse(response, new TransportError('unimplemented', 'Method Not Allowed'));
-      else if (page) show(response, page(engine, new URLSearchParams(query)));
-      else show(response, { status: 404, text: '404 page not found\n' });
+      else if (rpc) sendError(response, new TransportError('unimplemented', 'Method Not Allowed'));
+      else if (page) sendPage(response, page(engine, new URLSearchParams(query)));
+      else sendPage(response, { status: 404, text: '404 page not found\n' });
     });
   }
 
   /** @param socket an unread socket; the caller must unshift any bytes that it has read */
-  take(socket: Socket): void {
+  accept(socket: Socket): void {
     this.#server.emit('connection', socket);
   }
 
@@ -51,18 +51,18 @@ const pages: Readonly<Record<string, (engine: Engine, query: URLSearchParams) =>
     return { type: json, text: JSON.stringify({ etcdserver: version, etcdcluster: line, storage: line }) };
   },
   '/health': ({ noSpace }, query) => {
-    const isUnwell = noSpace && !query.getAll('exclude').includes('NOSPACE');
-    const text = JSON.stringify({ health: String(!isUnwell), reason: isUnwell ? 'ALARM NOSPACE' : '' });
-    return { status: isUnwell ? 503 : 200, type: json, text };
+    const isUnhealthy = noSpace && !query.getAll('exclude').includes('NOSPACE');
+    const text = JSON.stringify({ health: String(!isUnhealthy), reason: isUnhealthy ? 'ALARM NOSPACE' : '' });
+    return { status: isUnhealthy ? 503 : 200, type: json, text };
   },
-  '/livez': (_, query) => checked(['serializable_read'], query),
+  '/livez': (_, query) => healthCheckPage(['serializable_read'], query),
   '/readyz': (_, query) =>
-    checked(['data_corruption', 'serializable_read', 'linearizable_read', 'non_learner'], query),
+    healthCheckPage(['data_corruption', 'serializable_read', 'linearizable_read', 'non_learner'], query),
   '/metrics': (engine) => ({ type: 'text/plain; version=0.0.4', text: metrics(engine) }),
 };
 
 /** Builds a health check response. Every check passes if the server can respond at all. */
-function checked(names: readonly string[], query: URLSearchParams): Page {
+function healthCheckPage(names: readonly string[], query: URLSearchParams): Page {
   const details = query.has('verbose') ? names.map((name) => `[+]${name} ok\n`) : [];
   return { text: `${details.join('')}ok\n` };
 }
@@ -86,7 +86,7 @@ function metrics(engine: Engine): string {
   return lines.join('');
 }
 
-function show(
+function sendPage(
   response: ServerResponse,
   { status = 200, type = 'text/plain; charset=utf-8', text }: Page,
 ): void {
@@ -104,5 +104,5 @@ function isFromWebsite({ headers: { origin } }: IncomingMessage): boolean {
 
 function forbid(response: ServerResponse): void {
   const why = 'conclave dev rejects requests from websites. Only pages served from localhost may call it';
-  refuse(response, new TransportError('permission-denied', why));
+  sendError(response, new TransportError('permission-denied', why));
 }

@@ -30,12 +30,12 @@ export type Values<F extends Fields> = {
 };
 
 /** A message to encode. Omitted fields are zero. */
-export type Said<F extends Fields> = {
+export type Encodable<F extends Fields> = {
   readonly [Name in keyof F]?: F[Name] extends { toJson(value: infer T): unknown } ? T | undefined : never;
 };
 
 export type ValuesOf<M> = M extends Message<infer F> ? Values<F> : never;
-export type SaidOf<M> = M extends Message<infer F> ? Said<F> : never;
+export type EncodableOf<M> = M extends Message<infer F> ? Encodable<F> : never;
 
 const writer = new Writer();
 
@@ -71,24 +71,24 @@ export class Message<F extends Fields = Fields> {
       if (name !== undefined && field) values[name] = field.read(from, values[name]);
       else from.skip();
     }
-    return this.#whole(values);
+    return this.#withDefaults(values);
   }
 
   /** Encodes the message as a gRPC frame. */
-  toFrame(values: Said<F>): Buffer {
+  toFrame(values: Encodable<F>): Buffer {
     writer.clear();
     this.writeFields(writer, values);
     return writer.takeFrame();
   }
 
-  writeFields(to: Writer, values: Said<F>): void {
+  writeFields(to: Writer, values: Encodable<F>): void {
     for (const [name, field] of this.#fromLast) {
       const value: unknown = values[name];
       if (!isZero(field, value)) field.write(to, field.number, value);
     }
   }
 
-  toJson(values: Said<F>): Record<string, unknown> {
+  toJson(values: Encodable<F>): Record<string, unknown> {
     const said = Object.entries(this.fields).flatMap(([name, field]) => {
       const value: unknown = values[name];
       return isZero(field, value) ? [] : [[name, field.toJson(value)] as const];
@@ -106,10 +106,10 @@ export class Message<F extends Fields = Fields> {
       if (name === undefined || !field) throw new MalformedMessage(`unknown field ${JSON.stringify(key)}`);
       if (value !== null) values[name] = field.fromJson(value);
     }
-    return this.#whole(values);
+    return this.#withDefaults(values);
   }
 
-  #whole(values: Record<string, unknown>): Values<F> {
+  #withDefaults(values: Record<string, unknown>): Values<F> {
     for (const [name, { zero }] of this.#fromLast) values[name] ??= zero;
     return values as Values<F>;
   }
@@ -143,7 +143,7 @@ export function integer(number: number): Field<number> {
     read: (from) => from.integer(),
     write: (to, field, value) => to.integer(field, value),
     toJson: (value) => value,
-    fromJson: (json) => Number(wholeNumber(json)),
+    fromJson: (json) => Number(parseInteger(json)),
   };
 }
 
@@ -154,7 +154,7 @@ export function int64(number: number): Field<bigint> {
     read: (from) => from.int64(),
     write: (to, field, value) => to.integer(field, value),
     toJson: String,
-    fromJson: (json) => BigInt.asIntN(64, wholeNumber(json)),
+    fromJson: (json) => BigInt.asIntN(64, parseInteger(json)),
   };
 }
 
@@ -162,7 +162,7 @@ export function uint64(number: number): Field<bigint> {
   return {
     ...int64(number),
     read: (from) => from.uint64(),
-    fromJson: (json) => BigInt.asUintN(64, wholeNumber(json)),
+    fromJson: (json) => BigInt.asUintN(64, parseInteger(json)),
   };
 }
 
@@ -195,22 +195,22 @@ export function bytes(number: number): Field<Uint8Array> {
 }
 
 /** An enum field. The index of each name is its wire value. */
-export function word<const Word extends string>(
+export function enumField<const EnumName extends string>(
   number: number,
-  words: readonly [Word, ...Word[]],
-): Field<Word> {
-  const wordAt = (place: unknown): Word => {
-    const found = words[Number(place)];
+  enumList: readonly [EnumName, ...EnumName[]],
+): Field<EnumName> {
+  const nameAt = (index: unknown): EnumName => {
+    const found = enumList[Number(index)];
     if (found !== undefined) return found;
-    throw unexpected(words.join(', '), place);
+    throw unexpected(enumList.join(', '), index);
   };
   return {
     number,
-    zero: words[0],
-    read: (from) => wordAt(from.integer()),
-    write: (to, field, value) => to.integer(field, words.indexOf(value)),
+    zero: enumList[0],
+    read: (from) => nameAt(from.integer()),
+    write: (to, field, value) => to.integer(field, enumList.indexOf(value)),
     toJson: (value) => value,
-    fromJson: (json) => words.find((each) => each === json) ?? wordAt(json),
+    fromJson: (json) => enumList.find((each) => each === json) ?? nameAt(json),
   };
 }
 
@@ -218,7 +218,7 @@ export function word<const Word extends string>(
 export function nested<F extends Fields>(
   number: number,
   message: () => Message<F>,
-): Field<Values<F> | undefined, Said<F> | undefined> {
+): Field<Values<F> | undefined, Encodable<F> | undefined> {
   return {
     number,
     zero: undefined,
@@ -235,16 +235,16 @@ export function nested<F extends Fields>(
 }
 
 /** A repeated enum field. Clients may send the values packed or unpacked. */
-export function words<const Word extends string>(
+export function enumList<const EnumName extends string>(
   number: number,
-  known: readonly [Word, ...Word[]],
-): Field<readonly Word[]> {
-  const one = word(number, known);
+  known: readonly [EnumName, ...EnumName[]],
+): Field<readonly EnumName[]> {
+  const one = enumField(number, known);
   return {
     ...list(one),
     read: (from, before) => {
-      const values = (before ?? []) as Word[]; // the array is created here for the first value, so it is safe to mutate
-      for (const place of from.integers()) values.push(one.fromJson(place));
+      const values = (before ?? []) as EnumName[]; // the array is created here for the first value, so it is safe to mutate
+      for (const index of from.integers()) values.push(one.fromJson(index));
       return values;
     },
   };
@@ -284,7 +284,7 @@ export function translated<T, S, From>(field: Field<T, S>, translate: (value: Fr
 /** An empty array can be shared because it has no elements to mutate. */
 const noBytes: Uint8Array = new Uint8Array();
 
-function wholeNumber(json: unknown): bigint {
+function parseInteger(json: unknown): bigint {
   if (typeof json === 'number' && Number.isSafeInteger(json)) return BigInt(json);
   if (typeof json === 'string' && /^-?\d{1,20}$/.test(json)) return BigInt(json);
   throw unexpected('an integer', json);

@@ -1,13 +1,13 @@
 import { asTransportError } from '../etcd/transport-error.js';
 import { TransportError } from '../store/transport.js';
-import type { Message, SaidOf, ValuesOf } from './message.js';
+import type { Message, EncodableOf, ValuesOf } from './message.js';
 
 /** An API method, independent of the protocol used to call it. */
 export interface Rpc extends RpcName {
   /** Whether the method can return multiple messages. */
   readonly isStream: boolean;
   /** Starts serving a call. It does not send a response or end the call before it returns. */
-  serve(caller: Caller<object>): Requests<object>;
+  serve(caller: RpcCaller<object>): Requests<object>;
 }
 
 interface RpcName<Request extends Message = Message, Response extends Message = Message> {
@@ -20,7 +20,7 @@ interface RpcName<Request extends Message = Message, Response extends Message = 
 }
 
 /** The client of a call. */
-export interface Caller<Response> {
+export interface RpcCaller<Response> {
   send(response: Response): void;
   /** Ends the call, with an error if it failed. Called once, after all responses. */
   end(error?: TransportError): void;
@@ -38,30 +38,33 @@ export interface Requests<Request> {
 /** Defines a method with one request and one response. An error thrown by `handle` is sent to the client. */
 export function unary<Request extends Message, Response extends Message>(
   name: RpcName<Request, Response>,
-  answer: (request: ValuesOf<Request>, signal: AbortSignal) => SaidOf<Response> | Promise<SaidOf<Response>>,
+  handle: (
+    request: ValuesOf<Request>,
+    signal: AbortSignal,
+  ) => EncodableOf<Response> | Promise<EncodableOf<Response>>,
 ): Rpc {
   return {
     ...name,
     isStream: false,
     serve: (caller) => {
-      let isAsked = false;
+      let hasRequest = false;
       return {
         message: (request) => {
-          if (isAsked) return;
-          isAsked = true;
-          void answerOnce(caller, () => answer(request as ValuesOf<Request>, caller.signal));
+          if (hasRequest) return;
+          hasRequest = true;
+          void respondOnce(caller, () => handle(request as ValuesOf<Request>, caller.signal));
         },
         end: () => {
-          if (!isAsked) caller.end(new TransportError('internal', 'the request has no message'));
+          if (!hasRequest) caller.end(new TransportError('internal', 'the request has no message'));
         },
       };
     },
   };
 }
 
-async function answerOnce(caller: Caller<object>, answer: () => object | Promise<object>): Promise<void> {
+async function respondOnce(caller: RpcCaller<object>, handle: () => object | Promise<object>): Promise<void> {
   try {
-    const response = answer();
+    const response = handle();
     // Await only if necessary, so that responses are sent in request order.
     caller.send(response instanceof Promise ? await response : response);
     caller.end();
@@ -73,7 +76,7 @@ async function answerOnce(caller: Caller<object>, answer: () => object | Promise
 /** Defines a bidirectional streaming method. */
 export function stream<Request extends Message, Response extends Message>(
   name: RpcName<Request, Response>,
-  serve: (caller: Caller<SaidOf<Response>>) => Requests<ValuesOf<Request>>,
+  serve: (caller: RpcCaller<EncodableOf<Response>>) => Requests<ValuesOf<Request>>,
 ): Rpc {
   return { ...name, isStream: true, serve: serve };
 }

@@ -15,12 +15,12 @@ import type { Engine } from '../../memory/engine.js';
 import type { JournalEntry } from '../../memory/journal.js';
 import { TransportError } from '../../store/transport.js';
 import { toText } from './entry-text.js';
-import { toLine, type Written } from './lines.js';
-import type { Heading } from './read-data.js';
+import { toLine, type WrittenLines } from './lines.js';
+import type { FileHeader } from './read-data.js';
 import { syncFolder } from './sync-folder.js';
 
 /** Files smaller than this are not worth rewriting. */
-const smallBytes = 1024 * 1024;
+const minRewriteBytes = 1024 * 1024;
 /** A line ends after the entry that makes it exceed this size. */
 const lineBytes = 1024 * 1024;
 
@@ -28,12 +28,12 @@ const lineBytes = 1024 * 1024;
  * Calls `fdatasync`. It is not promisified at import, because `conclave/testing` loads this module and a
  * user's test may mock only part of `node:fs`.
  */
-const dataOnDisk = (file: number): Promise<void> => promisify(fdatasync)(file);
+const syncData = (file: number): Promise<void> => promisify(fdatasync)(file);
 
 /** An engine's journal, stored in a file that grows by one line per write. */
 export class DataFile {
   readonly #path: string;
-  readonly #heading: Heading;
+  readonly #header: FileHeader;
   readonly #engine: Engine;
   #file: number | undefined;
   #size: number;
@@ -42,7 +42,7 @@ export class DataFile {
    * The size at which the file is rewritten. It starts low, because the initial contents may be mostly
    * history.
    */
-  #largeSize = smallBytes;
+  #rewriteAtSize = minRewriteBytes;
   /** Whether the file may contain a partial write after `#size`. */
   #isTorn = false;
   #isFull = false;
@@ -54,9 +54,13 @@ export class DataFile {
   #writing: Promise<void> | undefined;
 
   /** @param written the existing contents of the file */
-  constructor(path: string, heading: Heading, { engine, written }: { engine: Engine; written: Written }) {
+  constructor(
+    path: string,
+    header: FileHeader,
+    { engine, written }: { engine: Engine; written: WrittenLines },
+  ) {
     this.#path = path;
-    this.#heading = heading;
+    this.#header = header;
     this.#engine = engine;
     this.#size = written.size;
     this.#checksum = written.checksum;
@@ -95,15 +99,15 @@ export class DataFile {
     await Promise.resolve(); // include the entries added later in this turn
     const [entries = []] = inLines(this.#entries);
     try {
-      if (this.#size === 0) await this.#append(this.#heading);
+      if (this.#size === 0) await this.#append(this.#header);
       await this.#append(entries.map(toText));
     } catch (error) {
       this.#setFull(error instanceof Error && 'code' in error && error.code === 'ENOSPC');
-      throw notWritten(this.#path, error);
+      throw writeError(this.#path, error);
     }
     this.#setFull(false);
-    this.#forget(entries.length);
-    if (this.#size >= this.#largeSize) await this.#writeAnew();
+    this.#markWritten(entries.length);
+    if (this.#size >= this.#rewriteAtSize) await this.#rewrite();
   }
 
   /**
@@ -114,10 +118,10 @@ export class DataFile {
     const { bytes, checksum } = toLine(value, this.#checksum);
     this.#file ??= openSync(this.#path, 'r+');
     if (this.#isTorn) ftruncateSync(this.#file, this.#size);
-    else if (statSync(this.#path).size !== this.#size) throw changedByOthers(this.#path);
+    else if (statSync(this.#path).size !== this.#size) throw externalChangeError(this.#path);
     this.#isTorn = true;
     writeAt(this.#file, this.#size, bytes);
-    await dataOnDisk(this.#file);
+    await syncData(this.#file);
     this.#isTorn = false;
     this.#size += bytes.length;
     this.#checksum = checksum;
@@ -125,10 +129,10 @@ export class DataFile {
 
   /**
    * Writes the current state to a new file that replaces the old one. This keeps the file smaller than twice
-   * the state or `smallBytes`, and limits amortized write amplification to a factor of two. If the rewrite
+   * the state or `minRewriteBytes`, and limits amortized write amplification to a factor of two. If the rewrite
    * fails, the old file stays in use.
    */
-  async #writeAnew(): Promise<void> {
+  async #rewrite(): Promise<void> {
     const newPath = rewritingPath(this.#path);
     const included = this.#entries.length;
     const entries = this.#engine.image();
@@ -138,12 +142,12 @@ export class DataFile {
       renameSync(newPath, this.#path);
       this.#size = size;
       this.#checksum = checksum;
-      this.#forget(included);
+      this.#markWritten(included);
       await syncFolder(dirname(this.#path));
     } catch {
       rmSync(newPath, { force: true });
     }
-    this.#largeSize = Math.max(smallBytes, 2 * this.#size);
+    this.#rewriteAtSize = Math.max(minRewriteBytes, 2 * this.#size);
   }
 
   async #writeImage(
@@ -154,12 +158,12 @@ export class DataFile {
     let checksum = '';
     const file = openSync(path, 'w', statSync(this.#path).mode);
     try {
-      for (const value of [this.#heading, ...inLines(entries)]) {
+      for (const value of [this.#header, ...inLines(entries)]) {
         const line = toLine(Array.isArray(value) ? value.map(toText) : value, checksum);
         writeAt(file, size, line.bytes);
         size += line.bytes.length;
         checksum = line.checksum;
-        await dataOnDisk(file); // also yields to the event loop
+        await syncData(file); // also yields to the event loop
       }
     } finally {
       closeSync(file);
@@ -172,7 +176,7 @@ export class DataFile {
     this.#file = undefined;
   }
 
-  #forget(count: number): void {
+  #markWritten(count: number): void {
     this.#entries.splice(0, count);
     this.#written += count;
   }
@@ -223,7 +227,7 @@ function writeAt(file: number, position: number, bytes: Buffer): void {
     done += writeSync(file, bytes, done, bytes.length - done, position + done);
 }
 
-function changedByOthers(path: string): ConflictError {
+function externalChangeError(path: string): ConflictError {
   return new ConflictError(
     `${path} was modified by another process. Stop all processes that use the file, then restart from its current contents`,
   );
@@ -233,11 +237,11 @@ function changedByOthers(path: string): ConflictError {
  * Creates the error for a failed write. The status is `unavailable`, so the client treats the outcome as
  * unknown.
  */
-function notWritten(path: string, cause: unknown): TransportError {
-  const why = cause instanceof Error ? cause.message : String(cause);
+function writeError(path: string, cause: unknown): TransportError {
+  const reason = cause instanceof Error ? cause.message : String(cause);
   return new TransportError(
     'unavailable',
-    `cannot write ${path} (${why}). Changes since the last successful write may be lost. The next request retries the write`,
+    `cannot write ${path} (${reason}). Changes since the last successful write may be lost. The next request retries the write`,
     { cause },
   );
 }

@@ -21,7 +21,7 @@ export async function lockFile(path: string, platform: NodeJS.Platform = process
     return await listen(address);
   } catch (error) {
     if (!hasCode(error, 'EADDRINUSE')) throw error;
-    if (isFile(address) && !(await answers(address))) {
+    if (isFile(address) && !(await isListening(address))) {
       await rm(address, { force: true }); // left behind by a killed process
       return listen(address);
     }
@@ -50,7 +50,7 @@ function listen(address: string): Promise<Server> {
   });
 }
 
-function answers(address: string): Promise<boolean> {
+function isListening(address: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(address, () => resolve(true));
     socket.on('error', () => resolve(false));

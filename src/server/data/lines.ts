@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { ConflictError } from '../../base/errors.js';
 
 /** A sequence of completely written lines. */
-export interface Written {
+export interface WrittenLines {
   readonly values: readonly unknown[];
   /** The byte offset of the end of the last line. */
   readonly size: number;
@@ -31,7 +31,7 @@ export function toLine(value: unknown, checksumBefore: string): { bytes: Buffer;
  * @param path the file path, for the error message
  * @throws ConflictError if any other line is corrupt
  */
-export function readLines(content: Buffer, path: string): Written {
+export function readLines(content: Buffer, path: string): WrittenLines {
   const values: unknown[] = [];
   let checksum = '';
   let start = 0;
@@ -42,7 +42,7 @@ export function readLines(content: Buffer, path: string): Written {
     if (line !== `${json} ${next}`) {
       const isTorn = end + 1 === content.length && line.includes('\0');
       if (isTorn) break;
-      throw damaged(path, values.length + 1, start);
+      throw corruptionError(path, values.length + 1, start);
     }
     values.push(JSON.parse(json));
     checksum = next;
@@ -56,7 +56,7 @@ function checksumAfter(before: string, json: string): string {
   return createHash('sha256').update(before).update(json, 'latin1').digest('hex').slice(0, 16);
 }
 
-function damaged(path: string, line: number, offset: number): ConflictError {
+function corruptionError(path: string, line: number, offset: number): ConflictError {
   return new ConflictError(
     `${path} is corrupt: checksum mismatch in line ${line}, which starts at byte ${offset}. ` +
       'The file was not modified. Restore it from a backup, or keep the data before that line: ' +

@@ -65,26 +65,26 @@ export async function openData(
  * @returns the real path, so that two names for one file are treated as the same file
  */
 async function existing(path: string): Promise<string> {
-  const found = await stat(path).catch(() => undefined);
-  if (found && !found.isFile())
+  const contents = await stat(path).catch(() => undefined);
+  if (contents && !contents.isFile())
     throw new ConflictError(`${path} is not a regular file. Specify a file to store the data in`);
   await (await open(path, 'a')).close();
   return realpath(path);
 }
 
 async function load(path: string, options: EngineOptions): Promise<{ engine: Engine; dataFile: DataFile }> {
-  const found = readData(await readFile(path), path);
+  const contents = readData(await readFile(path), path);
   await rm(rewritingPath(path), { force: true });
-  await truncate(path, found.size); // anything after this offset was never acknowledged
-  const isNew = found.heading === undefined;
-  const heading = found.heading ?? { conclave: 'data', v: 1, cluster: String(options.runtime.id()) };
+  await truncate(path, contents.size); // anything after this offset was never acknowledged
+  const isNew = contents.header === undefined;
+  const header = contents.header ?? { conclave: 'data', v: 1, cluster: String(options.runtime.id()) };
   const engine: Engine = new Engine({
     ...options,
-    clusterId: BigInt(heading.cluster),
-    past: found.past,
+    clusterId: BigInt(header.cluster),
+    past: contents.past,
     journal: (entry) => dataFile.add(entry),
   });
-  const dataFile = new DataFile(path, heading, { engine, written: found });
+  const dataFile = new DataFile(path, header, { engine, written: contents });
   if (!isNew) engine.raftTerm += 1n;
   dataFile.add({ kind: 'term', raftTerm: engine.raftTerm });
   await dataFile.flushed().catch(async (error: unknown) => {

@@ -48,12 +48,12 @@ export function administrationServices(engine: Engine, address: () => string): r
       },
       () => ({ header: now(), authRevision: 1n }),
     ),
-    ...Object.entries(emptyAnswers).map(([path, httpPath]) =>
+    ...Object.entries(emptyResponses).map(([path, httpPath]) =>
       unary({ path, httpPaths: [httpPath], request: EmptyRequest, response: HeaderResponse }, () => ({
         header: now(),
       })),
     ),
-    ...refusals.flatMap(([status, text, paths]) =>
+    ...rejectedMethods.flatMap(([status, text, paths]) =>
       Object.entries(paths).map(([path, httpPath]) =>
         unary({ path, httpPaths: [httpPath], request: EmptyRequest, response: HeaderResponse }, () => {
           throw new TransportError(status, text);
@@ -64,13 +64,13 @@ export function administrationServices(engine: Engine, address: () => string): r
 }
 
 /** Methods that return an empty list or have nothing to change. */
-const emptyAnswers = {
+const emptyResponses = {
   '/etcdserverpb.Auth/UserList': '/v3/auth/user/list',
   '/etcdserverpb.Auth/RoleList': '/v3/auth/role/list',
   '/etcdserverpb.Auth/AuthDisable': '/v3/auth/disable',
 };
 
-const refusals: readonly (readonly [TransportStatus, string, Readonly<Record<string, string>>])[] = [
+const rejectedMethods: readonly (readonly [TransportStatus, string, Readonly<Record<string, string>>])[] = [
   [
     'failed-precondition',
     'etcdserver: authentication is not enabled',

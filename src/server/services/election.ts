@@ -5,9 +5,9 @@ import { compare, get, type Op, put, remove, txn } from '../../store/model/opera
 import type { Answer, Header, KeyValue } from '../../store/model/results.js';
 import { TransportError } from '../../store/transport.js';
 import { bytes, int64, Message, nested, type ValuesOf } from '../message.js';
-import { type Caller, type Rpc, stream, unary } from '../rpc.js';
+import { type RpcCaller, type Rpc, stream, unary } from '../rpc.js';
 import { header, HeaderResponse, keyValue } from './answers.js';
-import { placesOf, takePlace, untilFirst } from './succession.js';
+import { waitQueueRange, joinWaitQueue, untilFirst } from './succession.js';
 
 const LeaderKey = new Message({ name: bytes(1), key: bytes(2), rev: int64(3), lease: int64(4) });
 const leader = (number: number) => nested(number, () => LeaderKey);
@@ -31,24 +31,24 @@ export function electionService(engine: Engine): readonly Rpc[] {
     unary(
       { ...name('Campaign'), request: CampaignRequest, response: CampaignResponse },
       async (request, signal) => {
-        const place = takePlace(engine, request);
-        const own = { name: request.name, key: place.key, rev: place.createRevision, lease: place.lease };
-        if (place.value && compareBytes(place.value, request.value) !== 0)
+        const entry = joinWaitQueue(engine, request);
+        const own = { name: request.name, key: entry.key, rev: entry.createRevision, lease: entry.lease };
+        if (entry.value && compareBytes(entry.value, request.value) !== 0)
           proclaim(engine, own, request.value);
         try {
-          await untilFirst(engine, placesOf(request.name), own.rev, signal);
+          await untilFirst(engine, waitQueueRange(request.name), own.rev, signal);
         } catch (error) {
           ifLeading(engine, own, remove(own.key));
           throw error;
         }
-        return { header: place.header, leader: own };
+        return { header: entry.header, leader: own };
       },
     ),
     unary({ ...name('Proclaim'), request: ProclaimRequest, response: HeaderResponse }, (request) => ({
-      header: proclaim(engine, named(request.leader), request.value),
+      header: proclaim(engine, requireLeaderKey(request.leader), request.value),
     })),
     unary({ ...name('Resign'), request: ResignRequest, response: HeaderResponse }, (request) => {
-      const own = named(request.leader);
+      const own = requireLeaderKey(request.leader);
       return { header: ifLeading(engine, own, remove(own.key)).header };
     }),
     unary({ ...name('Leader'), request: LeaderRequest, response: LeaderResponse }, (request) => {
@@ -63,7 +63,7 @@ export function electionService(engine: Engine): readonly Rpc[] {
   ];
 }
 
-function named(own: Leader | undefined): Leader {
+function requireLeaderKey(own: Leader | undefined): Leader {
   if (own) return own;
   throw new TransportError('unknown', '"leader" field must be provided');
 }
@@ -83,7 +83,7 @@ function leaderOf(
   engine: Engine,
   name: Uint8Array,
 ): { readonly header: Header; readonly kv: KeyValue | undefined } {
-  const first = get(placesOf(name), { sort: ['create', 'ascend'], limit: 1 });
+  const first = get(waitQueueRange(name), { sort: ['create', 'ascend'], limit: 1 });
   const { header: now, kvs } = engine.execute('get', first);
   return { header: now, kv: kvs[0] };
 }
@@ -92,17 +92,17 @@ function leaderOf(
 function observe(
   engine: Engine,
   name: Uint8Array,
-  caller: Caller<{ readonly header?: Header; readonly kv?: KeyValue }>,
+  caller: RpcCaller<{ readonly header?: Header; readonly kv?: KeyValue }>,
 ): void {
-  let told = 0n;
-  const tell = (): void => {
+  let lastSentRevision = 0n;
+  const sendLeader = (): void => {
     const { header: now, kv } = leaderOf(engine, name);
-    if (!kv || kv.modRevision === told) return;
-    told = kv.modRevision;
+    if (!kv || kv.modRevision === lastSentRevision) return;
+    lastSentRevision = kv.modRevision;
     caller.send({ header: now, kv });
   };
-  const watch = engine.watchStream({ message: tell, ended: (error) => caller.end(error) });
+  const watch = engine.watchStream({ message: sendLeader, ended: (error) => caller.end(error) });
   whenAborted(caller.signal, () => watch.close());
-  const range = placesOf(name);
+  const range = waitQueueRange(name);
   watch.send({ kind: 'create', watchId: 1n, range, startRevision: 0n, prevKv: false, exclude: [] });
 }

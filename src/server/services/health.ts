@@ -1,10 +1,10 @@
 import { TransportError } from '../../store/transport.js';
-import { Message, text, word } from '../message.js';
+import { Message, text, enumField } from '../message.js';
 import { type Rpc, stream, unary } from '../rpc.js';
 
 const HealthCheckRequest = new Message({ service: text(1) });
 const HealthCheckResponse = new Message({
-  status: word(1, ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN']),
+  status: enumField(1, ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN']),
 });
 
 const messages = { httpPaths: [], request: HealthCheckRequest, response: HealthCheckResponse };

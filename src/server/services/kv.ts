@@ -18,9 +18,9 @@ import {
   list,
   Message,
   nested,
-  type SaidOf,
+  type EncodableOf,
   type ValuesOf,
-  word,
+  enumField,
 } from '../message.js';
 import { type Rpc, unary } from '../rpc.js';
 import { header, HeaderResponse, keyRange, keyValue } from './answers.js';
@@ -30,8 +30,8 @@ const RangeRequest = new Message({
   range_end: bytes(2),
   limit: int64(3),
   revision: int64(4),
-  sort_order: word(5, ['NONE', 'ASCEND', 'DESCEND']),
-  sort_target: word(6, ['KEY', 'VERSION', 'CREATE', 'MOD', 'VALUE']),
+  sort_order: enumField(5, ['NONE', 'ASCEND', 'DESCEND']),
+  sort_target: enumField(6, ['KEY', 'VERSION', 'CREATE', 'MOD', 'VALUE']),
   serializable: bool(7),
   keys_only: bool(8),
   count_only: bool(9),
@@ -68,8 +68,8 @@ const DeleteRangeResponse = new Message({
 });
 
 const CompareMessage = new Message({
-  result: word(1, ['EQUAL', 'GREATER', 'LESS', 'NOT_EQUAL']),
-  target: word(2, ['VERSION', 'CREATE', 'MOD', 'VALUE', 'LEASE']),
+  result: enumField(1, ['EQUAL', 'GREATER', 'LESS', 'NOT_EQUAL']),
+  target: enumField(2, ['VERSION', 'CREATE', 'MOD', 'VALUE', 'LEASE']),
   key: bytes(3),
   version: int64(4),
   create_revision: int64(5),
@@ -133,13 +133,13 @@ const TxnRequest = new Message({
   failure: operations(list(nested(3, () => RequestOp))),
 });
 
-interface SaidTxnResponse {
+interface EncodableTxnResponse {
   readonly header?: Partial<Header>;
   readonly succeeded?: boolean;
-  readonly responses?: readonly SaidOf<typeof ResponseOp>[];
+  readonly responses?: readonly EncodableOf<typeof ResponseOp>[];
 }
 
-const innerResponse: Field<unknown, SaidTxnResponse | undefined> = nested(4, () => TxnResponse);
+const innerResponse: Field<unknown, EncodableTxnResponse | undefined> = nested(4, () => TxnResponse);
 
 /** A protobuf `oneof`. */
 const ResponseOp = new Message({
@@ -164,17 +164,17 @@ export function kvService(engine: Engine): readonly Rpc[] {
   });
   return [
     unary({ ...name('Range', 'range'), request: RangeRequest, response: RangeResponse }, (request) =>
-      saidGet(engine.execute('get', getOp(request))),
+      toRangeResponse(engine.execute('get', getOp(request))),
     ),
     unary({ ...name('Put', 'put'), request: PutRequest, response: PutResponse }, (request) =>
-      saidPut(engine.execute('put', putOp(request))),
+      toPutResponse(engine.execute('put', putOp(request))),
     ),
     unary(
       { ...name('DeleteRange', 'deleterange'), request: DeleteRangeRequest, response: DeleteRangeResponse },
-      (request) => saidRemove(engine.execute('remove', removeOp(request))),
+      (request) => toDeleteResponse(engine.execute('remove', removeOp(request))),
     ),
     unary({ ...name('Txn', 'txn'), request: TxnRequest, response: TxnResponse }, (request) =>
-      saidTxn(engine.execute('txn', txnOp(request))),
+      toTxnResponse(engine.execute('txn', txnOp(request))),
     ),
     unary(
       { ...name('Compact', 'compaction'), request: CompactionRequest, response: HeaderResponse },
@@ -249,27 +249,27 @@ const results = { EQUAL: '=', GREATER: '>', LESS: '<', NOT_EQUAL: '!=' } as cons
  * Builds a transaction response. Each result carries the revision at which it ran, which is the transaction's
  * revision from the first change onward.
  */
-function saidTxn({ header, ...result }: Answer<TxnResult>): SaidTxnResponse {
+function toTxnResponse({ header, ...result }: Answer<TxnResult>): EncodableTxnResponse {
   const after = header.revision;
   let revision = hasChanged(result) ? after - 1n : after;
-  const said = (each: OpResult): SaidOf<typeof ResponseOp> => {
+  const toResponseOp = (each: OpResult): EncodableOf<typeof ResponseOp> => {
     if (each.kind !== 'txn' && hasChanged(each)) revision = after;
     switch (each.kind) {
       case 'get':
-        return { response_range: saidGet({ ...each, header: { revision } }) };
+        return { response_range: toRangeResponse({ ...each, header: { revision } }) };
       case 'put':
-        return { response_put: saidPut({ ...each, header: { revision } }) };
+        return { response_put: toPutResponse({ ...each, header: { revision } }) };
       case 'remove':
-        return { response_delete_range: saidRemove({ ...each, header: { revision } }) };
+        return { response_delete_range: toDeleteResponse({ ...each, header: { revision } }) };
       case 'txn':
-        return { response_txn: { header: {}, ...saidBranch(each) } };
+        return { response_txn: { header: {}, ...toBranchResponse(each) } };
     }
   };
-  const saidBranch = ({ succeeded, responses }: TxnResult): SaidTxnResponse => ({
+  const toBranchResponse = ({ succeeded, responses }: TxnResult): EncodableTxnResponse => ({
     succeeded,
-    responses: responses.map(said),
+    responses: responses.map(toResponseOp),
   });
-  return { header, ...saidBranch(result) };
+  return { header, ...toBranchResponse(result) };
 }
 
 function hasChanged(result: OpResult): boolean {
@@ -279,14 +279,19 @@ function hasChanged(result: OpResult): boolean {
 
 type WithHeader<T> = T & { readonly header: Partial<Header> };
 
-function saidGet({ header, kvs, more, count }: WithHeader<GetResult>): SaidOf<typeof RangeResponse> {
+function toRangeResponse({
+  header,
+  kvs,
+  more,
+  count,
+}: WithHeader<GetResult>): EncodableOf<typeof RangeResponse> {
   return { header, kvs, more, count: BigInt(count) };
 }
 
-function saidPut({ header, prevKv }: WithHeader<PutResult>): SaidOf<typeof PutResponse> {
+function toPutResponse({ header, prevKv }: WithHeader<PutResult>): EncodableOf<typeof PutResponse> {
   return { header, prev_kv: prevKv };
 }
 
-function saidRemove(result: WithHeader<RemoveResult>): SaidOf<typeof DeleteRangeResponse> {
+function toDeleteResponse(result: WithHeader<RemoveResult>): EncodableOf<typeof DeleteRangeResponse> {
   return { header: result.header, deleted: BigInt(result.deleted), prev_kvs: result.prevKvs };
 }

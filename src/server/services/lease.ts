@@ -84,30 +84,30 @@ export function leaseService(engine: Engine): readonly Rpc[] {
         response: LeaseKeepAliveResponse,
       },
       (caller) => {
-        let awaited = 0;
+        let pending = 0;
         let isComplete = false;
-        const endWhenAnswered = (): void => {
-          if (!isComplete || awaited > 0) return;
+        const endWhenDrained = (): void => {
+          if (!isComplete || pending > 0) return;
           renewals.close();
           caller.end();
         };
         const renewals = engine.keepAliveStream({
           message: ({ header, lease, ttlSeconds }) => {
-            awaited--;
+            pending--;
             caller.send({ header, ID: lease, TTL: BigInt(ttlSeconds) });
-            endWhenAnswered();
+            endWhenDrained();
           },
           ended: (error) => caller.end(error),
         });
         whenAborted(caller.signal, () => renewals.close());
         return {
           message: ({ ID }) => {
-            awaited++;
+            pending++;
             renewals.send({ lease: ID });
           },
           end: () => {
             isComplete = true;
-            endWhenAnswered();
+            endWhenDrained();
           },
         };
       },

@@ -4,7 +4,7 @@ import { TransportError } from '../../store/transport.js';
 import { bytes, int64, Message } from '../message.js';
 import { type Rpc, unary } from '../rpc.js';
 import { header, HeaderResponse } from './answers.js';
-import { placesOf, takePlace, untilFirst } from './succession.js';
+import { waitQueueRange, joinWaitQueue, untilFirst } from './succession.js';
 
 const LockRequest = new Message({ name: bytes(1), lease: int64(2) });
 const LockResponse = new Message({ header, key: bytes(2) });
@@ -23,9 +23,9 @@ export function lockService(engine: Engine): readonly Rpc[] {
         response: LockResponse,
       },
       async ({ name, lease }, signal) => {
-        const { key, createRevision } = takePlace(engine, { name, lease, value: noValue });
+        const { key, createRevision } = joinWaitQueue(engine, { name, lease, value: noValue });
         try {
-          await untilFirst(engine, placesOf(name), createRevision, signal);
+          await untilFirst(engine, waitQueueRange(name), createRevision, signal);
         } catch (error) {
           engine.execute('remove', remove(key));
           throw error;

@@ -3,7 +3,18 @@ import type { Engine } from '../../memory/engine.js';
 import { fromKey, get } from '../../store/model/operations.js';
 import type { Header } from '../../store/model/results.js';
 import { TransportError } from '../../store/transport.js';
-import { bool, int64, integer, list, Message, nested, type SaidOf, text, uint64, word } from '../message.js';
+import {
+  bool,
+  int64,
+  integer,
+  list,
+  Message,
+  nested,
+  type EncodableOf,
+  text,
+  uint64,
+  enumField,
+} from '../message.js';
 import { type Rpc, unary } from '../rpc.js';
 import { EmptyRequest, header, HeaderResponse } from './answers.js';
 
@@ -24,11 +35,11 @@ const StatusResponse = new Message({
 
 const alarmTypes = ['NONE', 'NOSPACE', 'CORRUPT'] as const;
 const AlarmRequest = new Message({
-  action: word(1, ['GET', 'ACTIVATE', 'DEACTIVATE']),
+  action: enumField(1, ['GET', 'ACTIVATE', 'DEACTIVATE']),
   memberID: uint64(2),
-  alarm: word(3, alarmTypes),
+  alarm: enumField(3, alarmTypes),
 });
-const AlarmMember = new Message({ memberID: uint64(1), alarm: word(2, alarmTypes) });
+const AlarmMember = new Message({ memberID: uint64(1), alarm: enumField(2, alarmTypes) });
 const AlarmResponse = new Message({ header, alarms: list(nested(2, () => AlarmMember)) });
 
 const HashKVRequest = new Message({ revision: int64(1) });
@@ -91,7 +102,7 @@ export function maintenanceService(engine: Engine): readonly Rpc[] {
   ];
 }
 
-function statusOf(engine: Engine): SaidOf<typeof StatusResponse> {
+function statusOf(engine: Engine): EncodableOf<typeof StatusResponse> {
   const { header, version, dbSizeBytes, leader } = engine.execute('status', {});
   const size = dbSizeBytes > emptyBytes ? dbSizeBytes : emptyBytes;
   const alarms = engine.noSpace ? [`memberID:${header.memberId} alarm:NOSPACE `] : [];

@@ -10,7 +10,7 @@ import { TransportError } from '../../store/transport.js';
  */
 
 /** A key in the wait queue. */
-export interface Place {
+export interface WaitQueueEntry {
   readonly key: Uint8Array;
   readonly lease: bigint;
   readonly createRevision: bigint;
@@ -26,11 +26,11 @@ const sessionTtlSeconds = 60;
  * Creates the key for a lease under `name/`, or returns the existing key. If the lease is 0n, a new lease is
  * granted.
  */
-export function takePlace(
+export function joinWaitQueue(
   engine: Engine,
-  { name, lease: named, value }: { name: Uint8Array; lease: bigint; value: Uint8Array },
-): Place {
-  const lease = named || engine.execute('leaseGrant', { id: 0n, ttlSeconds: sessionTtlSeconds }).id;
+  { name, lease: requestedLease, value }: { name: Uint8Array; lease: bigint; value: Uint8Array },
+): WaitQueueEntry {
+  const lease = requestedLease || engine.execute('leaseGrant', { id: 0n, ttlSeconds: sessionTtlSeconds }).id;
   const key = Buffer.concat([name, Buffer.from(`/${lease.toString(16)}`)]);
   const request = txn({
     if: [compare.createRevision(key, '=', 0n)],
@@ -44,7 +44,7 @@ export function takePlace(
 }
 
 /** Returns the key range of the wait queue for a name. */
-export function placesOf(name: Uint8Array): KeyRange {
+export function waitQueueRange(name: Uint8Array): KeyRange {
   return prefix(Buffer.concat([name, Buffer.from('/')]));
 }
 

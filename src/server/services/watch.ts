@@ -10,17 +10,17 @@ import {
   list,
   Message,
   nested,
-  type SaidOf,
+  type EncodableOf,
   text,
   type ValuesOf,
-  word,
-  words,
+  enumField,
+  enumList,
 } from '../message.js';
-import { type Caller, type Requests, type Rpc, stream } from '../rpc.js';
+import { type RpcCaller, type Requests, type Rpc, stream } from '../rpc.js';
 import { EmptyRequest, header, keyRange, keyValue } from './answers.js';
 
 const Event = new Message({
-  type: word(1, ['PUT', 'DELETE']),
+  type: enumField(1, ['PUT', 'DELETE']),
   kv: keyValue(2),
   prev_kv: keyValue(3),
 });
@@ -30,7 +30,7 @@ const WatchCreateRequest = new Message({
   range_end: bytes(2),
   start_revision: int64(3),
   progress_notify: bool(4),
-  filters: words(5, ['NOPUT', 'NODELETE']),
+  filters: enumList(5, ['NOPUT', 'NODELETE']),
   prev_kv: bool(6),
   watch_id: int64(7),
   fragment: bool(8),
@@ -56,16 +56,16 @@ const WatchResponse = new Message({
   events: list(nested(11, () => Event)),
 });
 
-type Response = SaidOf<typeof WatchResponse>;
+type Response = EncodableOf<typeof WatchResponse>;
 type Request = ValuesOf<typeof WatchRequest>;
 type CreateRequest = ValuesOf<typeof WatchCreateRequest>;
 
 interface OpenWatch {
   readonly startRevision: bigint;
-  readonly takesFragments: boolean;
+  readonly allowsFragments: boolean;
   wantsProgress: boolean;
   /** Whether nothing was sent since the last progress interval. */
-  isQuiet: boolean;
+  isIdle: boolean;
 }
 
 export interface WatchSettings {
@@ -94,18 +94,18 @@ export function watchService(engine: Engine, settings: WatchSettings): readonly 
 class Watches implements Requests<Request> {
   readonly #engine: Engine;
   readonly #settings: WatchSettings;
-  readonly #caller: Caller<Response>;
+  readonly #caller: RpcCaller<Response>;
   readonly #stream: ReturnType<Engine['watchStream']>;
   readonly #open = new Map<bigint, OpenWatch>();
   #nextId = 0n;
   #progress: Timer | undefined;
 
-  constructor(engine: Engine, settings: WatchSettings, caller: Caller<Response>) {
+  constructor(engine: Engine, settings: WatchSettings, caller: RpcCaller<Response>) {
     this.#engine = engine;
     this.#settings = settings;
     this.#caller = caller;
     this.#stream = engine.watchStream({
-      message: (message) => this.#told(message),
+      message: (message) => this.#forward(message),
       ended: (error) => {
         this.#progress?.cancel();
         caller.end(error);
@@ -133,11 +133,11 @@ class Watches implements Requests<Request> {
     if (!this.#open.has(watchId))
       this.#open.set(watchId, {
         startRevision: request.start_revision,
-        takesFragments: request.fragment,
+        allowsFragments: request.fragment,
         wantsProgress: request.progress_notify,
-        isQuiet: true,
+        isIdle: true,
       });
-    if (request.progress_notify) this.#progress ??= this.#tellProgressLater();
+    if (request.progress_notify) this.#progress ??= this.#scheduleProgress();
     this.#stream.send({
       kind: 'create',
       watchId,
@@ -153,14 +153,14 @@ class Watches implements Requests<Request> {
     return this.#nextId++;
   }
 
-  #told(message: WatchMessage): void {
+  #forward(message: WatchMessage): void {
     const watch = this.#open.get(message.watchId);
     if (watch) {
-      watch.isQuiet = false;
+      watch.isIdle = false;
       watch.wantsProgress &&= !message.canceled;
     }
-    const pieces = watch?.takesFragments ? this.#pieces(message.events) : [message.events];
-    pieces.forEach((events, i) =>
+    const fragments = watch?.allowsFragments ? this.#fragments(message.events) : [message.events];
+    fragments.forEach((events, i) =>
       this.#caller.send({
         header: message.header,
         watch_id: message.watchId,
@@ -168,40 +168,40 @@ class Watches implements Requests<Request> {
         canceled: message.canceled,
         compact_revision: message.compactRevision,
         cancel_reason: message.cancelReason,
-        events: events.map(saidEvent),
-        fragment: i < pieces.length - 1,
+        events: events.map(toEventMessage),
+        fragment: i < fragments.length - 1,
       }),
     );
   }
 
   /** Splits events into fragments that are as large as the limit allows. A single event is never split. */
-  #pieces(events: readonly StoreEvent[]): readonly (readonly StoreEvent[])[] {
-    const pieces: StoreEvent[][] = [[]];
+  #fragments(events: readonly StoreEvent[]): readonly (readonly StoreEvent[])[] {
+    const fragments: StoreEvent[][] = [[]];
     let bytes = 0;
     for (const event of events) {
       const size = sizeOf(event);
       if (bytes > 0 && bytes + size >= this.#settings.fragmentBytes) {
-        pieces.push([]);
+        fragments.push([]);
         bytes = 0;
       }
-      pieces.at(-1)?.push(event);
+      fragments.at(-1)?.push(event);
       bytes += size;
     }
-    return pieces;
+    return fragments;
   }
 
-  #tellProgressLater(): Timer {
+  #scheduleProgress(): Timer {
     const { runtime, progressNotifyMs } = this.#settings;
-    return runtime.setTimer(progressNotifyMs, () => this.#tellProgress(), { background: true });
+    return runtime.setTimer(progressNotifyMs, () => this.#notifyProgress(), { background: true });
   }
 
-  #tellProgress(): void {
-    this.#progress = this.#tellProgressLater();
+  #notifyProgress(): void {
+    this.#progress = this.#scheduleProgress();
     const { header } = this.#engine.execute('status', {});
     for (const [watchId, watch] of this.#open) {
-      if (watch.wantsProgress && watch.isQuiet && watch.startRevision <= header.revision)
+      if (watch.wantsProgress && watch.isIdle && watch.startRevision <= header.revision)
         this.#caller.send({ header, watch_id: watchId });
-      watch.isQuiet = true;
+      watch.isIdle = true;
     }
   }
 
@@ -211,7 +211,7 @@ class Watches implements Requests<Request> {
   }
 }
 
-function saidEvent({ type, kv, prevKv }: StoreEvent): SaidOf<typeof Event> {
+function toEventMessage({ type, kv, prevKv }: StoreEvent): EncodableOf<typeof Event> {
   return {
     type: type === 'put' ? 'PUT' : 'DELETE',
     kv: kv,
