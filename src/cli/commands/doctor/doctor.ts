@@ -66,7 +66,7 @@ The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it
     if (reachable.length === 0) throw reasonOf(results);
     const isDev = await isDevServer(conclave);
     report(isDev ? [aboutDevServer()] : evaluateEndpoints(results));
-    const context = { conclave, answered: reachable, hasLogin: username !== undefined, sessionTtlMs };
+    const context = { conclave, reachable, hasLogin: username !== undefined, sessionTtlMs };
     for (const [name, check] of Object.entries(checks))
       if (!isDev || !clusterOnlyChecks.includes(name)) report(await runCheck(name, check, context));
     return verdicts.has('problem') ? exitStatus.problemFound : exitStatus.ok;
