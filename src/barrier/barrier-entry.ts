@@ -57,7 +57,7 @@ export class BarrierEntry implements AsyncDisposable {
       createRevision: ticket.createRevision,
       stop: (reason) => this.#stop(reason),
       sessionLost: (error) => this.#controller.abort(error),
-      keyGone: () => this.#controller.abort(ticket.messages.whyGone(ticket.key)),
+      keyGone: () => this.#controller.abort(ticket.messages.goneError(ticket.key)),
       note: undefined,
     });
   }

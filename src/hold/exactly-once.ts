@@ -15,7 +15,7 @@ import { type KeyValue, kvsOf, type OpResult } from '../store/model/results.js';
 import { retry } from '../store/request/retry.js';
 import type { ClientContext } from './client-context.js';
 import { commitAndSettle } from '../session/commit-and-settle.js';
-import { readAsItEnded } from '../session/read-final-value.js';
+import { readFinalValue } from '../session/read-final-value.js';
 import type { Receipt } from '../session/receipts.js';
 import type { Session } from '../session/session.js';
 
@@ -195,7 +195,7 @@ async function settle(session: Session, key: string, signal: AbortSignal): Promi
   } catch (error) {
     if (!session.signal.aborted) throw error;
   }
-  return readAsItEnded(session, key, signal);
+  return readFinalValue(session, key, signal);
 }
 
 /**

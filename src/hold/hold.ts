@@ -224,7 +224,7 @@ export class Hold implements AsyncDisposable {
     this.#successor = next;
     this.#setBody(this.#body);
     whenAborted(next.#stopped, () => this.#stopped.abort(next.#stopped.reason));
-    this.#messages.follow(next.#messages);
+    this.#messages.forwardFrom(next.#messages);
     if (this.#stopped.aborted) next.requestStop(this.signal.reason);
     await this.release();
   }
@@ -298,7 +298,7 @@ export class Hold implements AsyncDisposable {
       this.#commitsInFlight--;
       if (response.succeeded) return response;
       const [self] = response.responses[0].kvs;
-      if (!session.epoch.learn(self) || self?.modRevision === epoch.operand) return undefined;
+      if (!session.epoch.observe(self) || self?.modRevision === epoch.operand) return undefined;
     }
   }
 

@@ -136,7 +136,7 @@ export class LockDelay {
     const [marker, ticket] = response.responses.flatMap((each) => (each.kind === 'get' ? [each.kvs[0]] : []));
     if (ticket?.createRevision !== createRevision) {
       await session.confirm();
-      throw session.messages.of(key).whyGone(key);
+      throw session.messages.of(key).goneError(key);
     }
     return marker;
   }

@@ -77,7 +77,7 @@ export async function takeTicketIf(
   } finally {
     if (!(taken instanceof Ticket)) session.messages.end(name);
     // The only request that used this name failed its conditions, so the name can be reused.
-    if (line !== undefined && attempts === 1 && Array.isArray(taken)) session.names.giveBack(line, name);
+    if (line !== undefined && attempts === 1 && Array.isArray(taken)) session.names.recycle(line, name);
   }
 }
 

@@ -125,7 +125,7 @@ export class Ticket {
     this.entries = entries;
     this.createRevision = createRevision;
     this.messages = request.session.messages.of(this.key);
-    this.messages.standsSince(createRevision);
+    this.messages.setCreateRevision(createRevision);
     this.#gotResponse = gotResponse;
     this.#takenAt = request.session.options.runtime.now();
   }
@@ -196,7 +196,7 @@ export class Ticket {
     const line = namesOf(this.request.lines);
     const isKnown = this.session.options.runtime.now() - this.#takenAt >= nameReuseLimitMs;
     if (line === undefined || !isSettled || !this.#gotResponse || isKnown) return;
-    names.giveBack(line, ticketNameIn(this.key));
+    names.recycle(line, ticketNameIn(this.key));
   }
 
   /**
@@ -208,7 +208,7 @@ export class Ticket {
   async explainGone(signal: Signal): Promise<never> {
     await raceSignal(this.session.confirm(), signal);
     this.session.assertAlive();
-    throw this.messages.whyGone(this.key);
+    throw this.messages.goneError(this.key);
   }
 }
 

@@ -179,7 +179,7 @@ class Settlement {
     const { session, createRevision } = this.#job.ticket;
     if (!this.#mayBeApplied) return false;
     // The claims of a session are deleted with it.
-    if (!session.epoch.learn(self)) throw session.signal.reason;
+    if (!session.epoch.observe(self)) throw session.signal.reason;
     // The same transaction would have removed this key as well.
     if (active?.createRevision === createRevision) return false;
     const isMoved = this.#disposition.kind === 'requeue' || this.#disposition.kind === 'returned';

@@ -7,7 +7,7 @@ import { tryAgain } from '../store/request/retry.js';
 import type { Session } from './session.js';
 
 /** etcd's response to a transaction. */
-export interface CommitAnswer {
+export interface CommitResponse {
   readonly revision: bigint;
   /** The results of `then` if the comparisons succeeded, and of `else` otherwise. */
   readonly responses: readonly OpResult[];
@@ -31,20 +31,20 @@ export interface SettledCommit<Result> {
    * Builds the result of a successful transaction. If it throws, the caller is responsible for undoing the
    * writes.
    */
-  readonly done: (answer: CommitAnswer) => Result;
+  readonly done: (response: CommitResponse) => Result;
   /**
    * Checks the results of `else` for an earlier duplicate of this request that was applied, and returns its
    * result.
    *
    * @default no check
    */
-  readonly doneBefore?: (answer: CommitAnswer) => Result | undefined;
+  readonly doneBefore?: (response: CommitResponse) => Result | undefined;
   /**
    * Called when the comparisons failed and this request wrote nothing.
    *
    * @returns undefined to retry
    */
-  readonly refused: (answer: CommitAnswer) => Result | undefined | Promise<Result | undefined>;
+  readonly refused: (response: CommitResponse) => Result | undefined | Promise<Result | undefined>;
   /**
    * Determines the outcome when the response is lost. It must use `Epoch.fenceThenRead`, after which no
    * duplicate of the request can be applied.
@@ -69,12 +69,12 @@ export async function commitAndSettle<Result>(
   commit: SettledCommit<Result>,
 ): Promise<Result> {
   const { runtime } = session.options;
-  const [sending, answered] = commit.probes;
+  const [sending, responded] = commit.probes;
   session.assertAlive();
   runtime.probe(sending);
   const epoch = session.epoch.guard();
   try {
-    const answer = await session.store.commit(
+    const response = await session.store.commit(
       {
         kind: 'txn',
         if: [epoch, ...commit.if],
@@ -83,15 +83,15 @@ export async function commitAndSettle<Result>(
       },
       { timeoutMs: session.requestTimeoutMs, apart: commit.apart, withTurn: commit.withTurn },
     );
-    runtime.probe(answered);
-    const { revision } = answer.header;
-    if (answer.succeeded) return commit.done({ revision, responses: answer.responses });
-    const [self, ...responses] = answer.responses;
+    runtime.probe(responded);
+    const { revision } = response.header;
+    if (response.succeeded) return commit.done({ revision, responses: response.responses });
+    const [self, ...responses] = response.responses;
     const refusal = { revision, responses };
     const before = commit.doneBefore?.(refusal);
     if (before !== undefined) return before;
     const [sessionKv] = self ? kvsOf([self]) : [];
-    if (!session.epoch.learn(sessionKv)) throw session.signal.reason;
+    if (!session.epoch.observe(sessionKv)) throw session.signal.reason;
     session.assertAlive(); // if the cluster was replaced, the comparisons failed for unrelated reasons
     const result = sessionKv?.modRevision === epoch.operand ? await commit.refused(refusal) : undefined;
     if (result !== undefined) return result;

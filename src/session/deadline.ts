@@ -21,11 +21,11 @@ export class Deadline {
   constructor(runtime: Runtime, granted: Renewal) {
     this.#runtime = runtime;
     this.#latest = granted;
-    this.#count(granted);
+    this.#apply(granted);
   }
 
   renewed(renewal: Renewal): void {
-    if (renewal.sentAt >= this.sentAt) this.#count(renewal);
+    if (renewal.sentAt >= this.sentAt) this.#apply(renewal);
   }
 
   /**
@@ -39,7 +39,7 @@ export class Deadline {
     return this.#runtime.wallNow() - sentAtWall - (this.#runtime.now() - sentAt) > this.marginMs / 2;
   }
 
-  #count(renewal: Renewal): void {
+  #apply(renewal: Renewal): void {
     this.#latest = renewal;
     this.sentAt = renewal.sentAt;
     this.ttlMs = renewal.ttlSeconds * 1_000;

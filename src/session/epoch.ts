@@ -20,9 +20,9 @@ export interface FencedRead {
   readonly results: readonly GetResult[];
 }
 
-interface Question {
+interface PendingRead {
   readonly ops: readonly GetOp[];
-  readonly answer: (look: FencedRead) => void;
+  readonly answer: (fencedRead: FencedRead) => void;
 }
 
 /** The number of reads that fit in a transaction along with the put. The server's limit is 128 operations. */
@@ -49,7 +49,7 @@ export class Epoch {
   readonly #onGone: () => void;
   #modRevision: bigint;
   #guard: NumberCompare | undefined;
-  #questions: Question[] = [];
+  #pending: PendingRead[] = [];
   #bumping = false;
 
   /** Calls `onGone` when it finds that the session key has been deleted. */
@@ -90,7 +90,7 @@ export class Epoch {
    *
    * @returns false if the session key is gone
    */
-  learn(kv: KeyValue | undefined): boolean {
+  observe(kv: KeyValue | undefined): boolean {
     if (kv?.createRevision !== this.#createRevision) {
       this.#onGone();
       return false;
@@ -108,29 +108,29 @@ export class Epoch {
    *   after that
    */
   async fenceThenRead(ops: readonly GetOp[]): Promise<FencedRead> {
-    const answered = new Promise<FencedRead>((resolve) => this.#questions.push({ ops, answer: resolve }));
-    if (!this.#bumping) void this.#answerAll();
-    return raceSignal(answered, this.#ended);
+    const fenced = new Promise<FencedRead>((resolve) => this.#pending.push({ ops, answer: resolve }));
+    if (!this.#bumping) void this.#drain();
+    return raceSignal(fenced, this.#ended);
   }
 
-  async #answerAll(): Promise<void> {
+  async #drain(): Promise<void> {
     this.#bumping = true;
-    while (this.#questions.length > 0 && !this.#ended.aborted) {
+    while (this.#pending.length > 0 && !this.#ended.aborted) {
       // Rejects only if the store is closed or the session is lost, which callers detect through `#ended`.
-      await this.#bump(this.#nextQuestions()).catch(() => {});
+      await this.#bump(this.#nextBatch()).catch(() => {});
     }
     this.#bumping = false;
   }
 
   /** Dequeues as many pending reads as fit in one transaction, and always at least one. */
-  #nextQuestions(): readonly Question[] {
+  #nextBatch(): readonly PendingRead[] {
     let reads = 0;
-    const tooMany = this.#questions.findIndex(({ ops }) => (reads += ops.length) > readsPerBump);
-    return this.#questions.splice(0, tooMany < 0 ? this.#questions.length : Math.max(1, tooMany));
+    const tooMany = this.#pending.findIndex(({ ops }) => (reads += ops.length) > readsPerBump);
+    return this.#pending.splice(0, tooMany < 0 ? this.#pending.length : Math.max(1, tooMany));
   }
 
-  async #bump(questions: readonly Question[]): Promise<void> {
-    const reads = questions.flatMap(({ ops }) => ops);
+  async #bump(batch: readonly PendingRead[]): Promise<void> {
+    const reads = batch.flatMap(({ ops }) => ops);
     const answer = await retry(
       this.#runtime,
       () =>
@@ -160,7 +160,7 @@ export class Epoch {
     if (revision > this.#modRevision) this.#modRevision = revision;
     const results = answer.responses.slice(1) as readonly GetResult[];
     let next = 0;
-    for (const { ops, answer: reply } of questions) {
+    for (const { ops, answer: reply } of batch) {
       reply({ revision, results: results.slice(next, (next += ops.length)) });
     }
   }

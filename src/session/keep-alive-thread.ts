@@ -51,12 +51,12 @@ export class KeepAliveThread {
     try {
       this.#thread = startThread(
         { patienceMs, watchHeartbeatMs, timeoutMs: this.#store.timeoutMs },
-        { message: (message) => this.#hear(message), ended: (error) => this.#ended(error) },
+        { message: (message) => this.#dispatch(message), ended: (error) => this.#ended(error) },
       );
     } catch (error) {
       return this.#ended(error);
     }
-    for (const session of this.#sessions.values()) session.introduce();
+    for (const session of this.#sessions.values()) session.register();
   }
 
   keep(leaseId: bigint, toKeep: SessionToKeep): SessionInThread {
@@ -66,9 +66,9 @@ export class KeepAliveThread {
       if (command.kind === 'stop') this.#sessions.delete(leaseId);
       if (this.#sessions.size === 0) this.#heartbeat?.cancel();
     });
-    if (this.#sessions.size === 0) this.#beatLater();
+    if (this.#sessions.size === 0) this.#scheduleHeartbeat();
     this.#sessions.set(leaseId, session);
-    session.introduce();
+    session.register();
     return session;
   }
 
@@ -77,7 +77,7 @@ export class KeepAliveThread {
    * It is reentrant.
    */
   catchUp(): void {
-    for (let next = this.#thread?.receive(); next; next = this.#thread?.receive()) this.#hear(next);
+    for (let next = this.#thread?.receive(); next; next = this.#thread?.receive()) this.#dispatch(next);
   }
 
   /** Stops the thread and resolves when it has exited. Idempotent. */
@@ -89,9 +89,9 @@ export class KeepAliveThread {
     await thread?.terminate();
   }
 
-  #hear(message: FromThread): void {
+  #dispatch(message: FromThread): void {
     if (message.kind === 'renewed') this.#failures = 0;
-    this.#sessions.get(message.leaseId)?.hear(message);
+    this.#sessions.get(message.leaseId)?.handleEvent(message);
   }
 
   #send(command: Command): void {
@@ -103,10 +103,10 @@ export class KeepAliveThread {
    * Schedules the next heartbeat. Only a timer sends heartbeats; checking a hold does not, because an
    * infinite loop may do that too.
    */
-  #beatLater(): void {
+  #scheduleHeartbeat(): void {
     const beat = (): void => {
       this.#send({ kind: 'heartbeat' });
-      this.#beatLater();
+      this.#scheduleHeartbeat();
     };
     this.#heartbeat = this.#store.runtime.setTimer(this.#heartbeatMs, beat, { background: true });
   }

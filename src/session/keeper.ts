@@ -4,7 +4,14 @@ import type { KeptLease } from '../store/lease/keep-alive.js';
 import { Store } from '../store/store.js';
 import type { Transport } from '../store/transport.js';
 import { type MonitoredKey, SessionMonitor } from './session-monitor.js';
-import type { Command, FromThread, KeeperSettings, Knowledge, News, ToThread } from './thread-protocol.js';
+import type {
+  Command,
+  FromThread,
+  KeeperSettings,
+  ClusterView,
+  ThreadEvent,
+  ToThread,
+} from './thread-protocol.js';
 
 export interface KeeperOptions extends KeeperSettings {
   readonly runtime: Runtime;
@@ -17,7 +24,7 @@ interface KeptSession {
   readonly monitor: SessionMonitor;
   readonly keys: LinkedList<MonitoredKey>;
   readonly links: Map<number, Link<MonitoredKey>>;
-  readonly tell: (news: News) => void;
+  readonly tell: (event: ThreadEvent) => void;
 }
 
 /**
@@ -37,7 +44,7 @@ export class Keeper {
   }
 
   receive(message: ToThread): void {
-    const store = this.#learn(message.knowledge);
+    const store = this.#syncStore(message.knowledge);
     if (message.kind === 'heartbeat') return this.#expectHeartbeat();
     if (message.kind === 'keep') return this.#keep(store, message);
     if (message.kind === 'learn') return;
@@ -67,7 +74,7 @@ export class Keeper {
     await this.#current?.store.close();
   }
 
-  #learn({ generation, mark, endpoints }: Knowledge): Store {
+  #syncStore({ generation, mark, endpoints }: ClusterView): Store {
     // The cluster was replaced: its old revisions and Raft terms are meaningless, and its sessions are lost.
     if (this.#current?.generation !== generation) {
       void this.close();
@@ -86,8 +93,8 @@ export class Keeper {
     const { runtime, send } = this.#options;
     const { leaseId, key, createRevision, ttlMs } = command;
     const { generation, context } = store;
-    const tell = (news: News): void =>
-      send({ ...news, leaseId, raftTerm: context.highWater.latest.raftTerm });
+    const tell = (event: ThreadEvent): void =>
+      send({ ...event, leaseId, raftTerm: context.highWater.latest.raftTerm });
     const onGone = (): void => this.#end(leaseId, { kind: 'gone' });
     const lease = store.lease.keep(leaseId, command, {
       renewed: (renewal) => tell({ kind: 'renewed', renewal, answeredAt: runtime.now() }),
@@ -118,17 +125,17 @@ export class Keeper {
     this.#watchdog = runtime.setTimer(patienceMs, () => this.#endAll({ kind: 'stalled' }), { isLimit: true });
   }
 
-  #endAll(news?: News): void {
-    for (const leaseId of this.#sessions.keys()) this.#end(leaseId, news);
+  #endAll(event?: ThreadEvent): void {
+    for (const leaseId of this.#sessions.keys()) this.#end(leaseId, event);
   }
 
-  #end(leaseId: bigint, news?: News): void {
+  #end(leaseId: bigint, event?: ThreadEvent): void {
     const session = this.#sessions.get(leaseId);
     if (!session) return;
     this.#sessions.delete(leaseId);
     session.lease.stop();
     session.monitor.stop();
     if (this.#sessions.size === 0) this.#watchdog?.cancel();
-    if (news) session.tell(news);
+    if (event) session.tell(event);
   }
 }

@@ -58,7 +58,7 @@ export async function openLease(
  * Allows an attempt half of the remaining time, so that an unresponsive member leaves time to try the next
  * one.
  */
-function patience(remainingMs: number): number {
+function attemptTimeoutMs(remainingMs: number): number {
   return Math.max(500, remainingMs / 2);
 }
 
@@ -69,30 +69,30 @@ async function createKey(
   lease: bigint,
   remainingMs: number,
 ): Promise<Origin> {
-  const answer = await store.txn(
+  const response = await store.txn(
     {
       if: [compare.createRevision(key, '=', 0n)],
       then: [put(key, value, { lease })],
       else: [get(key)],
     },
-    { timeoutMs: patience(remainingMs) },
+    { timeoutMs: attemptTimeoutMs(remainingMs) },
   );
-  const { revision } = answer.header;
-  if (answer.succeeded) return { createRevision: revision, modRevision: revision };
-  const kv = answer.responses[0].kvs[0];
+  const { revision } = response.header;
+  if (response.succeeded) return { createRevision: revision, modRevision: revision };
+  const kv = response.responses[0].kvs[0];
   if (kv?.lease !== lease) throw new NotFoundError(`session key ${key} belongs to another lease`);
   return kv;
 }
 
 /** Errors that may be transient. This includes etcd being over quota, which a waiter waits out. */
-const passing = ['OUTCOME_UNKNOWN', 'NOT_FOUND', 'RESOURCE_EXHAUSTED'] as const;
+const transientCodes = ['OUTCOME_UNKNOWN', 'NOT_FOUND', 'RESOURCE_EXHAUSTED'] as const;
 
 /**
  * Converts transient errors to UnavailableError. Opening a session is always safe to retry, because each
  * attempt uses a new lease.
  */
 function asUnavailable(error: unknown): unknown {
-  return passing.some((code) => isConclaveError(error, code)) && error instanceof Error
+  return transientCodes.some((code) => isConclaveError(error, code)) && error instanceof Error
     ? new UnavailableError(`failed to open a session: ${error.message}`, { cause: error })
     : error;
 }

@@ -21,24 +21,24 @@ const pollMs = 500;
  *
  * @throws CompactedError if D - 1 has been compacted; ClosedError; the signal's reason
  */
-export async function readAsItEnded(
+export async function readFinalValue(
   session: Session,
   key: string,
   signal: AbortSignal,
 ): Promise<KeyValue | undefined> {
-  let there = session.epoch.revision;
-  let gone = await untilGone(session, signal);
-  while (gone - there > 1n) {
-    const middle = (there + gone) / 2n;
-    if (await wasThere(session, middle, signal)) there = middle;
-    else gone = middle;
+  let existsAt = session.epoch.revision;
+  let deletedAt = await untilDeleted(session, signal);
+  while (deletedAt - existsAt > 1n) {
+    const middle = (existsAt + deletedAt) / 2n;
+    if (await existedAt(session, middle, signal)) existsAt = middle;
+    else deletedAt = middle;
   }
-  const { kvs } = await read(session, key, gone - 1n, signal);
+  const { kvs } = await read(session, key, deletedAt - 1n, signal);
   return kvs[0];
 }
 
 /** Polls until the session key is deleted, and returns a revision at which the key does not exist. */
-async function untilGone(session: Session, signal: AbortSignal): Promise<bigint> {
+async function untilDeleted(session: Session, signal: AbortSignal): Promise<bigint> {
   for (;;) {
     const { header, kvs } = await read(session, session.key, 0n, signal);
     if (kvs.length === 0) return header.revision;
@@ -46,7 +46,7 @@ async function untilGone(session: Session, signal: AbortSignal): Promise<bigint>
   }
 }
 
-async function wasThere(session: Session, revision: bigint, signal: AbortSignal): Promise<boolean> {
+async function existedAt(session: Session, revision: bigint, signal: AbortSignal): Promise<boolean> {
   try {
     const { kvs } = await read(session, session.key, revision, signal);
     return kvs.length > 0;

@@ -2,7 +2,7 @@ import type { HighWater } from '../store/request/high-water.js';
 import type { GrantedLease, Renewal } from '../store/lease/keep-alive.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { MonitoredKey } from './session-monitor.js';
-import type { FromThread, SessionCommand, StandingKey } from './thread-protocol.js';
+import type { FromThread, SessionCommand, KeyIdentity } from './thread-protocol.js';
 
 /**
  * A renewal made by the keep-alive thread. The main thread may process it minutes after the response arrived.
@@ -13,7 +13,7 @@ export interface ThreadRenewal {
   readonly raftTerm: bigint;
 }
 
-export interface SessionToKeep extends StandingKey {
+export interface SessionToKeep extends KeyIdentity {
   /** The lease as of its latest renewal. It is read again whenever a thread starts. */
   readonly lease: GrantedLease;
   readonly onRenewed: (renewal: ThreadRenewal) => void;
@@ -45,7 +45,7 @@ export class SessionInThread {
   }
 
   /** Registers the session and its monitored keys with a thread that does not know them yet. */
-  introduce(): void {
+  register(): void {
     const { key, createRevision, lease } = this.#session;
     this.#send({ kind: 'keep', key, createRevision, ttlMs: lease.ttlMs, sentAt: lease.sentAt });
     for (const each of this.#ids.keys()) this.remember(each);
@@ -72,23 +72,23 @@ export class SessionInThread {
     this.#send({ kind: 'stop' });
   }
 
-  hear(news: FromThread): void {
+  handleEvent(event: FromThread): void {
     // A Raft term from the replaced cluster would make every response from the new cluster look stale.
     if (this.#highWater.generation !== this.#generation) return this.#session.onGone();
-    this.#highWater.learns({ revision: 0n, raftTerm: news.raftTerm });
-    switch (news.kind) {
+    this.#highWater.learns({ revision: 0n, raftTerm: event.raftTerm });
+    switch (event.kind) {
       case 'new-term':
         return;
       case 'renewed':
-        return this.#session.onRenewed(news);
+        return this.#session.onRenewed(event);
       case 'message':
-        return this.#session.onMessage(news.kv);
+        return this.#session.onMessage(event.kv);
       case 'gone':
         return this.#session.onGone();
       case 'stalled':
         return this.#session.onStalled();
       case 'key-gone':
-        for (const [monitored, id] of this.#ids) if (id === news.id) return monitored.keyGone();
+        for (const [monitored, id] of this.#ids) if (id === event.id) return monitored.keyGone();
     }
   }
 }

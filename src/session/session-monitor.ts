@@ -40,7 +40,7 @@ export interface Note {
 
 /** The minimum interval between periodic resyncs. */
 const minIntervalMs = 10_000;
-const keysPerLook = 100;
+const keysPerBatch = 100;
 
 export interface SessionMonitorOptions {
   readonly key: string;
@@ -66,7 +66,7 @@ export class SessionMonitor {
   readonly #options: SessionMonitorOptions;
   #watch: Watch | undefined;
   #timer: Timer | undefined;
-  readonly #over = new AbortController();
+  readonly #stopped = new AbortController();
 
   constructor(store: Store, runtime: Runtime, options: SessionMonitorOptions) {
     this.#store = store;
@@ -74,11 +74,11 @@ export class SessionMonitor {
     this.#options = options;
     // Start right after the key was created, so that no deletion can be missed.
     this.#watchFrom(options.createRevision + 1n);
-    this.#lookLater();
+    this.#scheduleResync();
   }
 
   stop(): void {
-    this.#over.abort();
+    this.#stopped.abort();
     this.#watch?.cancel();
     this.#timer?.cancel();
   }
@@ -89,32 +89,32 @@ export class SessionMonitor {
    *
    * @returns the revision of the response, or undefined if there was no usable response
    */
-  async look(): Promise<bigint | undefined> {
+  async resync(): Promise<bigint | undefined> {
     const dependents = this.#options.dependents.links();
     let revision: bigint | undefined;
-    for (let from = 0; from === 0 || from < dependents.length; from += keysPerLook) {
-      revision = await this.#lookAt(dependents.slice(from, from + keysPerLook));
+    for (let from = 0; from === 0 || from < dependents.length; from += keysPerBatch) {
+      revision = await this.#resyncBatch(dependents.slice(from, from + keysPerBatch));
       if (revision === undefined) return undefined;
     }
     return revision;
   }
 
-  async #lookAt(dependents: readonly Link<MonitoredKey>[]): Promise<bigint | undefined> {
+  async #resyncBatch(dependents: readonly Link<MonitoredKey>[]): Promise<bigint | undefined> {
     const { key, createRevision, onGone } = this.#options;
     const due = dependents.map(({ value: { note } }) => (note?.isDue ? note : undefined));
     const ops = dependents.map(({ value }, i) => get(value.key, { keysOnly: !due[i] }));
-    const answer = await this.#store
+    const response = await this.#store
       .txn({ then: [get(prefix(`${key}/`)), get(key, { keysOnly: true }), ...ops] })
       .catch(() => undefined);
-    if (!answer || this.#over.signal.aborted) return undefined;
-    const { revision } = answer.header;
-    const [messages, ...others] = answer.responses;
+    if (!response || this.#stopped.signal.aborted) return undefined;
+    const { revision } = response.header;
+    const [messages, ...others] = response.responses;
     const [self, ...kvs] = others.map(({ kvs }) => kvs[0]);
     if (self?.createRevision !== createRevision) {
       onGone();
       return undefined;
     }
-    for (const message of messages?.kvs ?? []) this.hear(message);
+    for (const message of messages?.kvs ?? []) this.handleMessage(message);
     const notes = new Map<string, TxnOp>(); // several holds may share one ticket
     dependents.forEach(({ value: dependent, isLinked: isIn }, i) => {
       if (isIn && kvs[i]?.createRevision !== dependent.createRevision) dependent.keyGone();
@@ -126,18 +126,18 @@ export class SessionMonitor {
     return revision;
   }
 
-  #lookLater(): void {
+  #scheduleResync(): void {
     const delayMs = Math.max(this.#options.intervalMs, minIntervalMs);
-    const lookAndGoOn = async (): Promise<void> => {
-      const revision = await this.look();
+    const resyncAndReschedule = async (): Promise<void> => {
+      const revision = await this.resync();
       if (!this.#isWatching()) return;
       if (revision !== undefined) {
         if (this.#watch) this.#watch.passOver(revision);
         else this.#watchFrom(revision + 1n);
       }
-      this.#lookLater();
+      this.#scheduleResync();
     };
-    this.#timer = this.#runtime.setTimer(delayMs, () => void lookAndGoOn(), { background: true });
+    this.#timer = this.#runtime.setTimer(delayMs, () => void resyncAndReschedule(), { background: true });
   }
 
   #watchFrom(startRevision: bigint): void {
@@ -148,7 +148,7 @@ export class SessionMonitor {
         created: () => {},
         events: (_revision, events) => {
           if (events.some((event) => this.#isEnd(event))) this.#options.onGone();
-          else for (const { type, kv } of events) if (type === 'put') this.hear(kv);
+          else for (const { type, kv } of events) if (type === 'put') this.handleMessage(kv);
         },
         // Rejects if the store is closed concurrently, in which case there is nothing left to watch.
         ended: (error) => void this.#watchEnded(error).catch(() => {}),
@@ -161,7 +161,7 @@ export class SessionMonitor {
   }
 
   /** Handles a key found under the session key. Idempotent. */
-  hear(kv: KeyValue): void {
+  handleMessage(kv: KeyValue): void {
     const { messages, dependents } = this.#options;
     const message = parseMessageKey(this.#options.key, toText(kv.key));
     if (!message) return;
@@ -174,7 +174,7 @@ export class SessionMonitor {
   }
 
   #isWatching(): boolean {
-    return !this.#over.signal.aborted;
+    return !this.#stopped.signal.aborted;
   }
 
   async #watchEnded(error: ConclaveError): Promise<void> {
@@ -184,7 +184,7 @@ export class SessionMonitor {
     this.#watch = undefined;
     if (!(error instanceof CompactedError)) return;
     // Re-read the keys to cover the compacted revisions, then resume the watch from there.
-    const revision = (await this.look()) ?? error.compactRevision;
+    const revision = (await this.resync()) ?? error.compactRevision;
     if (this.#isWatching()) this.#watchFrom(revision + 1n);
   }
 }

@@ -24,7 +24,7 @@ import { Receipts } from './receipts.js';
  */
 const stallMs = 250;
 
-const whyLost: Readonly<Record<SessionLostReason, string>> = {
+const lossDescriptions: Readonly<Record<SessionLostReason, string>> = {
   expired: 'its lease was not renewed in time',
   revoked: 'etcd removed its lease',
   stalled:
@@ -64,7 +64,7 @@ export class Session {
 
   readonly #runtime: Runtime;
   readonly #deadline: Deadline;
-  readonly #over = new PublicAbortController();
+  readonly #controller = new PublicAbortController();
   readonly #dependents = new LinkedList<Dependent>();
   readonly #backgroundWork = new Set<Promise<void>>();
   readonly #kept: KeptLease;
@@ -74,14 +74,14 @@ export class Session {
   readonly #generation: number;
   #deadlineTimer: Timer | undefined;
   #renewalWaiters: (() => void)[] = [];
-  #askedForRenewal = false;
+  #renewalRequested = false;
   /**
    * When a new Raft leader was detected, until that leader renews the lease. Renewals by the previous leader
    * may have had no effect.
    */
   #doubtedAt: number | undefined;
   /** The error with which etcd rejects renewals, if any. */
-  #refusal: Error | undefined;
+  #renewalError: Error | undefined;
 
   /**
    * Grants the lease and creates the session key, in two round trips.
@@ -104,7 +104,7 @@ export class Session {
     this.key = sessionKey(options.namespace, leaseId);
     this.names = new TicketNames(leaseId);
     this.receipts = new Receipts(receiptPrefix(options.namespace, leaseId));
-    this.signal = this.#over.signal;
+    this.signal = this.#controller.signal;
     this.#runtime = options.runtime;
     this.#deadline = deadline;
     const onGone = (): void => this.#lose('revoked');
@@ -120,7 +120,7 @@ export class Session {
       renewed: (renewal) => this.#renewed(renewal),
       doubted: () => this.#doubt(),
       gone: onGone,
-      refused: (error) => (this.#refusal = error),
+      refused: (error) => (this.#renewalError = error),
       mayRenew: () => this.isAlive(),
     });
     this.#monitor = new SessionMonitor(store, this.#runtime, {
@@ -137,7 +137,7 @@ export class Session {
       createRevision: kv.createRevision,
       lease: deadline,
       onRenewed: (renewal) => this.#renewedByThread(renewal),
-      onMessage: (message) => this.#monitor.hear(message),
+      onMessage: (message) => this.#monitor.handleMessage(message),
       onGone,
       onStalled: () =>
         this.#lose(
@@ -177,8 +177,8 @@ export class Session {
   isValid(): boolean {
     if (!this.isAlive()) return false;
     if (!this.#deadline.isSuspect() && this.#doubtedAt === undefined) return true;
-    if (!this.#askedForRenewal) {
-      this.#askedForRenewal = true;
+    if (!this.#renewalRequested) {
+      this.#renewalRequested = true;
       this.#kept.renewNow();
       this.#inThread?.renewNow();
     }
@@ -217,7 +217,7 @@ export class Session {
 
   /** Checks with etcd that the session still exists, and marks it as lost if not. Never rejects. */
   async confirm(): Promise<void> {
-    await this.#monitor.look();
+    await this.#monitor.resync();
   }
 
   /**
@@ -309,12 +309,12 @@ export class Session {
   }
 
   #renewed(renewal: Renewal): void {
-    const answeredIn = this.#raftTerm;
+    const responseTerm = this.#raftTerm;
     // A response that arrives after the deadline cannot revive the session, because the loss may already have
     // been reported.
     if (!this.isAlive()) return;
     // `isAlive` dispatches events from the keep-alive thread, which may have reported a later Raft term.
-    if (answeredIn === this.#raftTerm) this.#trust(renewal);
+    if (responseTerm === this.#raftTerm) this.#trust(renewal);
   }
 
   /** Evaluates a renewal from the keep-alive thread as of the time when its response arrived. */
@@ -332,9 +332,9 @@ export class Session {
     if (renewal.sentAt < this.#deadline.sentAt) return;
     this.#deadline.renewed(renewal);
     this.#doubtedAt = undefined;
-    this.#refusal = undefined;
-    if (this.#askedForRenewal) this.#runtime.probe('session.recovered');
-    this.#askedForRenewal = false;
+    this.#renewalError = undefined;
+    if (this.#renewalRequested) this.#runtime.probe('session.recovered');
+    this.#renewalRequested = false;
     this.#scheduleDeadline();
     for (const wake of this.#renewalWaiters.splice(0)) wake();
   }
@@ -351,18 +351,18 @@ export class Session {
     );
   }
 
-  #lose(reason: SessionLostReason, why: string = whyLost[reason]): void {
+  #lose(reason: SessionLostReason, why: string = lossDescriptions[reason]): void {
     if (this.signal.aborted) return;
     const error = new SessionLostError(
       `session ${this.key} (TTL ${this.ttlMs} ms) ended: ${why}`,
       reason,
-      ...(this.#refusal ? [{ cause: this.#refusal }] : []),
+      ...(this.#renewalError ? [{ cause: this.#renewalError }] : []),
     );
     this.#kept.stop();
     this.#monitor.stop();
     this.#deadlineTimer?.cancel();
     this.#inThread?.stop();
-    this.#over.abort(error);
+    this.#controller.abort(error);
     for (const dependent of this.#dependents.links()) {
       this.forget(dependent);
       dependent.value.sessionLost(error);
@@ -379,8 +379,8 @@ export class Session {
    */
   #revokeLater(): void {
     const delayMs = this.#deadline.at + this.#deadline.marginMs - this.#runtime.now();
-    const pause = { background: true, signal: this.#closed };
-    sleep(this.#runtime, Math.max(0, delayMs), pause).then(
+    const sleepOptions = { background: true, signal: this.#closed };
+    sleep(this.#runtime, Math.max(0, delayMs), sleepOptions).then(
       () => this.#revoke(),
       () => {}, // the client was closed; the lease expires on its own
     );

@@ -6,20 +6,20 @@ import type { KeyValue } from '../store/model/results.js';
  * The main thread's view of the cluster. It is sent with every command, so that the keep-alive thread is
  * never behind.
  */
-export interface Knowledge {
+export interface ClusterView {
   readonly generation: number;
   readonly mark: Mark;
   readonly endpoints: readonly string[];
 }
 
-export interface StandingKey {
+export interface KeyIdentity {
   readonly key: string;
   readonly createRevision: bigint;
 }
 
 export type SessionCommand =
-  | ({ readonly kind: 'keep'; readonly ttlMs: number; readonly sentAt: number } & StandingKey)
-  | ({ readonly kind: 'remember'; readonly id: number } & StandingKey)
+  | ({ readonly kind: 'keep'; readonly ttlMs: number; readonly sentAt: number } & KeyIdentity)
+  | ({ readonly kind: 'remember'; readonly id: number } & KeyIdentity)
   | { readonly kind: 'forget'; readonly id: number }
   | { readonly kind: 'renew' | 'stop' };
 
@@ -30,9 +30,9 @@ export type Command =
   /** Only updates the view of the cluster. */
   | { readonly kind: 'learn' };
 
-export type ToThread = Command & { readonly knowledge: Knowledge };
+export type ToThread = Command & { readonly knowledge: ClusterView };
 
-export type News =
+export type ThreadEvent =
   | { readonly kind: 'renewed'; readonly renewal: Renewal; readonly answeredAt: number }
   | { readonly kind: 'message'; readonly kv: KeyValue }
   | { readonly kind: 'key-gone'; readonly id: number }
@@ -42,7 +42,7 @@ export type News =
  * An event from the keep-alive thread. `raftTerm` is the highest term that the thread had seen; for a
  * renewal, it is the term of the response.
  */
-export type FromThread = News & { readonly leaseId: bigint; readonly raftTerm: bigint };
+export type FromThread = ThreadEvent & { readonly leaseId: bigint; readonly raftTerm: bigint };
 
 /**
  * A running thread, real or simulated. Messages are delivered in order, and both sides use the same clocks.

@@ -8,7 +8,7 @@ import { ForcedRelease, type ReleaseMessage, readMessage, ReleaseRequest } from 
 /** The messages that other clients have sent to a session about one of its tickets. */
 export class TicketMessages {
   readonly #title: string;
-  readonly #asked = new Cancellation();
+  readonly #releaseRequest = new Cancellation();
   /** Set once the ticket is known to have been force-released. */
   forced: ForcedRelease | undefined;
   /**
@@ -16,7 +16,7 @@ export class TicketMessages {
    */
   onForced: ((revision: bigint) => void) | undefined;
   /** The create revision of the ticket, or undefined until it is known. */
-  #since: bigint | undefined;
+  #createRevision: bigint | undefined;
   /** Messages received before the create revision was known. */
   #early: Message[] | undefined;
 
@@ -27,35 +27,36 @@ export class TicketMessages {
 
   /** Aborts with a `ReleaseRequest` when another client requests the release of the ticket. */
   get releaseRequested(): AbortSignal {
-    return this.#asked.signal;
+    return this.#releaseRequest.signal;
   }
 
   /**
    * Sets the create revision of the ticket. Older messages refer to an earlier ticket with the same name and
    * are ignored.
    */
-  standsSince(createRevision: bigint): void {
-    this.#since = createRevision;
+  setCreateRevision(createRevision: bigint): void {
+    this.#createRevision = createRevision;
     for (const message of this.#early ?? []) this.receive(message);
     this.#early = undefined;
   }
 
   receive(message: Message): void {
-    if (this.#since === undefined) {
+    if (this.#createRevision === undefined) {
       (this.#early ??= []).push(message);
-    } else if (message.revision > this.#since) {
-      if (message.kind === 'ask') this.#asked.abort(new ReleaseRequest(this.#title, message.content));
+    } else if (message.revision > this.#createRevision) {
+      if (message.kind === 'ask')
+        this.#releaseRequest.abort(new ReleaseRequest(this.#title, message.content));
       else this.#force(message);
     }
   }
 
   /** Forwards release requests from `next`, the ticket that replaced this one. */
-  follow(next: TicketMessages): void {
-    whenAborted(next.#asked, () => this.#asked.abort(next.#asked.reason));
+  forwardFrom(next: TicketMessages): void {
+    whenAborted(next.#releaseRequest, () => this.#releaseRequest.abort(next.#releaseRequest.reason));
   }
 
   /** Returns the error that explains why a waiter's ticket is gone. */
-  whyGone(key: string): ConflictError {
+  goneError(key: string): ConflictError {
     const { forced } = this;
     if (!forced) return new ConflictError(`ticket ${key} was removed from the wait queue by another client`);
     return new ConflictError(`lost the position in the wait queue: ${forced.message}`, { cause: forced });

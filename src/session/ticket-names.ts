@@ -39,7 +39,7 @@ export class TicketNames {
    * Makes a name reusable. Call it only when the ticket is deleted and no request of this session that refers
    * to it can be in flight.
    */
-  giveBack(line: string, name: string): void {
+  recycle(line: string, name: string): void {
     const free = this.#free.get(line) ?? [];
     free.push(name);
     this.#free.delete(line);

@@ -28,7 +28,7 @@ describe('the epoch of a session', () => {
   }
 
   it('goes on with what answers show, and does not go back by one that comes late #session-1', async () => {
-    const { guard, learn } = bound(await epoch(() => {}));
+    const { guard, observe: learn } = bound(await epoch(() => {}));
     expect(learn(kv(5n, 9n))).toBe(true);
     expect(learn(kv(5n, 7n))).toBe(true);
     expect(guard()).toMatchObject({ target: 'modRevision', result: '=', operand: 9n });
@@ -36,14 +36,14 @@ describe('the epoch of a session', () => {
 
   it('is over when the key is another one, or none #session-2', async () => {
     let told = 0;
-    const { learn } = bound(await epoch(() => told++));
+    const { observe: learn } = bound(await epoch(() => told++));
     expect([learn(kv(8n, 8n)), learn(undefined)]).toEqual([false, false]);
     expect(told).toBe(2);
   });
 });
 
 function bound(epoch: Epoch): Pick<Epoch, 'guard' | 'learn'> {
-  return { guard: () => epoch.guard(), learn: (shown) => epoch.learn(shown) };
+  return { guard: () => epoch.guard(), observe: (shown) => epoch.observe(shown) };
 }
 
 describe('a deadline', () => {

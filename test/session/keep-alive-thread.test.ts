@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Conclave, connect, type ConnectOptions, type Hold, put } from '../../src/index.js';
 import { KeepAliveThread } from '../../src/session/keep-alive-thread.js';
-import type { FromThread, News, StartThread } from '../../src/session/thread-protocol.js';
+import type { FromThread, ThreadEvent, StartThread } from '../../src/session/thread-protocol.js';
 import { World } from '../../src/testing/index.js';
 
 /** Renewed every 1,000 ms, and trusted for 2,400. */
@@ -319,7 +319,7 @@ describe('renewals, in the orders in which two threads may hear of a new term,',
     });
     const conclave = Conclave.over(peer.transport, { ...options, runtime, startThread });
     const session = await conclave.withSession();
-    const say = (raftTerm: bigint, news: News): void =>
+    const say = (raftTerm: bigint, news: ThreadEvent): void =>
       void unread.push({ ...news, raftTerm, leaseId: session.leaseId });
     const renew = (raftTerm: bigint, agoMs = 0): void => {
       const renewal = { sentAt: runtime.now() - agoMs, sentAtWall: runtime.wallNow() - agoMs, ttlSeconds: 3 };

@@ -272,7 +272,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'once: a lost session leaves it as not done',
     file: 'src/hold/exactly-once.ts',
-    find: 'return readAsItEnded(session, key, signal);',
+    find: 'return readFinalValue(session, key, signal);',
     replace: 'return undefined;',
     test: 'hold-3',
     simulation: { workload: 'queue', size: 'full', seed: 67, rule: 'I5' },
@@ -344,7 +344,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a commit is refused for a lost answer of somebody else',
     file: 'src/hold/hold.ts',
-    find: 'if (!session.epoch.learn(self) || self?.modRevision === epoch.operand) return undefined;',
+    find: 'if (!session.epoch.observe(self) || self?.modRevision === epoch.operand) return undefined;',
     replace: 'return undefined;',
     test: 'lock-19',
   },
@@ -400,7 +400,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'asked: a reader does not hear what its writer is asked',
     file: 'src/hold/hold.ts',
-    find: 'this.#messages.follow(next.#messages);',
+    find: 'this.#messages.forwardFrom(next.#messages);',
     replace: '',
     test: 'hold-22',
   },

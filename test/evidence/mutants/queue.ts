@@ -433,7 +433,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a settlement is done because its claim is gone',
     file: 'src/queue/settle.ts',
-    find: 'if (!session.epoch.learn(self)) throw session.signal.reason;\n    // The same',
+    find: 'if (!session.epoch.observe(self)) throw session.signal.reason;\n    // The same',
     replace: '// The same',
     test: 'queue-43',
   },

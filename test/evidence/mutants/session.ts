@@ -24,7 +24,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'an epoch does not learn',
     file: 'src/session/commit-and-settle.ts',
-    find: 'if (!session.epoch.learn(sessionKv)) throw',
+    find: 'if (!session.epoch.observe(sessionKv)) throw',
     replace: 'if (!session.isAlive()) throw',
     test: 'lock-14',
   },
@@ -60,8 +60,8 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'the deadline goes back to an earlier renewal',
     file: 'src/session/deadline.ts',
-    find: 'if (renewal.sentAt >= this.sentAt) this.#count(renewal);',
-    replace: 'this.#count(renewal);',
+    find: 'if (renewal.sentAt >= this.sentAt) this.#apply(renewal);',
+    replace: 'this.#apply(renewal);',
     test: 'session-3',
   },
   {
@@ -109,8 +109,8 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'once: the last look is one revision too late',
     file: 'src/session/read-final-value.ts',
-    find: 'key, gone - 1n, signal',
-    replace: 'key, gone, signal',
+    find: 'key, deletedAt - 1n, signal',
+    replace: 'key, deletedAt, signal',
     test: 'hold-5',
   },
   {
@@ -144,7 +144,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'asked: the slow look does not read what was said',
     file: 'src/session/session-monitor.ts',
-    find: 'for (const message of messages?.kvs ?? []) this.hear(message);',
+    find: 'for (const message of messages?.kvs ?? []) this.handleMessage(message);',
     replace: '',
     test: 'hold-21',
   },
@@ -165,7 +165,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'asked: what the watch of the session tells is ignored',
     file: 'src/session/session-monitor.ts',
-    find: "else for (const { type, kv } of events) if (type === 'put') this.hear(kv);",
+    find: "else for (const { type, kv } of events) if (type === 'put') this.handleMessage(kv);",
     replace: '',
     test: 'hold-16',
   },
@@ -179,7 +179,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'asked: a request to one ticket is told to the next one of its name',
     file: 'src/session/ticket-messages.ts',
-    find: '} else if (message.revision > this.#since) {',
+    find: '} else if (message.revision > this.#createRevision) {',
     replace: '} else {',
     test: 'lock-76',
   },

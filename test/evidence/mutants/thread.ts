@@ -50,8 +50,8 @@ export const threadMutants: readonly Mutant[] = [
   {
     name: 'thread: an own renewal ends the doubt of a later term',
     file: 'src/session/session.ts',
-    find: 'if (answeredIn === this.#raftTerm) this',
-    replace: 'if (answeredIn > 0n) this',
+    find: 'if (responseTerm === this.#raftTerm) this',
+    replace: 'if (responseTerm > 0n) this',
     test: 'session-20',
   },
   {
@@ -78,8 +78,8 @@ export const threadMutants: readonly Mutant[] = [
   {
     name: 'thread: it renews a lost session',
     file: 'src/session/session.ts',
-    find: 'this.#inThread?.stop();\n    this.#over.abort(error);',
-    replace: 'this.#over.abort(error);',
+    find: 'this.#inThread?.stop();\n    this.#controller.abort(error);',
+    replace: 'this.#controller.abort(error);',
     test: 'session-11',
   },
   {
@@ -150,14 +150,14 @@ export const threadMutants: readonly Mutant[] = [
   {
     name: 'thread: a new one is not told of the sessions',
     file: 'src/session/keep-alive-thread.ts',
-    find: 'for (const session of this.#sessions.values()) session.introduce();',
+    find: 'for (const session of this.#sessions.values()) session.register();',
     replace: '',
     test: 'session-16',
   },
   {
     name: 'thread: the main thread does not learn its term',
     file: 'src/session/session-in-thread.ts',
-    find: 'this.#highWater.learns({ revision: 0n, raftTerm: news.raftTerm });',
+    find: 'this.#highWater.learns({ revision: 0n, raftTerm: event.raftTerm });',
     replace: '',
     test: 'session-6',
     simulation: { workload: 'threaded-mutex', size: 'micro', seed: 187, rule: 'T1' },
