@@ -21,7 +21,7 @@ export async function commitIdempotent(
   try {
     await retry(runtime, () => store.txn(parts, { timeoutMs }), {
       signal,
-      again: (error) => {
+      shouldRetry: (error) => {
         if (isConclaveError(error, 'OUTCOME_UNKNOWN')) unknown = error;
         return !signal.aborted && isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE');
       },

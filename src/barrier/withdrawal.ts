@@ -22,7 +22,7 @@ export async function withdraw(keys: BarrierKeys, ticket: Ticket): Promise<Arriv
   const result = await retry(session.options.runtime, () => withdrawOnce(keys, ticket), {
     signal: session.signal,
     maxDelayMs: 500,
-    again: (error) => session.isAlive() && isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE'),
+    shouldRetry: (error) => session.isAlive() && isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE'),
   });
   if (result === undefined) session.messages.end(ticket.key);
   return result;

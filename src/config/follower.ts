@@ -8,7 +8,7 @@ import { whenAborted } from '../base/when-aborted.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { withWait } from '../hold/with-wait.js';
 import { type KeyText, keyText } from '../store/model/key-text.js';
-import { follow, type RangeChange } from '../store/read/mirror.js';
+import { mirrorChanges, type RangeChange } from '../store/read/mirror.js';
 import type { RangeLike } from '../store/model/operations.js';
 import { Broadcast } from './broadcast.js';
 import { checkReadOptions, type ReadOptions } from './options.js';
@@ -161,7 +161,7 @@ export class ConfigWatcher {
   async #watch(): Promise<void> {
     const onConfirmed = (readAt: number): void => void (this.#confirmedAt = readAt);
     const { store } = this.#connection;
-    const states = follow(store, this.#spec.target, { signal: this.signal, onConfirmed });
+    const states = mirrorChanges(store, this.#spec.target, { signal: this.signal, onConfirmed });
     for await (const state of states) {
       // A new store generation is always observed first by a read. Its data may reuse revisions that were
       // seen before.

@@ -56,7 +56,7 @@ export class StoredNumber {
     let conflicts = 0;
     return retry(this.#connection.runtime, () => this.#attempt(next, wait.signal), {
       ...{ signal: wait.signal, minDelayMs: 4, maxDelayMs: 200 },
-      again: (error) => {
+      shouldRetry: (error) => {
         if (error !== conflict) return false;
         wait.waitReason = `; conflicts with concurrent updates: ${++conflicts}`;
         return !wait.signal.aborted;

@@ -52,7 +52,7 @@ export async function untilLine(
   const { signal } = wait;
   const now = await retry(store.runtime, () => raceSignal(views.readCurrent(line), signal), {
     signal,
-    again: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),
+    shouldRetry: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),
   });
   if (predicate(now)) return;
   if (wait.immediate) throw wait.timeout();

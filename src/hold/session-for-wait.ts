@@ -16,7 +16,7 @@ export async function sessionForWait(connection: ClientContext, wait: Wait): Pro
   }
   const session = await retry(connection.runtime, () => wait.race(connection.session()), {
     signal: wait.ended,
-    again: (error) => {
+    shouldRetry: (error) => {
       wait.waitReason = `; cannot open a session: ${String(error)}`;
       if (wait.ended.aborted) return false;
       return isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN');

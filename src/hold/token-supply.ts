@@ -244,7 +244,7 @@ export class TokenSupply {
       const keep = txn({ if: ticket.guards(), then: [kept] });
       const { succeeded } = await retry(runtime, () => store.commit(keep), {
         signal,
-        again: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE') && session.isAlive(),
+        shouldRetry: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE') && session.isAlive(),
       });
       if (!succeeded) await ticket.explainGone(signal);
       return leased;

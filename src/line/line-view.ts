@@ -6,7 +6,7 @@ import {
   isConclaveError,
   UnavailableError,
 } from '../base/errors.js';
-import { ReadsOfATurn } from '../store/read/read-batcher.js';
+import { ReadBatcher } from '../store/read/read-batcher.js';
 import { retry } from '../store/request/retry.js';
 import type { Link } from '../base/linked-list.js';
 import type { Runtime } from '../base/runtime.js';
@@ -160,7 +160,7 @@ export class LineView implements Resyncable {
     const isCurrent = (): boolean => this.#watch === watch;
     try {
       const state = await retry(this.#runtime, () => this.#readAt(revision), {
-        again: (error) => isCurrent() && isConclaveError(error, 'UNAVAILABLE'),
+        shouldRetry: (error) => isCurrent() && isConclaveError(error, 'UNAVAILABLE'),
       });
       if (!isCurrent()) return;
       this.#runtime.probe('line.filled');
@@ -202,7 +202,7 @@ export class LineView implements Resyncable {
       onResult: (revision, [response]) => {
         if (!response || !watch || this.#watch !== watch) return;
         this.#adopt(this.#line.stateOf(revision, response.kvs));
-        watch.passOver(revision);
+        watch.skipThrough(revision);
       },
     };
   }
@@ -236,7 +236,7 @@ export class LineView implements Resyncable {
  */
 export class LineViews {
   readonly resync: PeriodicResync;
-  readonly reads: ReadsOfATurn;
+  readonly reads: ReadBatcher;
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #views = new Map<string, LineView>();
@@ -245,7 +245,7 @@ export class LineViews {
 
   constructor(store: Store, runtime: Runtime, options: PeriodicResyncOptions = {}) {
     this.resync = new PeriodicResync(store, runtime, options);
-    this.reads = new ReadsOfATurn(store, runtime);
+    this.reads = new ReadBatcher(store, runtime);
     this.#store = store;
     this.#runtime = runtime;
   }

@@ -126,7 +126,7 @@ export class LockDelay {
         ),
       {
         signal,
-        again: (error) => {
+        shouldRetry: (error) => {
           if (isSpaceExceeded(error)) throw new ResourceExhaustedError(overQuotaMessage, { cause: error });
           if (signal.aborted) return false;
           return isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE');

@@ -131,7 +131,7 @@ class TicketWatch implements WatchListener {
 
   /** Records that the ticket existed at `revision`, so a resumed watch need not request earlier events. */
   passOver(revision: bigint): void {
-    this.#watch.passOver(revision);
+    this.#watch.skipThrough(revision);
   }
 
   end(): void {

@@ -33,7 +33,7 @@ export async function leaveLine(ticket: Ticket): Promise<void> {
   const { session } = ticket;
   await retry(session.options.runtime, () => removeTicket(ticket), {
     signal: session.signal,
-    again: () => session.isAlive(),
+    shouldRetry: () => session.isAlive(),
   }).catch(() => {});
 }
 
@@ -73,7 +73,7 @@ async function removeWithRetry(
     const { existed, next } = await retry(session.options.runtime, () => attempt(ticket, attempts), {
       signal: session.signal,
       maxDelayMs: 500,
-      again: (error) => {
+      shouldRetry: (error) => {
         if (isConclaveError(error, 'OUTCOME_UNKNOWN')) attempts.isRepeated = true;
         else if (!isConclaveError(error, 'UNAVAILABLE')) return false;
         if (isSpaceExceeded(error)) attempts.isOverQuota = true;

@@ -70,7 +70,7 @@ export async function takeTicketIf(
     taken = await retry(session.options.runtime, attempt, {
       signal: options.signal,
       maxDelayMs: 500,
-      again: (error) =>
+      shouldRetry: (error) =>
         Boolean(options.retriesUnavailable) && isConclaveError(error, 'UNAVAILABLE') && session.isAlive(),
     });
     return taken;
@@ -195,7 +195,7 @@ async function removeKeys({ session, lines }: TicketRequest, keys: readonly stri
     () => session.store.txn({ then: removals }, { timeoutMs, signal: session.signal }),
     {
       signal: session.signal,
-      again: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE'),
+      shouldRetry: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE'),
     },
   );
 }

@@ -36,7 +36,7 @@ export class TicketWriter {
       const writing = retry(session.options.runtime, () => this.#writeOnce(value), {
         signal: session.signal,
         maxDelayMs: 500,
-        again: (error) => {
+        shouldRetry: (error) => {
           if (isSpaceExceeded(error)) throw new ResourceExhaustedError(overQuotaMessage, { cause: error });
           if (!isConclaveError(error, 'OUTCOME_UNKNOWN') && !isConclaveError(error, 'UNAVAILABLE'))
             return false;

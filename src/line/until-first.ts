@@ -119,6 +119,6 @@ async function readAtLeast(
   return retry(session.options.runtime, attempt, {
     signal,
     maxDelayMs: 500,
-    again: (error) => isConclaveError(error, 'UNAVAILABLE'),
+    shouldRetry: (error) => isConclaveError(error, 'UNAVAILABLE'),
   });
 }

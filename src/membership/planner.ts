@@ -98,7 +98,7 @@ async function writePlan(
   await retry(runtime, attempt, {
     signal,
     maxDelayMs: 500,
-    again: (error) => !signal.aborted && (error === planConflict || isRetryable(error)),
+    shouldRetry: (error) => !signal.aborted && (error === planConflict || isRetryable(error)),
   });
 }
 

@@ -2,7 +2,7 @@ import { toText } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
 import { keyText, type KeyText } from '../store/model/key-text.js';
-import { follow, type RangeChange, type RangeState } from '../store/read/mirror.js';
+import { mirrorChanges, type RangeChange, type RangeState } from '../store/read/mirror.js';
 import { prefix } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
@@ -104,7 +104,7 @@ export class NamespaceCopy {
     this.#apply(this.#folders[folder], start, { revision: known.revision, events: undefined, kvs });
     this.failures.delete(folder);
     onChange();
-    for await (const change of follow(this.#store, prefix(start), { signal, known })) {
+    for await (const change of mirrorChanges(this.#store, prefix(start), { signal, known })) {
       this.#apply(this.#folders[folder], start, change);
       onChange();
     }

@@ -83,7 +83,7 @@ async function removeAll(
   let isRepeated = false;
   const { responses } = await retry(runtime, () => store.txn({ then: removals }), {
     maxDelayMs: 500,
-    again: (error) => {
+    shouldRetry: (error) => {
       isRepeated ||= isConclaveError(error, 'OUTCOME_UNKNOWN');
       return (
         isRepeated && isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE') && !connection.closing.aborted

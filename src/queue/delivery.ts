@@ -378,7 +378,7 @@ export class Delivery<T = unknown> extends Hold {
       const { isDone } = await retry(
         session.options.runtime,
         () => commitExactlyOnce(session, parts, signal),
-        { signal, again: (error) => isConclaveError(error, 'UNAVAILABLE') },
+        { signal, shouldRetry: (error) => isConclaveError(error, 'UNAVAILABLE') },
       );
       if (!isDone) this.keyGone(this.key);
     } catch (error) {

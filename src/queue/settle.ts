@@ -77,7 +77,7 @@ export async function settle(
     retry(session.options.runtime, () => settlement.attempt(), {
       signal: session.signal,
       maxDelayMs: 500,
-      again: (error) => {
+      shouldRetry: (error) => {
         if (!isConclaveError(error, 'OUTCOME_UNKNOWN') && !isConclaveError(error, 'UNAVAILABLE'))
           return false;
         return (

@@ -44,7 +44,7 @@ export async function waitFor(parts: QueueParts, id: string, options: WaitOption
     while (true) {
       const found = await retry(runtime, () => find(parts, id, signal), {
         signal,
-        again: (error) => !wait.immediate && !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),
+        shouldRetry: (error) => !wait.immediate && !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),
       });
       const end = endIn(found);
       if (end) return end;
@@ -220,7 +220,7 @@ async function readPast<const Ops extends readonly GetOp[]>(
     const { results } = await retry(runtime, () => readTogether(store, reads, { signal }), {
       signal,
       // Another endpoint may not have this revision yet.
-      again: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE', 'FUTURE_REVISION'),
+      shouldRetry: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE', 'FUTURE_REVISION'),
     });
     return results;
   } catch (error) {

@@ -146,7 +146,7 @@ export class Epoch {
         maxDelayMs: 500,
         // Retry other errors too, such as a revoked permission. Without the fence, the wait queue would be
         // blocked permanently.
-        again: (error) => {
+        shouldRetry: (error) => {
           if (error instanceof NotFoundError) this.#onGone();
           return !this.#ended.aborted && !isConclaveError(error, 'CLOSED');
         },

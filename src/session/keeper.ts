@@ -81,7 +81,7 @@ export class Keeper {
       this.#current = { store: new Store(this.#options.openTransport(), this.#options), generation };
     }
     const { store } = this.#current;
-    store.context.highWater.learns(mark);
+    store.context.highWater.merge(mark);
     if (endpoints.join() !== store.endpoints.join()) {
       for (const endpoint of endpoints) store.context.transport.admin?.admit(endpoint);
       store.context.endpoints.replace(endpoints);

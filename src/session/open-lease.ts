@@ -45,7 +45,7 @@ export async function openLease(
   runtime.probe('session.granted');
   try {
     const kv = await retry(runtime, () => createKey(store, key, value, lease.id, until - runtime.now()), {
-      again: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN') && runtime.now() < until,
+      shouldRetry: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN') && runtime.now() < until,
     });
     return { lease, kv };
   } catch (error) {

@@ -65,6 +65,6 @@ function read(
 ): Promise<Answer<GetResult>> {
   return retry(options.runtime, () => store.get(key, { revision, signal }), {
     signal,
-    again: (error) => isConclaveError(error, 'UNAVAILABLE', 'FUTURE_REVISION'),
+    shouldRetry: (error) => isConclaveError(error, 'UNAVAILABLE', 'FUTURE_REVISION'),
   });
 }

@@ -75,7 +75,7 @@ export class SessionInThread {
   handleEvent(event: FromThread): void {
     // A Raft term from the replaced cluster would make every response from the new cluster look stale.
     if (this.#highWater.generation !== this.#generation) return this.#session.onGone();
-    this.#highWater.learns({ revision: 0n, raftTerm: event.raftTerm });
+    this.#highWater.merge({ revision: 0n, raftTerm: event.raftTerm });
     switch (event.kind) {
       case 'new-term':
         return;

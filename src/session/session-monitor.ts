@@ -132,7 +132,7 @@ export class SessionMonitor {
       const revision = await this.resync();
       if (!this.#isWatching()) return;
       if (revision !== undefined) {
-        if (this.#watch) this.#watch.passOver(revision);
+        if (this.#watch) this.#watch.skipThrough(revision);
         else this.#watchFrom(revision + 1n);
       }
       this.#scheduleResync();

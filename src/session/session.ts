@@ -395,7 +395,7 @@ export class Session {
       this.store.lease.revoke(this.leaseId, { timeoutMs: Math.max(0, until - this.#runtime.now()) });
     await retry(this.#runtime, attempt, {
       until,
-      again: (error) =>
+      shouldRetry: (error) =>
         this.#runtime.now() < until && isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE'),
     }).catch(() => {});
   }

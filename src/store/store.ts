@@ -245,7 +245,7 @@ export class Store {
    */
   commit(op: TxnOp, options: CommitOptions = {}): Promise<Answer<TxnResult>> {
     const request: Request<Answer<TxnResult>> = {
-      what: (most) => describe('txn', op, most),
+      what: (maxKeys) => describe('txn', op, maxKeys),
       isMutation: true,
       requireLeader: true,
       proof: 'logged',

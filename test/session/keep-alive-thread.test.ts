@@ -339,7 +339,7 @@ describe('renewals, in the orders in which two threads may hear of a new term,',
     await world.advance(2_000);
     renew(term);
     await world.advance(2_000);
-    session.store.context.highWater.sees({ revision: 0n, raftTerm: term + 1n });
+    session.store.context.highWater.observe({ revision: 0n, raftTerm: term + 1n });
     expect([session.isValid(), session.signal.aborted]).toEqual([false, false]);
     renew(term);
     await world.advance(400);

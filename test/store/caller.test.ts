@@ -367,7 +367,7 @@ describe('closing', () => {
 
 describe('an answer from before what was known', () => {
   const doubts = (): number => transport.calls.filter(({ method }) => method === 'txn').length;
-  const known = (revision: bigint, raftTerm = 1n): void => void highWater.sees(header(revision, raftTerm));
+  const known = (revision: bigint, raftTerm = 1n): void => void highWater.observe(header(revision, raftTerm));
 
   it('to a read is asked for again, elsewhere #store-13', async () => {
     known(10n);
@@ -416,7 +416,7 @@ describe('an answer from before what was known', () => {
   ])('that went through the log tells that the store is another one: %s', async (_, answered) => {
     known(10n, 5n);
     const others: bigint[] = [];
-    highWater.onOtherStore = (revision) => void others.push(revision);
+    highWater.onClusterReplaced = (revision) => void others.push(revision);
     transport.onCall = (call) => call.answer({ header: answered });
     await Promise.all([caller.call('put', put('a', '')), caller.call('put', put('b', ''))]);
     expect(others).toEqual([answered.revision]);

@@ -365,9 +365,9 @@ describe('a stream', () => {
   });
 
   it('answered by a member with an old raft term is left; nothing it said counts #store-27', async () => {
-    highWater.sees(header(0n, 5n));
+    highWater.observe(header(0n, 5n));
     let doubts = 0;
-    highWater.onDoubt = () => doubts++;
+    highWater.onStaleResponse = () => doubts++;
     const [one, two] = [keep(1n), keep(2n)];
     one.lease.renewNow();
     two.lease.renewNow();

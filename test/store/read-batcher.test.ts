@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { get, type TxnOp } from '../../src/store/model/operations.js';
-import { ReadsOfATurn } from '../../src/store/read/read-batcher.js';
+import { ReadBatcher } from '../../src/store/read/read-batcher.js';
 import { Store } from '../../src/store/store.js';
 import { ManualRuntime, settled } from './manual-runtime.js';
 import { ScriptedTransport } from './scripted-transport.js';
@@ -19,7 +19,7 @@ it('thousands of reads are one transaction in each turn of the event loop, first
     });
   };
   const store = new Store(transport, { runtime });
-  const reads = new ReadsOfATurn(store, runtime);
+  const reads = new ReadBatcher(store, runtime);
   const answered: number[] = [];
   for (let i = 0; i < 100; i++) {
     const ops = [get(`a${i}`), get(`b${i}`), get(`c${i}`)];

@@ -12,7 +12,7 @@ async function attempts(runtime: ManualRuntime, options: Partial<RetryOptions>):
     times.push(runtime.now());
     return Promise.reject(error);
   };
-  retry(runtime, attempt, { again: () => true, ...options }).catch(() => {});
+  retry(runtime, attempt, { shouldRetry: () => true, ...options }).catch(() => {});
   await runtime.advance(60_000);
   return times;
 }
@@ -22,7 +22,7 @@ describe('a repetition', () => {
     const runtime = new ManualRuntime();
     let count = 0;
     const result = retry(runtime, () => (++count < 3 ? Promise.reject(error) : Promise.resolve(count)), {
-      again: () => true,
+      shouldRetry: () => true,
     });
     await runtime.advance(0);
     expect(await result).toBe(3);
@@ -42,7 +42,11 @@ describe('a repetition', () => {
   it('pauses twice as long each time, up to a limit, times chance', async () => {
     const runtime = new ManualRuntime();
     runtime.chance = 0.5;
-    const times = await attempts(runtime, { minDelayMs: 100, maxDelayMs: 1_000, again: (_, n) => n < 7 });
+    const times = await attempts(runtime, {
+      minDelayMs: 100,
+      maxDelayMs: 1_000,
+      shouldRetry: (_, n) => n < 7,
+    });
     expect(times).toEqual([0, 50, 150, 350, 750, 1_250, 1_750]);
   });
 
@@ -52,7 +56,7 @@ describe('a repetition', () => {
     const times = await attempts(runtime, {
       minDelayMs: 100,
       until: 200,
-      again: () => runtime.now() < 200,
+      shouldRetry: () => runtime.now() < 200,
     });
     expect(times).toEqual([0, 50, 150, 200]);
   });
@@ -62,9 +66,9 @@ describe('a repetition', () => {
     async (thrown) => {
       const told: unknown[] = [];
       const again = (...args: unknown[]): boolean => told.push(...args) < 0;
-      await expect(retry(new ManualRuntime(), () => Promise.reject(thrown as Error), { again })).rejects.toBe(
-        thrown,
-      );
+      await expect(
+        retry(new ManualRuntime(), () => Promise.reject(thrown as Error), { shouldRetry: again }),
+      ).rejects.toBe(thrown);
       expect(told).toEqual([thrown, 1]);
     },
   );
@@ -73,9 +77,9 @@ describe('a repetition', () => {
     const again = (): never => {
       throw new RangeError('better');
     };
-    await expect(retry(new ManualRuntime(), () => Promise.reject(error), { again })).rejects.toThrow(
-      'better',
-    );
+    await expect(
+      retry(new ManualRuntime(), () => Promise.reject(error), { shouldRetry: again }),
+    ).rejects.toThrow('better');
   });
 
   it('ends its pause with the reason of its signal, and cuts off no attempt', async () => {

@@ -75,7 +75,7 @@ export class RecipeItems {
       if (!(await attempt(wait))) throw placeTaken;
     };
     const again = (error: unknown): boolean => error === placeTaken;
-    return retry(this.#connection.runtime, tryOnce, { signal: wait.signal, again });
+    return retry(this.#connection.runtime, tryOnce, { signal: wait.signal, shouldRetry: again });
   }
 
   /** Runs calls of this process one after the other, in their order, so that they do not race for the same key. */
@@ -147,7 +147,7 @@ export class RecipeItems {
   async #retryWhileWaiting<T>(wait: Wait, work: () => Promise<T>): Promise<T> {
     const result = await retry(this.#connection.runtime, work, {
       signal: wait.signal,
-      again: (error) => {
+      shouldRetry: (error) => {
         wait.waitReason = `; ${String(error)}`;
         return !wait.immediate && !wait.signal.aborted && isConclaveError(error, 'UNAVAILABLE');
       },

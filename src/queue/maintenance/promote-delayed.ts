@@ -223,7 +223,7 @@ class DelayedPromotion {
       const signal = this.#signal;
       await retry(connection.runtime, () => connection.store.txn({ then: moves }, { signal }), {
         signal,
-        again: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN'),
+        shouldRetry: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN'),
       });
     }
   }

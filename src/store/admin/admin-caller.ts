@@ -82,8 +82,8 @@ export class AdminCaller {
     options: MemberOptions,
   ): Promise<AdminCalls[M]['response']> {
     const admin = this.transport(method);
-    const isOfMember = ownOptions[method]?.includes('endpoint') ?? false;
-    const isStaleAllowed = isOfMember || ('linearizable' in request && !request.linearizable);
+    const targetsOneMember = ownOptions[method]?.includes('endpoint') ?? false;
+    const isStaleAllowed = targetsOneMember || ('linearizable' in request && !request.linearizable);
     return this.#caller.make(
       {
         what: () => method,

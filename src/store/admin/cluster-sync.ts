@@ -28,7 +28,7 @@ export interface SyncedEndpoints extends MembersResult {
 /** How long to wait for an address to respond. */
 const probeMs = 2_000;
 
-type Finding = 'answers' | 'silent' | 'unusable' | 'other-scheme' | 'other-cluster';
+type ProbeResult = 'answers' | 'silent' | 'unusable' | 'other-scheme' | 'other-cluster';
 
 interface Parts {
   readonly caller: AdminCaller;
@@ -43,7 +43,7 @@ export async function syncEndpoints(
   options: CallOptions,
 ): Promise<SyncedEndpoints> {
   const schemes = new Set(endpoints.all.map(schemeOf));
-  const probe = async (endpoint: string): Promise<Finding> => {
+  const probe = async (endpoint: string): Promise<ProbeResult> => {
     if (!canAdmit(admin, endpoint)) return 'unusable';
     if (!schemes.has(schemeOf(endpoint))) return 'other-scheme';
     const timeoutMs = Math.min(probeMs, options.timeoutMs ?? Infinity);

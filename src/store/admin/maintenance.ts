@@ -16,7 +16,7 @@ export interface HashOptions extends MemberOptions {
 }
 
 /** The delay before searching for the leader again after it has changed. */
-const leaderPauseMs = 100;
+const leaderRetryDelayMs = 100;
 
 /**
  * Inspects and maintains the members of an etcd cluster. Methods that target one member accept an `endpoint`
@@ -114,7 +114,7 @@ export class Maintenance {
       } catch (error) {
         if (!isNotLeader(error) || this.#remainingMs(until) === 0) throw error;
       }
-      await sleep(this.#runtime, leaderPauseMs, { signal: options.signal });
+      await sleep(this.#runtime, leaderRetryDelayMs, { signal: options.signal });
     }
   }
 

@@ -33,11 +33,11 @@ export class SnapshotCheck {
    *
    * @returns a description of the problem, or undefined if the snapshot is valid
    */
-  complaint(): string | undefined {
+  verify(): string | undefined {
     if (this.#size % sectorBytes !== trailerBytes)
       return `the snapshot ended without a checksum after ${this.#size} bytes`;
-    const isRight = this.#hash.digest().equals(this.#tail);
-    return isRight ? undefined : 'the snapshot does not match its checksum';
+    const isValid = this.#hash.digest().equals(this.#tail);
+    return isValid ? undefined : 'the snapshot does not match its checksum';
   }
 
   #keepTail(bytes: Uint8Array): void {

@@ -41,7 +41,7 @@ export interface SavedSnapshot {
 }
 
 /** The transfer fails if a member sends nothing for this long. */
-const silenceMs = 30_000;
+const idleTimeoutMs = 30_000;
 
 interface Parts {
   readonly caller: AdminCaller;
@@ -114,14 +114,14 @@ async function receive(
 ): Promise<number> {
   const check = new SnapshotCheck();
   try {
-    for await (const { bytes, remainingBytes } of pieces(source)) {
+    for await (const { bytes, remainingBytes } of chunks(source)) {
       await file.write(bytes);
       check.update(bytes);
       onProgress({ receivedBytes: check.size, totalBytes: check.size + Number(remainingBytes) });
     }
-    const complaint = check.complaint();
-    if (complaint !== undefined)
-      throw new UnavailableError(`${what} from ${source.endpoint}: ${complaint}; nothing was saved`);
+    const problem = check.verify();
+    if (problem !== undefined)
+      throw new UnavailableError(`${what} from ${source.endpoint}: ${problem}; nothing was saved`);
     await file.finish(mayOverwrite);
     return check.size;
   } catch (error) {
@@ -131,24 +131,24 @@ async function receive(
 }
 
 /** Yields the chunks of the snapshot. Throws if no chunk arrives for `idleTimeoutMs`. */
-async function* pieces({
+async function* chunks({
   admin,
   endpoint,
   runtime,
   signal,
 }: Source): AsyncGenerator<SnapshotPiece, void, undefined> {
-  const silence = new AbortController();
-  const stream = admin.snapshot(endpoint, AbortSignal.any([signal, silence.signal]));
+  const idle = new AbortController();
+  const stream = admin.snapshot(endpoint, AbortSignal.any([signal, idle.signal]));
   try {
     while (true) {
-      const timer = runtime.setTimer(silenceMs, () => silence.abort(), { isLimit: true });
+      const timer = runtime.setTimer(idleTimeoutMs, () => idle.abort(), { isLimit: true });
       const next = await stream.next().finally(() => timer.cancel());
       if (next.done) return;
       yield next.value;
     }
   } catch (error) {
-    if (!silence.signal.aborted || signal.aborted) throw error;
-    throw new TransportError('unavailable', `no data received for ${silenceMs} ms`, { cause: error });
+    if (!idle.signal.aborted || signal.aborted) throw error;
+    throw new TransportError('unavailable', `no data received for ${idleTimeoutMs} ms`, { cause: error });
   } finally {
     await stream.return(); // closes the stream if the consumer stopped early
   }

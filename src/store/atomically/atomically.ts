@@ -18,7 +18,7 @@ export interface AtomicOptions extends WaitOptions {
 }
 
 /** The maximum number of keys listed in an error message. */
-const namedKeys = 3;
+const maxListedKeys = 3;
 
 /**
  * Reads and writes several keys in an optimistic transaction. Runs `body`, then commits its puts and removes
@@ -82,17 +82,18 @@ export async function runAtomically<T>(
   if (maxAttempts !== Infinity) checkIntegerRange(maxAttempts, 'atomically: maxAttempts');
   const { runtime } = committer.store;
   const wait = Wait.start(runtime, { timeoutMs: timeoutMs ?? Infinity, signal }, 'atomically');
-  let lost = 0;
+  let conflicts = 0;
   try {
     return await retry(runtime, () => attempt(committer, body, wait.signal), {
       signal: wait.signal,
       maxDelayMs: 500,
-      again: (error) => {
-        if (!(error instanceof LostRun)) return false;
-        lost++;
-        wait.waitReason = `; conflicted with other writers ${lost} ${lost === 1 ? 'time' : 'times'}, most recently on ${error.on}`;
+      shouldRetry: (error) => {
+        if (!(error instanceof AttemptConflict)) return false;
+        conflicts++;
+        wait.waitReason = `; conflicted with other writers ${conflicts} ${conflicts === 1 ? 'time' : 'times'}, most recently on ${error.on}`;
         if (wait.immediate) throw wait.timeout();
-        if (lost >= maxAttempts) throw new ConflictError(`atomically${wait.waitReason.replace(';', ':')}`);
+        if (conflicts >= maxAttempts)
+          throw new ConflictError(`atomically${wait.waitReason.replace(';', ':')}`);
         return true;
       },
     });
@@ -102,12 +103,12 @@ export async function runAtomically<T>(
 }
 
 /** Signals that an attempt conflicted, because other clients changed keys that it depended on. */
-class LostRun extends Error {
+class AttemptConflict extends Error {
   readonly on: string;
 
   constructor(keys: readonly string[]) {
     super();
-    const named = keys.slice(0, namedKeys).map((key) => JSON.stringify(key));
+    const named = keys.slice(0, maxListedKeys).map((key) => JSON.stringify(key));
     const others = keys.length - named.length;
     this.on =
       named.join(', ') + (others > 0 ? ` and ${others} more` : '') ||
@@ -130,7 +131,7 @@ async function attempt<T>(
     result = await raceSignal(running, signal);
     change = await staged.end();
   } catch (error) {
-    if (snapshot.isUnreadable) throw new LostRun([]);
+    if (snapshot.isUnreadable) throw new AttemptConflict([]);
     throw error;
   } finally {
     staged.close();
@@ -140,16 +141,16 @@ async function attempt<T>(
   const changed = await commitChange(change, signal).catch((error: unknown) => {
     throw explained(error, change);
   });
-  if (changed) throw new LostRun(changed);
+  if (changed) throw new AttemptConflict(changed);
   return result;
 }
 
 /** Adds the key counts to etcd's error, which says only that there were too many operations. */
 function explained(error: unknown, { keys, ranges, writes }: ChangeSet): unknown {
   if (!isConclaveError(error, 'INVALID_REQUEST') || !/too many operations/.test(error.message)) return error;
-  const relied = `the transaction depends on ${keys.length + ranges.length} keys and ranges and writes ${writes.length}`;
+  const summary = `the transaction depends on ${keys.length + ranges.length} keys and ranges and writes ${writes.length}`;
   return new InvalidRequestError(
-    `atomically: ${relied}, which exceeds etcd's limit on operations per transaction (--max-txn-ops)`,
+    `atomically: ${summary}, which exceeds etcd's limit on operations per transaction (--max-txn-ops)`,
     {
       cause: error,
     },

@@ -87,7 +87,7 @@ export function anchorOf({ writes }: ChangeSet): KeyValue | undefined {
  *
  * @param results the results of `conflictReads`, including the values of the written keys
  */
-export function isSurelyNotDone({ keys, writes }: ChangeSet, results: readonly OpResult[]): boolean {
+export function isDefinitelyNotApplied({ keys, writes }: ChangeSet, results: readonly OpResult[]): boolean {
   const reads = new Map(keys.map(({ key }, i) => [key, results[i]]));
   return writes.some((write) => {
     const result = reads.get(write.key);

@@ -3,7 +3,7 @@ import {
   anchorOf,
   type ChangeSet,
   changedKeys,
-  isSurelyNotDone,
+  isDefinitelyNotApplied,
   conflictReads,
   unchangedCompares,
 } from './change-set.js';
@@ -33,8 +33,8 @@ export type Committed = readonly string[] | undefined;
 export async function commit(store: Store, change: ChangeSet): Promise<Committed> {
   const then = change.writes.map(({ op }) => op);
   try {
-    const answer = await store.txn({ if: unchangedCompares(change), then, else: conflictReads(change) });
-    return answer.succeeded ? undefined : changedKeys(change, answer.responses);
+    const response = await store.txn({ if: unchangedCompares(change), then, else: conflictReads(change) });
+    return response.succeeded ? undefined : changedKeys(change, response.responses);
   } catch (error) {
     // If etcd is over quota, it would reject the resent request too.
     if (!isConclaveError(error, 'OUTCOME_UNKNOWN') || isSpaceExceeded(error)) throw error;
@@ -64,22 +64,22 @@ async function settle(store: Store, change: ChangeSet, { anchor, error }: Unknow
   };
   const until = store.runtime.now() + store.timeoutMs;
   const timeoutMs = Math.ceil(store.timeoutMs / 3); // leaves time to try other members if one is unresponsive
-  const answer = await retry(store.runtime, () => store.txn(parts, { timeoutMs }), {
+  const response = await retry(store.runtime, () => store.txn(parts, { timeoutMs }), {
     until,
-    again: (failure) => {
-      const isOpen = isConclaveError(failure, 'OUTCOME_UNKNOWN', 'UNAVAILABLE');
-      return isOpen && !isSpaceExceeded(failure) && store.runtime.now() < until;
+    shouldRetry: (failure) => {
+      const isRetryable = isConclaveError(failure, 'OUTCOME_UNKNOWN', 'UNAVAILABLE');
+      return isRetryable && !isSpaceExceeded(failure) && store.runtime.now() < until;
     },
   }).catch((failure: unknown) => {
     throw new OutcomeUnknownError(`${error.message}; the attempt to determine the outcome also failed`, {
       cause: failure,
     });
   });
-  if (answer.succeeded) return undefined;
-  const [fenced, ...reads] = answer.responses as readonly [OpResult, ...OpResult[]];
+  if (response.succeeded) return undefined;
+  const [fenced, ...reads] = response.responses as readonly [OpResult, ...OpResult[]];
   const isFenced = fenced.kind === 'txn' && fenced.succeeded;
   // The reads follow the fence in the same transaction, so the anchor key is among the changed keys.
-  if (isFenced || isSurelyNotDone(change, reads)) return changedKeys(change, reads);
+  if (isFenced || isDefinitelyNotApplied(change, reads)) return changedKeys(change, reads);
   throw new OutcomeUnknownError(
     `${error.message.split(';')[0] ?? ''}; its keys have been written, either by this transaction or by another client. No delayed request can still be applied`,
     { cause: error },

@@ -5,7 +5,7 @@ import type { GetResult } from '../model/results.js';
 import type { Store } from '../store.js';
 
 /** The maximum number of reads per transaction. */
-const readsAtATime = 100;
+const maxReadsPerTxn = 100;
 
 interface Read {
   readonly range: KeyRange;
@@ -50,7 +50,7 @@ export class SnapshotReader {
   async #drain(): Promise<void> {
     this.#isBusy = true;
     await Promise.resolve(); // lets reads that start in the same tick join the batch
-    while (this.#waiting.length > 0) await this.#readAll(this.#waiting.splice(0, readsAtATime));
+    while (this.#waiting.length > 0) await this.#readAll(this.#waiting.splice(0, maxReadsPerTxn));
     this.#isBusy = false;
   }
 

@@ -67,7 +67,7 @@ export class Staged implements Transaction {
   readonly #known = new Map<string, KnownKey>();
   readonly #ranges: KeyRange[] = [];
   readonly #writes = new Map<string, PutOp | RemoveOp>();
-  #isOver = false;
+  #isClosed = false;
 
   constructor(snapshot: SnapshotReader, signal: AbortSignal) {
     this.#snapshot = snapshot;
@@ -92,7 +92,7 @@ export class Staged implements Transaction {
     const name = keyText(bytes);
     const write = this.#writes.get(name);
     if (write) return write.kind === 'put' ? new Uint8Array(write.value) : undefined;
-    const known = this.#known.get(name) ?? (await this.#learn(bytes));
+    const known = this.#known.get(name) ?? (await this.#fetch(bytes));
     return known.kv && new Uint8Array(known.kv.value);
   }
 
@@ -101,7 +101,7 @@ export class Staged implements Transaction {
     const range = toRange(target);
     const { kvs } = await this.#snapshot.read(range);
     this.#ranges.push(range);
-    for (const kv of kvs) this.#know(kv.key, kv);
+    for (const kv of kvs) this.#record(kv.key, kv);
     return this.#overlaid(range, kvs);
   }
 
@@ -126,7 +126,7 @@ export class Staged implements Transaction {
   async end(): Promise<ChangeSet | undefined> {
     this.close();
     const blind = [...this.#writes].filter(([name]) => !this.#known.has(name));
-    await Promise.all(blind.map(([, op]) => this.#learn(keyOf(op))));
+    await Promise.all(blind.map(([, op]) => this.#fetch(keyOf(op))));
     const writes = [...this.#writes].flatMap(([name, op]) => {
       const known = this.#known.get(name);
       // Removing a key that does not exist is a no-op.
@@ -139,15 +139,15 @@ export class Staged implements Transaction {
 
   /** Makes all further calls on this transaction fail. */
   close(): void {
-    this.#isOver = true;
+    this.#isClosed = true;
   }
 
-  async #learn(key: Uint8Array): Promise<KnownKey> {
+  async #fetch(key: Uint8Array): Promise<KnownKey> {
     const { kvs } = await this.#snapshot.read({ key });
-    return this.#know(key, kvs[0]);
+    return this.#record(key, kvs[0]);
   }
 
-  #know(key: Uint8Array, kv: KeyValue | undefined): KnownKey {
+  #record(key: Uint8Array, kv: KeyValue | undefined): KnownKey {
     const name = keyText(key);
     const known = this.#known.get(name) ?? { key, kv };
     this.#known.set(name, known);
@@ -168,7 +168,7 @@ export class Staged implements Transaction {
   }
 
   #assertOpen(): void {
-    if (this.#isOver)
+    if (this.#isClosed)
       throw new ClosedError('atomically: this transaction has ended; use it only until the function returns');
   }
 }

@@ -59,16 +59,16 @@ export interface KeepAliveListener {
  * A stream is replaced if a renewal gets no response for this long, or for a sixth of the TTL if that is
  * longer.
  */
-const silenceMinMs = 500;
+const minResponseTimeoutMs = 500;
 const reconnectMinMs = 20;
 const reconnectMaxMs = 500;
 /**
  * The number of consecutive rejections before the listener is notified. Some etcd versions also report
  * "permission denied" right after a user or role was changed.
  */
-const refusalsToBelieve = 4;
+const refusalsBeforeReport = 4;
 
-interface UnansweredRenewal {
+interface PendingRenewal {
   /** A sequence number across the renewals of all leases. */
   readonly number: number;
   readonly at: number;
@@ -84,13 +84,13 @@ export class KeptLease {
   /** Whether to renew even if the previous renewal is still in flight. */
   isUrgent = false;
   /** When the lease expires, according to its successful renewals. */
-  endsAt: number;
+  expiresAt: number;
   /** The renewals in flight on the current stream. Responses arrive in the same order. */
-  pending: UnansweredRenewal[] = [];
+  pending: PendingRenewal[] = [];
   /** The number of consecutive rejected renewals. */
   refusals = 0;
   /** When the backoff after the latest rejection ends. Reconnecting the stream does not reset it. */
-  pausedUntil = 0;
+  backoffUntil = 0;
   readonly #keeper: KeepAlive;
 
   constructor(keeper: KeepAlive, id: bigint, { ttlMs, sentAt }: GrantedLease, listener: KeepAliveListener) {
@@ -98,7 +98,7 @@ export class KeptLease {
     this.id = id;
     this.ttlMs = ttlMs;
     this.dueAt = sentAt + ttlMs / 3;
-    this.endsAt = sentAt + ttlMs;
+    this.expiresAt = sentAt + ttlMs;
     this.listener = listener;
   }
 
@@ -132,7 +132,7 @@ export class KeepAlive {
   #connectAt = 0;
   #sent = 0;
   /** When the stream last delivered a message. */
-  #heardAt = 0;
+  #lastMessageAt = 0;
   #closed = false;
 
   constructor({ transport, runtime, endpoints, highWater }: StoreContext) {
@@ -172,14 +172,14 @@ export class KeepAlive {
   remove(lease: KeptLease): void {
     if (this.#leases.get(lease.id) !== lease) return;
     this.#leases.delete(lease.id);
-    if (this.#leases.size === 0) this.#rest();
+    if (this.#leases.size === 0) this.#goIdle();
   }
 
   /** Permanently stops renewing all leases. */
   close(): void {
     this.#closed = true;
     this.#leases.clear();
-    this.#rest();
+    this.#goIdle();
   }
 
   /**
@@ -195,7 +195,7 @@ export class KeepAlive {
     if (this.#leases.size > 0) this.#schedule();
   }
 
-  #rest(): void {
+  #goIdle(): void {
     this.#stopTimers();
     this.#stream?.stream.close();
     this.#stream = undefined;
@@ -212,15 +212,15 @@ export class KeepAlive {
    */
   #schedule(): void {
     this.#stopTimers();
-    let [dueAt, silentAt] = [Infinity, Infinity];
+    let [dueAt, timeoutAt] = [Infinity, Infinity];
     const now = this.#runtime.now();
     for (const lease of this.#leases.values()) {
       if (lease.dueAt > now || mayBeSent(lease)) dueAt = Math.min(dueAt, lease.dueAt);
-      silentAt = Math.min(silentAt, this.#silentAt(lease));
+      timeoutAt = Math.min(timeoutAt, this.#timeoutAt(lease));
     }
     if (!this.#stream) dueAt = Math.max(dueAt, this.#connectAt);
     if (dueAt < Infinity) this.#timers.due = this.#timerAt(dueAt, () => this.#wake(dueAt));
-    if (silentAt < Infinity) this.#judgeAt(silentAt);
+    if (timeoutAt < Infinity) this.#checkTimeoutAt(timeoutAt);
   }
 
   #wake(dueAt: number): void {
@@ -234,24 +234,24 @@ export class KeepAlive {
     return this.#runtime.setTimer(delayMs, callback, { background: true, ...options });
   }
 
-  #judgeAt(at: number): void {
-    this.#timers.silent = this.#timerAt(at, () => this.#judge(at), { isLimit: true });
+  #checkTimeoutAt(at: number): void {
+    this.#timers.silent = this.#timerAt(at, () => this.#checkTimeout(at), { isLimit: true });
   }
 
-  #judge(dueAt: number): void {
+  #checkTimeout(dueAt: number): void {
     const now = this.#runtime.now();
     const lagMs = now - dueAt;
     // The process was paused, and reading the pending responses may take more than one event loop iteration.
-    if (lagMs >= silenceMinMs / 2) return this.#judgeAt(now + 10);
-    if (!this.#stream || !this.#isSilent(now)) return this.#schedule();
+    if (lagMs >= minResponseTimeoutMs / 2) return this.#checkTimeoutAt(now + 10);
+    if (!this.#stream || !this.#hasTimedOut(now)) return this.#schedule();
     const { endpoint } = this.#stream;
     // Order matters: the reset also ends the stream, and the failure must not be counted twice.
     this.#broken(new TransportError('unavailable', 'keep-alive stream timed out'));
     this.#transport.reset(endpoint);
   }
 
-  #isSilent(now: number): boolean {
-    for (const lease of this.#leases.values()) if (this.#silentAt(lease) <= now) return true;
+  #hasTimedOut(now: number): boolean {
+    for (const lease of this.#leases.values()) if (this.#timeoutAt(lease) <= now) return true;
     return false;
   }
 
@@ -264,7 +264,7 @@ export class KeepAlive {
     const due = [...this.#leases.values()].filter((lease) => lease.dueAt <= now && mayBeSent(lease));
     // After a reconnect all leases are due, and etcd responds sequentially. Renew the lease that expires
     // first before the others.
-    due.sort((a, b) => a.endsAt - b.endsAt);
+    due.sort((a, b) => a.expiresAt - b.expiresAt);
     for (const lease of due) {
       if (this.#leases.get(lease.id) !== lease) continue; // stopped by the listener of another lease
       if (!this.#stream && now < this.#connectAt) break;
@@ -294,7 +294,7 @@ export class KeepAlive {
       },
       ended: (error) => {
         if (!isCurrent()) return;
-        const lease = isRefusal(error) ? this.#oldestUnanswered() : undefined;
+        const lease = isRefusal(error) ? this.#oldestPending() : undefined;
         if (lease) this.#refused(lease, error);
         else this.#broken(error);
       },
@@ -304,7 +304,7 @@ export class KeepAlive {
     for (const lease of this.#leases.values()) lease.pending = [];
   }
 
-  #oldestUnanswered(): KeptLease | undefined {
+  #oldestPending(): KeptLease | undefined {
     const waiting = [...this.#leases.values()].filter(({ pending }) => pending.length > 0);
     const numberOf = ({ pending }: KeptLease): number => pending[0]?.number ?? Infinity;
     return waiting.reduce<KeptLease | undefined>(
@@ -321,10 +321,10 @@ export class KeepAlive {
    */
   #refused(lease: KeptLease, error: TransportError): void {
     this.#disconnect();
-    lease.pausedUntil = this.#runtime.now() + backOffMs(++lease.refusals, reconnectMinMs, lease.ttlMs / 3);
-    lease.dueAt = lease.pausedUntil;
+    lease.backoffUntil = this.#runtime.now() + backOffMs(++lease.refusals, reconnectMinMs, lease.ttlMs / 3);
+    lease.dueAt = lease.backoffUntil;
     this.#schedule();
-    if (lease.refusals >= refusalsToBelieve)
+    if (lease.refusals >= refusalsBeforeReport)
       lease.listener.refused(toConclaveError(error, `keep-alive of lease ${lease.id.toString(16)}`, false));
   }
 
@@ -338,7 +338,7 @@ export class KeepAlive {
     const now = this.#runtime.now();
     for (const lease of this.#leases.values()) {
       lease.pending = [];
-      lease.dueAt = Math.max(now, lease.pausedUntil);
+      lease.dueAt = Math.max(now, lease.backoffUntil);
     }
   }
 
@@ -361,11 +361,11 @@ export class KeepAlive {
   }
 
   #message(endpoint: string, { header, lease: id, ttlSeconds }: KeepAliveMessage): void {
-    this.#heardAt = this.#runtime.now();
+    this.#lastMessageAt = this.#runtime.now();
     const lease = this.#leases.get(id);
     const sent = lease?.pending.shift();
     if (!lease || !sent) return;
-    if (!this.#highWater.sees(header)) {
+    if (!this.#highWater.observe(header)) {
       return this.#broken(
         new TransportError('unavailable', 'keep-alive response came from a member with a stale Raft term'),
       );
@@ -374,10 +374,10 @@ export class KeepAlive {
       this.remove(lease);
       return lease.listener.gone();
     }
-    this.#failures = lease.refusals = lease.pausedUntil = 0;
+    this.#failures = lease.refusals = lease.backoffUntil = 0;
     this.#endpoints.succeeded(endpoint);
     lease.ttlMs = ttlSeconds * 1_000;
-    lease.endsAt = sent.at + lease.ttlMs;
+    lease.expiresAt = sent.at + lease.ttlMs;
     report('conclave:keep-alive', () => ({
       leaseId: id,
       endpoint,
@@ -393,9 +393,9 @@ export class KeepAlive {
    * Returns when the oldest renewal of a lease times out, provided that the stream delivers no other
    * messages.
    */
-  #silentAt({ pending: [oldest], ttlMs }: KeptLease): number {
+  #timeoutAt({ pending: [oldest], ttlMs }: KeptLease): number {
     if (!oldest) return Infinity;
-    return Math.max(oldest.at, this.#heardAt) + Math.max(silenceMinMs, ttlMs / 6);
+    return Math.max(oldest.at, this.#lastMessageAt) + Math.max(minResponseTimeoutMs, ttlMs / 6);
   }
 }
 

@@ -23,13 +23,13 @@ export interface Span {
 export function spanOf({ key, end }: KeyRange): Span {
   const first = keyText(key);
   if (end === undefined || end.length === 0) return { first, end: `${first}\0` };
-  return { first, end: endsNowhere(end) ? undefined : keyText(end) };
+  return { first, end: isUnbounded(end) ? undefined : keyText(end) };
 }
 
 export function contains(span: Span, key: KeyText): boolean {
   return span.first <= key && (span.end === undefined || key < span.end);
 }
 
-function endsNowhere(end: Uint8Array): boolean {
+function isUnbounded(end: Uint8Array): boolean {
   return end.length === 1 && end[0] === 0;
 }

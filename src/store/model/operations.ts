@@ -236,11 +236,11 @@ function checkParts({
 /** @throws TypeError unless `op` has the shape of a value returned by `get`, `put`, `remove` or `txn` */
 export function checkOp(op: unknown): void {
   const kind = hasField(op, 'kind') ? op.kind : undefined;
-  const isWhole =
+  const isValid =
     (kind === 'put' && hasField(op, 'key') && hasField(op, 'value')) ||
     ((kind === 'get' || kind === 'remove') && hasField(op, 'range')) ||
     (kind === 'txn' && hasField(op, 'then'));
-  if (!isWhole) throw new TypeError('an operation must be built with get(), put(), remove() or txn()');
+  if (!isValid) throw new TypeError('an operation must be built with get(), put(), remove() or txn()');
 }
 
 function hasField<K extends string>(value: unknown, field: K): value is Record<K, unknown> {

@@ -11,7 +11,7 @@ import type { Store } from '../store.js';
  * The interval of the periodic resync, which is needed because some etcd versions drop watch events (3.4.23,
  * during compactions).
  */
-const readEveryMs = 15_000;
+const resyncIntervalMs = 15_000;
 
 /** The keys and values of a range at one revision. */
 export interface RangeState {
@@ -61,9 +61,9 @@ export interface MirrorOptions {
 }
 
 /** Aborts a lagging watch. The watch is reopened at its last revision, so no changes are skipped. */
-const late = new Error('the watch is lagging');
+const watchLagging = new Error('the watch is lagging');
 /** Aborts a watch that has missed a change. The range is then re-read. */
-const wrong = new Error('the watch missed a change');
+const watchMissedChange = new Error('the watch missed a change');
 
 /**
  * Aborts a watch that has been idle for many revisions, so that it can restart at a later one. Otherwise, a
@@ -96,7 +96,7 @@ export async function* mirror(
   target: RangeLike,
   options: MirrorOptions,
 ): AsyncGenerator<RangeState, void, undefined> {
-  for await (const { revision, kvs, readAt } of follow(store, target, options))
+  for await (const { revision, kvs, readAt } of mirrorChanges(store, target, options))
     yield { revision, kvs: [...kvs.values()], readAt };
 }
 
@@ -104,32 +104,33 @@ export async function* mirror(
  * Like `mirror`, but for large ranges: the cost of an update depends on the size of the change, not the size
  * of the range.
  */
-export async function* follow(
+export async function* mirrorChanges(
   store: Store,
   target: RangeLike,
   options: MirrorOptions,
 ): AsyncGenerator<RangeChange, void, undefined> {
   let state = options.known ?? (await readRange(store, target, options));
-  let told = toldOf(state);
-  if (!options.known) yield changeTo(state, told);
+  let delivered = deliveredFrom(state);
+  if (!options.known) yield changeTo(state, delivered);
   let reopenedAt: bigint | undefined;
   while (true) {
     try {
-      yield* changesAfter(store, target, told, options);
+      yield* changesAfter(store, target, delivered, options);
     } catch (error) {
       if (error instanceof FarBehind) {
-        told.revision = error.revision;
+        delivered.revision = error.revision;
         continue;
       }
-      const { revision } = told;
-      if (error === late && revision !== reopenedAt) {
+      const { revision } = delivered;
+      if (error === watchLagging && revision !== reopenedAt) {
         reopenedAt = revision;
         continue;
       }
-      if (error !== late && error !== wrong && !isConclaveError(error, 'COMPACTED')) throw error;
+      if (error !== watchLagging && error !== watchMissedChange && !isConclaveError(error, 'COMPACTED'))
+        throw error;
       state = await readRange(store, target, options);
-      told = toldOf(state);
-      yield changeTo(state, told);
+      delivered = deliveredFrom(state);
+      yield changeTo(state, delivered);
     }
   }
 }
@@ -147,54 +148,54 @@ export async function readRange(
   };
   return retry(store.runtime, read, {
     signal,
-    again: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),
+    shouldRetry: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),
   });
 }
 
 /** The state delivered to the consumer so far, built from a read and the watch that follows it. */
-interface Told {
+interface Delivered {
   revision: bigint;
   readonly kvs: Map<KeyText, KeyValue>;
   /** Whether the consumer is waiting for the next update. While it is busy, more events may be buffered. */
-  isAll: boolean;
+  isCaughtUp: boolean;
 }
 
-function toldOf({ revision, kvs }: RangeState): Told {
-  return { revision, kvs: new Map(kvs.map((kv) => [keyText(kv.key), kv])), isAll: true };
+function deliveredFrom({ revision, kvs }: RangeState): Delivered {
+  return { revision, kvs: new Map(kvs.map((kv) => [keyText(kv.key), kv])), isCaughtUp: true };
 }
 
-function changeTo({ revision, readAt }: RangeState, { kvs }: Told): RangeChange {
+function changeTo({ revision, readAt }: RangeState, { kvs }: Delivered): RangeChange {
   return { revision, readAt, events: undefined, kvs };
 }
 
 async function* changesAfter(
   store: Store,
   target: RangeLike,
-  told: Told,
+  delivered: Delivered,
   options: MirrorOptions,
 ): AsyncGenerator<RangeChange, void, undefined> {
   const { signal } = options;
-  const { revision, kvs } = told;
+  const { revision, kvs } = delivered;
   signal.throwIfAborted();
-  const over = new AbortController();
-  const forget = whenAborted(signal, () => over.abort(signal.reason));
-  void checkNowAndThen(store, target, told, over, options);
+  const controller = new AbortController();
+  const forget = whenAborted(signal, () => controller.abort(signal.reason));
+  void resyncPeriodically(store, target, delivered, controller, options);
   try {
-    const changes = store.watch(target, { startRevision: revision + 1n, signal: over.signal });
+    const changes = store.watch(target, { startRevision: revision + 1n, signal: controller.signal });
     for await (const notice of changes) {
       if (notice.kind !== 'events') continue;
       for (const { type, kv } of notice.events) {
         if (type === 'delete') kvs.delete(keyText(kv.key));
         else kvs.set(keyText(kv.key), kv);
       }
-      told.revision = notice.revision;
-      told.isAll = false;
+      delivered.revision = notice.revision;
+      delivered.isCaughtUp = false;
       yield { revision: notice.revision, events: notice.events, kvs };
-      told.isAll = true;
+      delivered.isCaughtUp = true;
     }
   } finally {
     forget();
-    over.abort();
+    controller.abort();
   }
 }
 
@@ -202,32 +203,35 @@ async function* changesAfter(
  * Runs the periodic resync. Aborts the watch if it has missed a change, or has not delivered a change between
  * two consecutive reads. Never rejects.
  */
-async function checkNowAndThen(
+async function resyncPeriodically(
   store: Store,
   target: RangeLike,
-  told: Told,
-  over: AbortController,
+  delivered: Delivered,
+  controller: AbortController,
   { latestOnly = false, onConfirmed }: MirrorOptions,
 ): Promise<void> {
   const { runtime } = store;
-  const { signal } = over;
+  const { signal } = controller;
   let before: RangeState | undefined;
   try {
     while (true) {
-      await sleep(runtime, readEveryMs, { background: true, signal });
+      await sleep(runtime, resyncIntervalMs, { background: true, signal });
       const readAt = runtime.now();
       // A failed read says nothing about the watch.
-      const answer = await store.get(target, { signal, keysOnly: true }).catch(() => undefined);
-      const now = answer && told.isAll ? { revision: answer.header.revision, kvs: answer.kvs } : undefined;
-      const fault = now && faultIn(told, now);
+      const response = await store.get(target, { signal, keysOnly: true }).catch(() => undefined);
+      const now =
+        response && delivered.isCaughtUp
+          ? { revision: response.header.revision, kvs: response.kvs }
+          : undefined;
+      const fault = now && faultIn(delivered, now);
       // The watch may be about to deliver a change that this read found, but it should have delivered
       // everything from the previous read.
-      const oldFault = before && faultIn(told, before);
+      const oldFault = before && faultIn(delivered, before);
       if (now && !fault) onConfirmed?.(readAt);
-      if (fault && latestOnly) over.abort(wrong);
-      if (fault && oldFault) over.abort(oldFault);
-      if (now && before && !oldFault && before.revision - told.revision >= farBehind)
-        over.abort(new FarBehind(before.revision));
+      if (fault && latestOnly) controller.abort(watchMissedChange);
+      if (fault && oldFault) controller.abort(oldFault);
+      if (now && before && !oldFault && before.revision - delivered.revision >= farBehind)
+        controller.abort(new FarBehind(before.revision));
       before = now;
     }
   } catch {
@@ -239,12 +243,12 @@ async function checkNowAndThen(
  * Compares the delivered state with the read `seen`, ignoring later changes. Returns the error to abort the
  * watch with if they differ.
  */
-function faultIn({ revision, kvs }: Told, seen: RangeState): Error | undefined {
+function faultIn({ revision, kvs }: Delivered, seen: RangeState): Error | undefined {
   const shown = new Map(seen.kvs.map((kv) => [keyText(kv.key), kv.modRevision]));
   const isOld = ({ modRevision }: KeyValue): boolean => modRevision <= seen.revision;
-  const isRight =
+  const isConsistent =
     (revision > seen.revision || kvs.size === shown.size) &&
     [...kvs].every(([id, kv]) => !isOld(kv) || shown.get(id) === kv.modRevision);
-  if (isRight) return undefined;
-  return revision < seen.revision ? late : wrong;
+  if (isConsistent) return undefined;
+  return revision < seen.revision ? watchLagging : watchMissedChange;
 }

@@ -13,7 +13,7 @@ export interface Reading {
   readonly results: readonly GetResult[];
 }
 
-interface Question {
+interface PendingRead {
   readonly ops: readonly GetOp[];
   readonly answer: (reading: Promise<Reading>) => void;
 }
@@ -22,10 +22,10 @@ interface Question {
  * Batches the reads requested in the same event loop iteration. Thousands of callers may wake up on the same
  * response and then all read.
  */
-export class ReadsOfATurn {
+export class ReadBatcher {
   readonly #store: Store;
   readonly #runtime: Runtime;
-  #questions: Question[] = [];
+  #pending: PendingRead[] = [];
 
   constructor(store: Store, runtime: Runtime) {
     this.#store = store;
@@ -39,9 +39,9 @@ export class ReadsOfATurn {
    * @throws the same errors as a read-only `Store.txn`
    */
   read(ops: readonly GetOp[]): Promise<Reading> {
-    const reading = new Promise<Reading>((answer) => this.#questions.push({ ops, answer }));
-    if (!this.#runtime.afterArrivals) this.#ask();
-    else if (this.#questions.length === 1) this.#runtime.afterArrivals(() => this.#ask());
+    const reading = new Promise<Reading>((answer) => this.#pending.push({ ops, answer }));
+    if (!this.#runtime.afterArrivals) this.#flush();
+    else if (this.#pending.length === 1) this.#runtime.afterArrivals(() => this.#flush());
     return reading;
   }
 
@@ -49,32 +49,32 @@ export class ReadsOfATurn {
    * Sends one transaction per event loop iteration. Sending thousands together, and handling their responses,
    * would block the event loop.
    */
-  #ask(): void {
+  #flush(): void {
     let count = 0;
-    const tooMany = this.#questions.findIndex(({ ops }) => (count += ops.length) > maxReads);
-    const next = this.#questions.splice(0, tooMany < 0 ? Infinity : Math.max(1, tooMany));
-    if (this.#questions.length > 0) this.#runtime.afterArrivals?.(() => this.#ask());
+    const tooMany = this.#pending.findIndex(({ ops }) => (count += ops.length) > maxReads);
+    const next = this.#pending.splice(0, tooMany < 0 ? Infinity : Math.max(1, tooMany));
+    if (this.#pending.length > 0) this.#runtime.afterArrivals?.(() => this.#flush());
     this.#send(next);
   }
 
-  #send(questions: readonly Question[]): void {
-    if (questions.length === 0) return;
-    const ops = questions.flatMap((question) => question.ops);
+  #send(batch: readonly PendingRead[]): void {
+    if (batch.length === 0) return;
+    const ops = batch.flatMap((pendingRead) => pendingRead.ops);
     const reading = readTogether(this.#store, ops);
     let next = 0;
-    for (const question of questions) {
+    for (const pendingRead of batch) {
       const first = next;
-      next += question.ops.length;
+      next += pendingRead.ops.length;
       const end = next;
       const own = reading.then(
         ({ revision, results }) => ({ revision, results: results.slice(first, end) }),
         (error: unknown) => {
           // The denied read may belong to another caller in the batch, so retry these reads separately.
-          if (questions.length === 1 || !isConclaveError(error, 'AUTH')) throw error;
-          return readTogether(this.#store, question.ops);
+          if (batch.length === 1 || !isConclaveError(error, 'AUTH')) throw error;
+          return readTogether(this.#store, pendingRead.ops);
         },
       );
-      question.answer(own);
+      pendingRead.answer(own);
     }
   }
 }

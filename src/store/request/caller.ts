@@ -42,7 +42,7 @@ export interface Request<T> {
    *
    * @param maxKeys the maximum number of keys to list. @default 1
    */
-  readonly what: (most?: number) => string;
+  readonly what: (maxKeys?: number) => string;
   readonly isMutation: boolean;
   /** Whether a member that has no leader should reject the request. */
   readonly requireLeader: boolean;
@@ -57,7 +57,7 @@ export interface Request<T> {
 }
 
 /** A response. Some responses have no header. */
-interface Answered {
+interface HasHeader {
   readonly header?: Header;
 }
 
@@ -77,7 +77,7 @@ interface Call<T> extends RetryOptions {
    */
   signal: Cancellation;
   attempts: number;
-  silences: number;
+  timeouts: number;
   /** The most recent error. A timeout is recorded only if there was no other error. */
   lastError: TransportError | undefined;
   /**
@@ -96,7 +96,7 @@ const readAttemptMs = 1_500;
  * The minimum interval between checks for a replaced cluster. If a check finds none, further stale responses
  * are most likely just stale.
  */
-const doubtEveryMs = 10_000;
+const clusterCheckIntervalMs = 10_000;
 
 /**
  * Sends requests: selects the endpoint, retries when it is safe, and converts failures to library errors.
@@ -116,8 +116,8 @@ export class Caller {
   readonly #endpoints: Endpoints;
   readonly #highWater: HighWater;
   readonly #defaultTimeoutMs: number;
-  readonly #underWay = new LinkedList<Call<unknown>>();
-  #doubtedAt = -Infinity;
+  readonly #inFlight = new LinkedList<Call<unknown>>();
+  #clusterCheckedAt = -Infinity;
   #closed = false;
 
   constructor({ transport, runtime, endpoints, highWater }: StoreContext, defaultTimeoutMs: number) {
@@ -125,7 +125,7 @@ export class Caller {
     this.#runtime = runtime;
     this.#endpoints = endpoints;
     this.#highWater = highWater;
-    highWater.onDoubt = () => this.#doubt();
+    highWater.onStaleResponse = () => this.#checkCluster();
     this.#defaultTimeoutMs = defaultTimeoutMs;
   }
 
@@ -149,7 +149,7 @@ export class Caller {
   }
 
   /** Like `call`, for a request that is not listed in `Calls`. */
-  async make<T extends Answered>(request: Request<T>, options: RepeatableCallOptions = {}): Promise<T> {
+  async make<T extends HasHeader>(request: Request<T>, options: RepeatableCallOptions = {}): Promise<T> {
     const { signal, isRepeatable = false, onSend } = options;
     const limitMs = checkTimeout(options.timeoutMs ?? this.#defaultTimeoutMs);
     signal?.throwIfAborted();
@@ -161,14 +161,14 @@ export class Caller {
       skipsStalls: this.skipsStalls && options.timeoutMs === undefined,
       mayHarm: request.isMutation && !isRepeatable,
       signal: new Cancellation(),
-      again: (error) => this.#mayTryAgain(error, call),
+      shouldRetry: (error) => this.#shouldRetry(error, call),
       attempts: 0,
-      silences: 0,
+      timeouts: 0,
       lastError: undefined,
       maybeDone: undefined,
     };
     const forget = signal && whenAborted(signal, () => call.signal.abort(signal.reason));
-    const link = this.#underWay.add(call);
+    const link = this.#inFlight.add(call);
     try {
       return await retry(this.#runtime, () => this.#attempt(call), call);
     } catch (error) {
@@ -176,7 +176,7 @@ export class Caller {
       throw this.#explain(error, request, limitMs);
     } finally {
       forget?.();
-      this.#underWay.remove(link);
+      this.#inFlight.remove(link);
     }
   }
 
@@ -186,10 +186,10 @@ export class Caller {
    */
   close(): void {
     this.#closed = true;
-    this.#underWay.forEach(({ signal }) => signal.abort(undefined));
+    this.#inFlight.forEach(({ signal }) => signal.abort(undefined));
   }
 
-  async #attempt<T extends Answered>(call: Call<T>): Promise<T> {
+  async #attempt<T extends HasHeader>(call: Call<T>): Promise<T> {
     const { request, signal, lastError } = call;
     signal.throwIfAborted(); // the call may have been aborted just as the backoff ended
     const sentAt = this.#runtime.now();
@@ -198,13 +198,13 @@ export class Caller {
     if (lastError && remainingMs <= 0) throw lastError;
     if (!call.maybeDone) call.onSend?.();
     const endpoint = request.endpoint ?? this.#endpoints.pick();
-    const timeoutMs = Math.min(remainingMs, this.#patienceMs(call));
-    const giveUp = (): void => {
+    const timeoutMs = Math.min(remainingMs, this.#attemptTimeoutMs(call));
+    const onTimeout = (): void => {
       call.signal = new Cancellation(); // only this attempt is aborted; the call may continue
       signal.abort(undefined);
     };
     // gRPC deadlines use the wall clock. A Runtime timer is not affected by clock adjustments.
-    const timer = timeoutMs === Infinity ? undefined : this.#limit(call, timeoutMs, giveUp);
+    const timer = timeoutMs === Infinity ? undefined : this.#limit(call, timeoutMs, onTimeout);
     const known = this.#highWater.latest;
     const wroteAt = request.isMutation ? sentAt : undefined;
     try {
@@ -219,11 +219,14 @@ export class Caller {
       return response;
     } catch (error) {
       if (!(error instanceof TransportError) || call.signal.aborted) throw error;
-      const isSilence = signal.aborted && error.status === 'cancelled';
-      if (blamesEndpoint(error)) this.#endpoints.failed(endpoint, isSilence ? wroteAt : undefined);
-      if (!isSilence) throw error;
-      const silence = `no response from ${endpoint} within ${Math.round(timeoutMs)} ms`;
-      throw new TransportError('deadline-exceeded', silence, { neverSent: error.neverSent, cause: error });
+      const isTimeout = signal.aborted && error.status === 'cancelled';
+      if (blamesEndpoint(error)) this.#endpoints.failed(endpoint, isTimeout ? wroteAt : undefined);
+      if (!isTimeout) throw error;
+      const timeoutText = `no response from ${endpoint} within ${Math.round(timeoutMs)} ms`;
+      throw new TransportError('deadline-exceeded', timeoutText, {
+        neverSent: error.neverSent,
+        cause: error,
+      });
     } finally {
       timer?.cancel();
     }
@@ -238,18 +241,18 @@ export class Caller {
    * Checks whether the cluster was replaced, by sending an empty transaction whose response is evaluated like
    * any other.
    */
-  #doubt(): void {
+  #checkCluster(): void {
     const now = this.#runtime.now();
-    if (now - this.#doubtedAt < doubtEveryMs || this.#closed) return;
-    this.#doubtedAt = now;
-    this.call('txn', throughTheLog).catch(() => (this.#doubtedAt = -Infinity));
+    if (now - this.#clusterCheckedAt < clusterCheckIntervalMs || this.#closed) return;
+    this.#clusterCheckedAt = now;
+    this.call('txn', throughTheLog).catch(() => (this.#clusterCheckedAt = -Infinity));
   }
 
   /** Returns how long to wait for one member before failing over to another. */
-  #patienceMs({ request, mayHarm, silences }: Call<unknown>): number {
+  #attemptTimeoutMs({ request, mayHarm, timeouts }: Call<unknown>): number {
     if (mayHarm || request.endpoint !== undefined) return Infinity;
     // If every member has timed out, the request may simply need more time.
-    return readAttemptMs * 2 ** Math.floor(silences / this.#endpoints.all.length);
+    return readAttemptMs * 2 ** Math.floor(timeouts / this.#endpoints.all.length);
   }
 
   /**
@@ -257,21 +260,21 @@ export class Caller {
    *
    * @throws an earlier error, if that one is more informative
    */
-  #mayTryAgain(error: unknown, call: Call<unknown>): boolean {
+  #shouldRetry(error: unknown, call: Call<unknown>): boolean {
     if (call.signal.aborted || !(error instanceof TransportError)) return false;
     const { request, mayHarm, lastError } = call;
     const outcome = outcomeOf(error);
-    const isSilence = error.status === 'deadline-exceeded';
+    const isTimeout = error.status === 'deadline-exceeded';
     if (outcome === 'unknown') call.maybeDone ??= error;
-    if (!maySendAgain(error, mayHarm) || this.#runtime.now() >= call.until || isHopeless(error)) {
+    if (!isSafeToResend(error, mayHarm) || this.#runtime.now() >= call.until || isPermanent(error)) {
       // This matters only for writes. For a read, the latest error is more informative.
       if (call.maybeDone && outcome === 'not-done' && request.isMutation) throw call.maybeDone;
       // An error such as "connection refused" is more informative than the timeout of the last attempt.
-      if (lastError && isSilence && !(mayHarm && outcome === 'unknown')) throw lastError;
+      if (lastError && isTimeout && !(mayHarm && outcome === 'unknown')) throw lastError;
       return false;
     }
-    if (!lastError || !isSilence) call.lastError = error;
-    if (isSilence) call.silences++;
+    if (!lastError || !isTimeout) call.lastError = error;
+    if (isTimeout) call.timeouts++;
     const attempt = ++call.attempts;
     report('conclave:retry', () => ({ what: request.what(), attempt, error }));
     return true;
@@ -280,7 +283,7 @@ export class Caller {
   #explain<T>(error: unknown, request: Request<T>, limitMs: number): unknown {
     const { isMutation: mayHarm, endpoint } = request;
     const what = request.what();
-    const isSettled = error instanceof TransportError && !maySendAgain(error, mayHarm);
+    const isSettled = error instanceof TransportError && !isSafeToResend(error, mayHarm);
     if (this.#closed && !isSettled)
       return new ClosedError(`${what}: the connection was closed`, { cause: error });
     if (!(error instanceof TransportError)) return error;
@@ -303,7 +306,7 @@ export function requestOf<M extends Method>(
   send: Request<Calls[M]['response']>['send'],
 ): Request<Calls[M]['response']> {
   return {
-    what: (most) => describe(method, request, most),
+    what: (maxKeys) => describe(method, request, maxKeys),
     isMutation: isMutation(method, request),
     requireLeader: !('serializable' in request && request.serializable),
     proof: proofOf(method, request),
@@ -311,7 +314,7 @@ export function requestOf<M extends Method>(
   };
 }
 
-function maySendAgain(error: TransportError, mayHarm: boolean): boolean {
+function isSafeToResend(error: TransportError, mayHarm: boolean): boolean {
   const outcome = outcomeOf(error);
   return outcome === 'not-done' || (outcome === 'unknown' && !mayHarm);
 }
@@ -320,7 +323,7 @@ function maySendAgain(error: TransportError, mayHarm: boolean): boolean {
  * Returns whether retrying is pointless: authentication failed, a certificate is untrusted, or etcd is over
  * quota.
  */
-function isHopeless(error: TransportError): boolean {
+function isPermanent(error: TransportError): boolean {
   return isSpaceExceeded(error) || toConclaveError(error, '', false).code === 'AUTH';
 }
 
@@ -340,12 +343,12 @@ function hasWrites(txn: TxnOp): boolean {
  *
  * @param maxKeys the maximum number of transaction keys to list
  */
-export function describe(method: Method, request: Calls[Method]['request'], most = 1): string {
+export function describe(method: Method, request: Calls[Method]['request'], maxKeys = 1): string {
   if ('id' in request) return `${method} ${request.id.toString(16)}`;
   const keys = [...new Set(keysOf(request).map((key) => JSON.stringify(toText(key))))];
   if (keys.length === 0) return method;
-  const others = most > 1 && keys.length > most ? ` and ${keys.length - most} more` : '';
-  return `${method}${'if' in request ? ' on' : ''} ${keys.slice(0, most).join(', ')}${others}`;
+  const others = maxKeys > 1 && keys.length > maxKeys ? ` and ${keys.length - maxKeys} more` : '';
+  return `${method}${'if' in request ? ' on' : ''} ${keys.slice(0, maxKeys).join(', ')}${others}`;
 }
 
 /**

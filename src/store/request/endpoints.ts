@@ -23,12 +23,12 @@ interface EndpointState {
 
 const unknownEndpoint = { failures: 0, avoidUntil: 0, writeMs: 0 } as const;
 /** The factor by which the latency estimate decays with each faster write. */
-const memory = 0.8;
+const latencyDecay = 0.8;
 /**
  * etcd times out a write after 5 s plus two election timeouts. A longer latency was caused by this process or
  * by its own timeout.
  */
-const maxPatienceMs = 15_000;
+const maxWriteTimeoutMs = 15_000;
 
 /**
  * Selects the endpoint to use.
@@ -92,7 +92,7 @@ export class Endpoints {
    */
   get writePatienceMs(): number {
     this.pick(); // the current endpoint may have to change
-    return Math.min(maxPatienceMs, 2 * this.#current.writeMs);
+    return Math.min(maxWriteTimeoutMs, 2 * this.#current.writeMs);
   }
 
   /**
@@ -105,7 +105,7 @@ export class Endpoints {
     if (!health) return;
     health.failures = health.avoidUntil = 0;
     if (wroteAt !== undefined)
-      health.writeMs = Math.max(this.#runtime.now() - wroteAt, memory * health.writeMs);
+      health.writeMs = Math.max(this.#runtime.now() - wroteAt, latencyDecay * health.writeMs);
   }
 
   /**
@@ -117,7 +117,7 @@ export class Endpoints {
     const health = this.#find(endpoint);
     if (!health) return;
     if (wroteAt !== undefined)
-      health.writeMs = Math.max(this.#runtime.now() - wroteAt, memory * health.writeMs);
+      health.writeMs = Math.max(this.#runtime.now() - wroteAt, latencyDecay * health.writeMs);
     const penaltyMs = backOffMs(health.failures, firstPenaltyMs, maxPenaltyMs);
     health.failures = Math.min(health.failures + 1, 10);
     health.avoidUntil = this.#runtime.now() + penaltyMs;

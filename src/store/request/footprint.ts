@@ -21,37 +21,37 @@ class KeySet {
   }
 
   /** Returns whether the two sets have a key in common. */
-  meets(other: KeySet): boolean {
-    if (this.#spans.length > other.#spans.length) return other.meets(this);
+  intersects(other: KeySet): boolean {
+    if (this.#spans.length > other.#spans.length) return other.intersects(this);
     return this.#spans.some((span) => {
-      const next = other.#spans[other.#placeOf(span.first)];
-      return next !== undefined && beginsWithin(next, span);
+      const next = other.#spans[other.#indexOf(span.first)];
+      return next !== undefined && startsBeforeEndOf(next, span);
     });
   }
 
   #add(span: Span): void {
-    const place = this.#placeOf(span.first);
+    const index = this.#indexOf(span.first);
     let { first, end } = span;
-    let next = place;
+    let next = index;
     for (; next < this.#spans.length; next++) {
       const other = this.#spans[next];
-      if (!other || !beginsWithin(other, span)) break;
+      if (!other || !startsBeforeEndOf(other, span)) break;
       if (other.first < first) first = other.first;
       if (other.end === undefined || (end !== undefined && other.end > end)) end = other.end;
     }
-    this.#spans.splice(place, next - place, next === place ? span : { first, end });
+    this.#spans.splice(index, next - index, next === index ? span : { first, end });
   }
 
   /** Returns the index of the first span that ends after this key. */
-  #placeOf(key: KeyText): number {
-    let place = 0;
-    for (let after = this.#spans.length; place < after;) {
-      const middle = (place + after) >>> 1;
+  #indexOf(key: KeyText): number {
+    let index = 0;
+    for (let after = this.#spans.length; index < after;) {
+      const middle = (index + after) >>> 1;
       const end = this.#spans[middle]?.end;
-      if (end !== undefined && end <= key) place = middle + 1;
+      if (end !== undefined && end <= key) index = middle + 1;
       else after = middle;
     }
-    return place;
+    return index;
   }
 }
 
@@ -66,7 +66,7 @@ export class Footprint {
   readonly #writes = new KeySet();
   #bytes = 0;
   #depth = 0;
-  #readsPast = false;
+  #readsHistory = false;
 
   static of(op: TxnOp): Footprint {
     const footprint = new Footprint();
@@ -92,16 +92,16 @@ export class Footprint {
   }
 
   /** Whether a read specifies an explicit revision, which may be compacted or in the future. */
-  get readsPast(): boolean {
-    return this.#readsPast;
+  get readsHistory(): boolean {
+    return this.#readsHistory;
   }
 
   /** Returns whether either footprint may write a key that the other may read or write. */
   conflictsWith(other: Footprint): boolean {
     return (
-      this.#writes.meets(other.#writes) ||
-      this.#writes.meets(other.#reads) ||
-      this.#reads.meets(other.#writes)
+      this.#writes.intersects(other.#writes) ||
+      this.#writes.intersects(other.#reads) ||
+      this.#reads.intersects(other.#writes)
     );
   }
 
@@ -135,7 +135,7 @@ export class Footprint {
     if (op.kind === 'txn') return this.#visit(op);
     this.#note(op.kind === 'get' ? this.#reads : this.#writes, op.kind === 'put' ? op : op.range);
     if (op.kind === 'put') this.#bytes += op.value.length;
-    if (op.kind === 'get' && op.revision !== 0n) this.#readsPast = true;
+    if (op.kind === 'get' && op.revision !== 0n) this.#readsHistory = true;
     return 0;
   }
 
@@ -145,6 +145,6 @@ export class Footprint {
   }
 }
 
-function beginsWithin({ first }: Span, { end }: Span): boolean {
+function startsBeforeEndOf({ first }: Span, { end }: Span): boolean {
   return end === undefined || first < end;
 }

@@ -2,7 +2,7 @@ import { Cancellation } from '../../base/cancellation.js';
 import { type Link, LinkedList } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { whenAborted } from '../../base/when-aborted.js';
-import { hasMend } from './etcd-version.js';
+import { hasFix } from './etcd-version.js';
 import { Footprint } from './footprint.js';
 import { type KeyRange, type Op, put, type PutOp, txn, type TxnOp } from '../model/operations.js';
 import { isSpaceExceeded, outcomeOf } from './outcome.js';
@@ -22,27 +22,27 @@ export interface GroupOptions {
 }
 
 /** A transaction that is waiting for the next batch or is part of one. */
-interface Member {
+interface BatchEntry {
   readonly endpoint: string;
   readonly op: TxnOp;
   readonly footprint: Footprint;
   readonly options: UnaryOptions;
-  readonly settle: (answer: Answer<TxnResult> | Promise<Answer<TxnResult>>) => void;
+  readonly settle: (response: Answer<TxnResult> | Promise<Answer<TxnResult>>) => void;
   readonly fail: (error: unknown) => void;
   /** The batch that it was sent in, unless it was sent alone. */
-  sent: SentCommit | undefined;
+  sent: SentBatch | undefined;
 }
 
 /** Several transactions in flight as one request. */
-interface SentCommit {
-  readonly members: readonly Member[];
+interface SentBatch {
+  readonly members: readonly BatchEntry[];
   /** Aborts the request. */
   readonly over: Cancellation;
 }
 
 /** Transactions that will be sent as one request. */
-interface Commit {
-  readonly members: Member[];
+interface Batch {
+  readonly members: BatchEntry[];
   /** The combined footprint of the transactions. */
   readonly footprint: Footprint;
 }
@@ -52,7 +52,7 @@ const checksNested = { 4: 42, 5: 28, 6: 9 };
 /**
  * How long the next batch waits for the requests in flight. This bounds the delay when etcd is unresponsive.
  */
-const patienceMs = 20;
+const maxBatchDelayMs = 20;
 /**
  * The maximum number of urgent transactions that bypass batching concurrently. More would have a noticeable
  * cost.
@@ -87,8 +87,8 @@ export class GroupCommit {
   /**
    * The requests that new transactions wait for. If undefined, nothing is in flight and nothing is waiting.
    */
-  #underWay: { readonly sentAt: number } | undefined;
-  readonly #waiting = new LinkedList<Member>();
+  #inFlight: { readonly sentAt: number } | undefined;
+  readonly #waiting = new LinkedList<BatchEntry>();
   #timer: Timer | undefined;
   #urgent = 0;
   /**
@@ -96,7 +96,7 @@ export class GroupCommit {
    */
   readonly #isChecked = new Map<string, boolean>();
   /** Whether the latest put failed because etcd is over quota. */
-  #isFull = false;
+  #isOverQuota = false;
 
   constructor(transport: Transport, runtime: Runtime) {
     this.#transport = transport;
@@ -112,14 +112,14 @@ export class GroupCommit {
   ): Promise<Answer<TxnResult>> {
     if (this.#transport.hasUser && !this.#checksPermissions(endpoint))
       return this.#sendAlone(endpoint, op, options);
-    if (!this.#underWay && withTurn) this.#gather();
-    if (!this.#underWay) return this.#whileOthersWait(this.#sendAlone(endpoint, op, options));
+    if (!this.#inFlight && withTurn) this.#gather();
+    if (!this.#inFlight) return this.#whileOthersWait(this.#sendAlone(endpoint, op, options));
     const footprint = Footprint.of(op);
-    if (!footprint.writes || footprint.readsPast) return this.#sendAlone(endpoint, op, options);
+    if (!footprint.writes || footprint.readsHistory) return this.#sendAlone(endpoint, op, options);
     for (const { range } of apart) footprint.claim(range);
     return new Promise((settle, fail) => {
       const link = this.#waiting.add({ endpoint, op, footprint, options, settle, fail, sent: undefined });
-      whenAborted(options.signal, () => this.#giveUp(link)); // no cleanup needed, because the signal belongs to this call
+      whenAborted(options.signal, () => this.#abort(link)); // no cleanup needed, because the signal belongs to this call
       this.#startTimer();
     });
   }
@@ -131,7 +131,7 @@ export class GroupCommit {
     options: UnaryOptions,
     group?: GroupOptions,
   ): Promise<Answer<TxnResult>> {
-    if (!this.#underWay || this.#urgent >= maxUrgent) return this.send(endpoint, op, options, group);
+    if (!this.#inFlight || this.#urgent >= maxUrgent) return this.send(endpoint, op, options, group);
     this.#urgent++;
     try {
       return await this.#sendAlone(endpoint, op, options);
@@ -144,31 +144,31 @@ export class GroupCommit {
   #gather(): void {
     if (!this.#runtime.afterThisTurn) return;
     const turn = { sentAt: this.#runtime.now() };
-    this.#underWay = turn;
+    this.#inFlight = turn;
     this.#runtime.afterThisTurn(() => {
-      if (this.#underWay === turn) this.#sendWaiting();
+      if (this.#inFlight === turn) this.#sendWaiting();
     });
   }
 
   #checksPermissions(endpoint: string): boolean {
     const isChecked = this.#isChecked.get(endpoint);
-    if (isChecked === undefined) void this.#askVersion(endpoint);
+    if (isChecked === undefined) void this.#fetchVersion(endpoint);
     return isChecked ?? false;
   }
 
-  async #askVersion(endpoint: string): Promise<void> {
+  async #fetchVersion(endpoint: string): Promise<void> {
     this.#isChecked.set(endpoint, false);
     const options = { signal: new Cancellation(), requireLeader: false };
     try {
       const { version } = await this.#transport.unary(endpoint, 'status', {}, options);
-      this.#isChecked.set(endpoint, hasMend(version, checksNested));
+      this.#isChecked.set(endpoint, hasFix(version, checksNested));
     } catch {
       this.#isChecked.delete(endpoint); // query the version again next time
     }
   }
 
   /** Fails a transaction whose caller aborted it. */
-  #giveUp(link: Link<Member>): void {
+  #abort(link: Link<BatchEntry>): void {
     const { sent, options, fail } = link.value;
     const reason: unknown = options.signal.reason;
     const text = 'canceled by the caller';
@@ -178,17 +178,17 @@ export class GroupCommit {
     if (this.#waiting.isEmpty) this.#cancelTimer();
   }
 
-  async #whileOthersWait<T>(answer: Promise<T>, isShared = false): Promise<T> {
-    const underWay = { sentAt: this.#runtime.now() };
-    this.#underWay = underWay;
+  async #whileOthersWait<T>(response: Promise<T>, isShared = false): Promise<T> {
+    const inFlight = { sentAt: this.#runtime.now() };
+    this.#inFlight = inFlight;
     const next = (): void => {
-      if (this.#underWay === underWay) this.#sendWaiting();
+      if (this.#inFlight === inFlight) this.#sendWaiting();
     };
     try {
-      return await answer;
+      return await response;
     } finally {
       if (!isShared && this.#waiting.isEmpty) {
-        if (this.#underWay === underWay) this.#underWay = undefined;
+        if (this.#inFlight === inFlight) this.#inFlight = undefined;
       } else if (this.#runtime.afterArrivals) {
         this.#runtime.afterArrivals(next); // callers that got their responses together tend to send their next requests together
       } else {
@@ -198,8 +198,8 @@ export class GroupCommit {
   }
 
   #startTimer(): void {
-    if (!this.#underWay || this.#timer) return;
-    const leftMs = Math.max(0, this.#underWay.sentAt + patienceMs - this.#runtime.now());
+    if (!this.#inFlight || this.#timer) return;
+    const leftMs = Math.max(0, this.#inFlight.sentAt + maxBatchDelayMs - this.#runtime.now());
     this.#timer = this.#runtime.setTimer(leftMs, () => this.#sendWaiting(), { isLimit: true });
   }
 
@@ -210,20 +210,20 @@ export class GroupCommit {
 
   #sendWaiting(): void {
     this.#cancelTimer();
-    this.#underWay = undefined;
+    this.#inFlight = undefined;
     const members = this.#next();
     if (members.length === 0) return;
-    const commits = this.#arrange(members);
-    void this.#whileOthersWait(Promise.all(commits.map(({ members }) => this.#sendTogether(members))), true);
+    const batches = this.#arrange(members);
+    void this.#whileOthersWait(Promise.all(batches.map(({ members }) => this.#sendTogether(members))), true);
     if (members.length === maxPerTurn) this.#runtime.afterArrivals?.(() => this.#sendWaiting());
   }
 
   /**
    * Dequeues the waiting transactions, up to a limit so that thousands of them cannot block the event loop.
    */
-  #next(): readonly Member[] {
+  #next(): readonly BatchEntry[] {
     const most = this.#runtime.afterArrivals ? maxPerTurn : Infinity;
-    const members: Member[] = [];
+    const members: BatchEntry[] = [];
     while (members.length < most) {
       const member = this.#waiting.shift();
       if (!member) break;
@@ -236,30 +236,30 @@ export class GroupCommit {
    * Packs transactions into as few batches as possible. All batches are sent concurrently. If a conflicting
    * batch waited for the previous response, a semaphore could grant only one permit per round trip.
    */
-  #arrange(members: readonly Member[]): readonly Commit[] {
-    const commits: Commit[] = [];
+  #arrange(members: readonly BatchEntry[]): readonly Batch[] {
+    const batches: Batch[] = [];
     for (const member of members) {
-      let commit = this.#placeFor(member, commits.slice(-lookBack));
-      if (!commit) commits.push((commit = { members: [], footprint: new Footprint() }));
-      commit.members.push(member);
-      commit.footprint.add(member.footprint);
+      let batch = this.#batchFor(member, batches.slice(-lookBack));
+      if (!batch) batches.push((batch = { members: [], footprint: new Footprint() }));
+      batch.members.push(member);
+      batch.footprint.add(member.footprint);
     }
-    return commits;
+    return batches;
   }
 
   /**
    * Returns the first batch that has room for the transaction and comes after every batch that conflicts with
    * it.
    */
-  #placeFor(member: Member, commits: readonly Commit[]): Commit | undefined {
-    const first = commits.findIndex((commit) => this.#mayJoin(member, commit));
+  #batchFor(member: BatchEntry, batches: readonly Batch[]): Batch | undefined {
+    const first = batches.findIndex((batch) => this.#mayJoin(member, batch));
     if (first < 0) return undefined;
-    const open = commits.slice(first);
+    const open = batches.slice(first);
     const conflicting = open.findLastIndex(({ footprint }) => footprint.conflictsWith(member.footprint));
-    return open.slice(conflicting + 1).find((commit) => this.#mayJoin(member, commit));
+    return open.slice(conflicting + 1).find((batch) => this.#mayJoin(member, batch));
   }
 
-  #mayJoin({ endpoint, op, footprint }: Member, { members, footprint: others }: Commit): boolean {
+  #mayJoin({ endpoint, op, footprint }: BatchEntry, { members, footprint: others }: Batch): boolean {
     const [first] = members;
     return (
       first?.endpoint === endpoint &&
@@ -267,14 +267,14 @@ export class GroupCommit {
       // report only per request.
       this.#transport.isConnected?.(endpoint) !== false &&
       // Over quota, only deletes succeed, and a put in the same batch would make them fail.
-      (!this.#isFull || (firstPut([op]) === undefined) === (firstPut([first.op]) === undefined)) &&
+      (!this.#isOverQuota || (firstPut([op]) === undefined) === (firstPut([first.op]) === undefined)) &&
       members.length + 1 + Math.max(footprint.depth, others.depth) <= maxDepth &&
       footprint.bytes + others.bytes <= maxBytes
     );
   }
 
   /** Sends a batch and settles its transactions. Never rejects. */
-  async #sendTogether(members: readonly Member[]): Promise<void> {
+  async #sendTogether(members: readonly BatchEntry[]): Promise<void> {
     const [first, ...others] = members;
     if (!first) return;
     if (others.length === 0) return this.#sendMemberAlone(first);
@@ -286,7 +286,7 @@ export class GroupCommit {
       const options = { ...first.options, signal: over };
       const { header, responses } = await this.#sendAlone(
         first.endpoint,
-        beside(ops, firstPut(ops)),
+        combine(ops, firstPut(ops)),
         options,
       );
       members.forEach(({ settle }, i) => settle({ ...(responses[i] as TxnResult), header }));
@@ -302,21 +302,21 @@ export class GroupCommit {
     }
   }
 
-  async #sendMemberAlone({ endpoint, op, options, settle }: Member): Promise<void> {
-    const answer = this.#sendAlone(endpoint, op, options);
-    settle(answer);
-    await answer.catch(() => {});
+  async #sendMemberAlone({ endpoint, op, options, settle }: BatchEntry): Promise<void> {
+    const response = this.#sendAlone(endpoint, op, options);
+    settle(response);
+    await response.catch(() => {});
   }
 
   async #sendAlone(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<Answer<TxnResult>> {
     const hidden = hiddenPut(op);
     try {
-      const sent = hidden ? beside([op], hidden) : op;
-      const answer = await this.#transport.unary(endpoint, 'txn', sent, options);
-      if (this.#isFull && firstPut([op])) this.#isFull = false;
-      return hidden ? { ...(answer.responses[0] as TxnResult), header: answer.header } : answer;
+      const sent = hidden ? combine([op], hidden) : op;
+      const response = await this.#transport.unary(endpoint, 'txn', sent, options);
+      if (this.#isOverQuota && firstPut([op])) this.#isOverQuota = false;
+      return hidden ? { ...(response.responses[0] as TxnResult), header: response.header } : response;
     } catch (error) {
-      if (isSpaceExceeded(error)) this.#isFull = true;
+      if (isSpaceExceeded(error)) this.#isOverQuota = true;
       throw error;
     }
   }
@@ -327,7 +327,7 @@ export class GroupCommit {
  * succeed even during a `NOSPACE` alarm (measured on 3.4.23). To enforce the quota, the key of `probe`, one
  * of the nested puts, is also put at the top level, in a branch that never runs.
  */
-function beside(ops: readonly TxnOp[], probe: PutOp | undefined): TxnOp {
+function combine(ops: readonly TxnOp[], probe: PutOp | undefined): TxnOp {
   return txn({ then: ops, else: probe ? [put(probe.key, '')] : [] });
 }
 

@@ -20,12 +20,12 @@ export class HighWater {
   /** Called when the Raft term changes, which indicates a new leader. */
   onNewTerm: () => void = () => {};
   /** Called when the cluster has been replaced, with the revision of the new cluster. */
-  onOtherStore: (revision: bigint) => void = () => {};
+  onClusterReplaced: (revision: bigint) => void = () => {};
   /**
    * Called for a response below the high-water mark. Either the response is stale or the cluster was
    * replaced.
    */
-  onDoubt: () => void = () => {};
+  onStaleResponse: () => void = () => {};
 
   /**
    * Records the revision and term of a response.
@@ -34,7 +34,7 @@ export class HighWater {
    *   and its state is stale. Observed on etcd 3.4.23: a stalled former leader acknowledged renewals of
    *   leases that the new leader let expire.
    */
-  sees({ revision, raftTerm }: Mark): boolean {
+  observe({ revision, raftTerm }: Mark): boolean {
     const before = this.latest;
     if (revision > before.revision || raftTerm > before.raftTerm) {
       this.latest = {
@@ -44,15 +44,15 @@ export class HighWater {
       if (raftTerm > before.raftTerm && before.raftTerm !== 0n) this.onNewTerm();
     }
     if (raftTerm >= before.raftTerm) return true;
-    this.onDoubt();
+    this.onStaleResponse();
     return false;
   }
 
   /**
    * Merges the mark of another thread. A lower mark is ignored, because it says nothing about the cluster.
    */
-  learns({ revision, raftTerm }: Mark): void {
-    this.sees({ revision, raftTerm: raftTerm > this.latest.raftTerm ? raftTerm : this.latest.raftTerm });
+  merge({ revision, raftTerm }: Mark): void {
+    this.observe({ revision, raftTerm: raftTerm > this.latest.raftTerm ? raftTerm : this.latest.raftTerm });
   }
 
   /**
@@ -65,19 +65,19 @@ export class HighWater {
     const isAhead = header.revision >= known.revision && header.raftTerm >= known.raftTerm;
     // If several requests were in flight when the cluster was replaced, the first response has already
     // reported it.
-    const isTold = this.latest.revision < known.revision || this.latest.raftTerm < known.raftTerm;
-    if (proof === 'logged' && !isAhead && !isTold) this.#isAnother(header, known);
-    else this.sees(header);
+    const isAlreadyReported = this.latest.revision < known.revision || this.latest.raftTerm < known.raftTerm;
+    if (proof === 'logged' && !isAhead && !isAlreadyReported) this.#clusterReplaced(header, known);
+    else this.observe(header);
     if (proof !== 'present' || header.revision >= known.revision) return true;
-    this.onDoubt();
+    this.onStaleResponse();
     return false;
   }
 
-  #isAnother(header: Mark, known: Mark): void {
+  #clusterReplaced(header: Mark, known: Mark): void {
     this.latest = { revision: header.revision, raftTerm: header.raftTerm };
     this.generation++;
     report('conclave:other-store', () => ({ revision: header.revision, known: known.revision }));
-    this.onOtherStore(header.revision);
+    this.onClusterReplaced(header.revision);
     this.onNewTerm();
   }
 }

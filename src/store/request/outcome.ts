@@ -30,12 +30,12 @@ const invalid: MakeError = (message, options) => new InvalidRequestError(message
 const notFound: MakeError = (message, options) => new NotFoundError(message, options);
 const unsupported: MakeError = (message, options) => new UnsupportedError(message, options);
 
-interface KnownAnswer {
-  readonly says: RegExp;
+interface KnownError {
+  readonly pattern: RegExp;
   /** The outcome of the request. @default `refused` if `error` is set, otherwise derived from the status */
   readonly outcome?: RequestOutcome;
   /** Whether every member would respond the same way. @default true only if the outcome is `refused` */
-  readonly isOfStore?: true;
+  readonly isClusterWide?: true;
   /** Creates the error for a rejected request. @default derived from the status */
   readonly error?: MakeError;
   /** The explanation for the error message. @default etcd's own message */
@@ -45,45 +45,45 @@ interface KnownAnswer {
 /**
  * etcd error messages that the gRPC status alone does not classify precisely enough. The first match wins.
  */
-const knownAnswers: readonly KnownAnswer[] = [
-  { says: /too many requests/, outcome: 'not-done', isOfStore: true }, // has the status "unknown"
-  { says: /rpc not supported for learner/, outcome: 'not-done' },
+const knownErrors: readonly KnownError[] = [
+  { pattern: /too many requests/, outcome: 'not-done', isClusterWide: true }, // has the status "unknown"
+  { pattern: /rpc not supported for learner/, outcome: 'not-done' },
   // Rejects a membership change that could lose quorum. A retry may succeed once the other members are up.
-  { says: /unhealthy cluster/, outcome: 'not-done' },
+  { pattern: /unhealthy cluster/, outcome: 'not-done' },
   // Reported before the request is processed.
-  { says: /etcdserver: no leader/, outcome: 'not-done' },
+  { pattern: /etcdserver: no leader/, outcome: 'not-done' },
   // The token was rejected, not the request.
-  { says: /invalid auth token|revision of auth store is old/, outcome: 'not-done' },
+  { pattern: /invalid auth token|revision of auth store is old/, outcome: 'not-done' },
   // Not a definite rejection: the put that exceeds the quota is applied and still gets this error.
-  { says: /database space exceeded/, isOfStore: true },
+  { pattern: /database space exceeded/, isClusterWide: true },
 
   // The request is too large. (For an oversized response, grpc-js capitalizes "Received".)
-  { says: /^grpc: received message larger than max/, error: invalid },
-  { says: /lease not found/, error: notFound, meaning: 'the lease does not exist (expired or revoked)' },
-  { says: /key not found|(user|role) name not found|(role|permission) is not granted/, error: notFound },
-  { says: /lease already exists/, error: alreadyExists, meaning: 'the lease already exists' },
-  { says: /(user|role) name already exists|member ID already exist/, error: alreadyExists },
-  { says: /Peer URLs already exists/, error: alreadyExists },
+  { pattern: /^grpc: received message larger than max/, error: invalid },
+  { pattern: /lease not found/, error: notFound, meaning: 'the lease does not exist (expired or revoked)' },
+  { pattern: /key not found|(user|role) name not found|(role|permission) is not granted/, error: notFound },
+  { pattern: /lease already exists/, error: alreadyExists, meaning: 'the lease already exists' },
+  { pattern: /(user|role) name already exists|member ID already exist/, error: alreadyExists },
+  { pattern: /Peer URLs already exists/, error: alreadyExists },
   {
-    says: /has been compacted/,
+    pattern: /has been compacted/,
     error: (message, options) => new CompactedError(message, 0n, options),
     meaning: 'the requested revision has been compacted',
   },
   {
-    says: /future revision/,
+    pattern: /future revision/,
     error: (message, options) => new FutureRevisionError(message, options),
     meaning: 'the requested revision does not exist yet',
   },
 
   {
-    says: /permission denied/,
+    pattern: /permission denied/,
     error: denied,
     meaning: "permission denied; the user's roles do not allow this request",
   },
-  { says: /invalid user ID or password/, error: denied, meaning: 'wrong user name or password' },
-  { says: /user name is empty/, error: denied, meaning: 'etcd requires a user name and password' },
+  { pattern: /invalid user ID or password/, error: denied, meaning: 'wrong user name or password' },
+  { pattern: /user name is empty/, error: denied, meaning: 'etcd requires a user name and password' },
   {
-    says: /password was given for no password user/, // has the status "unknown"
+    pattern: /password was given for no password user/, // has the status "unknown"
     error: denied,
     meaning:
       'this user has no password: connect with its client certificate only, and omit username and password',
@@ -105,12 +105,12 @@ const refusals: { readonly [S in TransportStatus]?: MakeError } = {
   unauthenticated: denied,
 };
 
-function knownAnswer({ detail }: TransportError): KnownAnswer | undefined {
-  return knownAnswers.find(({ says }) => says.test(detail));
+function findKnownError({ detail }: TransportError): KnownError | undefined {
+  return knownErrors.find(({ pattern }) => pattern.test(detail));
 }
 
 export function outcomeOf(error: TransportError): RequestOutcome {
-  const known = knownAnswer(error);
+  const known = findKnownError(error);
   if (known?.outcome) return known.outcome;
   if (known?.error || refusals[error.status]) return 'refused';
   return error.neverSent ? 'not-done' : 'unknown';
@@ -121,7 +121,7 @@ export function outcomeOf(error: TransportError): RequestOutcome {
  * request.
  */
 export function blamesEndpoint(error: TransportError): boolean {
-  return outcomeOf(error) !== 'refused' && !knownAnswer(error)?.isOfStore;
+  return outcomeOf(error) !== 'refused' && !findKnownError(error)?.isClusterWide;
 }
 
 /**
@@ -131,19 +131,19 @@ export function blamesEndpoint(error: TransportError): boolean {
  */
 export function toConclaveError(error: TransportError, what: string, isMutation: boolean): ConclaveError {
   const options = { cause: error };
-  const said = error.detail || error.status;
+  const reason = error.detail || error.status;
   if (isUntrusted(error)) {
     const advice = 'check tls.ca, tls.serverName, tls.cert and tls.key';
-    return new AuthError(`${what}: certificate not accepted (${said}); ${advice}`, options);
+    return new AuthError(`${what}: certificate not accepted (${reason}); ${advice}`, options);
   }
   switch (outcomeOf(error)) {
     case 'not-done':
-      return new UnavailableError(`${what}: not sent or not accepted (${said})`, options);
+      return new UnavailableError(`${what}: not sent or not accepted (${reason})`, options);
     case 'unknown':
-      return isMutation ? unknownError(error, what, said) : readFailure(error, what, said);
+      return isMutation ? unknownError(error, what, reason) : readFailure(error, what, reason);
     case 'refused': {
-      const { error: make = refusals[error.status] ?? invalid, meaning } = knownAnswer(error) ?? {};
-      const text = make === unsupported ? `not supported by this server (${said})` : said;
+      const { error: make = refusals[error.status] ?? invalid, meaning } = findKnownError(error) ?? {};
+      const text = make === unsupported ? `not supported by this server (${reason})` : reason;
       return make(`${what}: ${meaning ?? text}`, options);
     }
   }
@@ -154,26 +154,26 @@ function isUntrusted({ neverSent, detail }: TransportError): boolean {
   return neverSent && /certificate|altname|self.signed|unable to verify|UNABLE_TO_/i.test(detail);
 }
 
-function unknownError(error: TransportError, what: string, said: string): ConclaveError {
+function unknownError(error: TransportError, what: string, reason: string): ConclaveError {
   if (isSpaceExceeded(error)) {
-    const cause = new ResourceExhaustedError(`etcd is over quota (${said})`, { cause: error });
+    const cause = new ResourceExhaustedError(`etcd is over quota (${reason})`, { cause: error });
     return new OutcomeUnknownError(
       `${what}: etcd is over quota (NOSPACE), and the request may or may not have been applied; compact, defragment and disarm the alarm`,
       { cause },
     );
   }
   return new OutcomeUnknownError(
-    `${what}: the request was sent, but its outcome is unknown (${said}); it may still be applied later`,
+    `${what}: the request was sent, but its outcome is unknown (${reason}); it may still be applied later`,
     { cause: error },
   );
 }
 
-function readFailure(error: TransportError, what: string, said: string): ConclaveError {
+function readFailure(error: TransportError, what: string, reason: string): ConclaveError {
   const options = { cause: error };
   if (isSpaceExceeded(error))
-    return new ResourceExhaustedError(`${what}: etcd is over quota (${said})`, options);
-  if (error.status === 'resource-exhausted') return new ResourceExhaustedError(`${what}: ${said}`, options);
-  return new UnavailableError(`${what}: no response (${said})`, options);
+    return new ResourceExhaustedError(`${what}: etcd is over quota (${reason})`, options);
+  if (error.status === 'resource-exhausted') return new ResourceExhaustedError(`${what}: ${reason}`, options);
+  return new UnavailableError(`${what}: no response (${reason})`, options);
 }
 
 /**

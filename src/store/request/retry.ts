@@ -7,7 +7,7 @@ export interface RetryOptions {
    * Returns whether to retry after this error, or throws a more informative error. Not called for `tryAgain`.
    * @default never retry
    */
-  readonly again?: (error: unknown, attempt: number) => boolean;
+  readonly shouldRetry?: (error: unknown, attempt: number) => boolean;
   /** The maximum backoff before the second attempt. Doubles with each attempt. @default 20 */
   readonly minDelayMs?: number;
   /** The upper limit of the backoff. @default 1000 */
@@ -60,15 +60,15 @@ export async function retry<T>(
   } catch (error) {
     thrown = error;
   }
-  const { again = () => false, minDelayMs = 20, maxDelayMs = 1_000, until = Infinity } = options;
-  const pauseOrStop = async (failures: number): Promise<void> => {
-    if (thrown !== tryAgain && !again(thrown, failures)) throw thrown;
+  const { shouldRetry = () => false, minDelayMs = 20, maxDelayMs = 1_000, until = Infinity } = options;
+  const backOffOrThrow = async (failures: number): Promise<void> => {
+    if (thrown !== tryAgain && !shouldRetry(thrown, failures)) throw thrown;
     const ceilingMs = backOffMs(failures - 1, minDelayMs, maxDelayMs);
     const remainingMs = Math.max(0, until - runtime.now());
     const { signal } = options;
     await sleep(runtime, Math.min(runtime.random() * ceilingMs, remainingMs), { signal });
   };
-  await pauseOrStop(1);
+  await backOffOrThrow(1);
   const recording = async (): Promise<T> => {
     try {
       return await attempt();
@@ -81,6 +81,6 @@ export async function retry<T>(
     retries: Infinity,
     minTimeout: 0,
     maxTimeout: 0,
-    onFailedAttempt: ({ attemptNumber }) => pauseOrStop(attemptNumber + 1),
+    onFailedAttempt: ({ attemptNumber }) => backOffOrThrow(attemptNumber + 1),
   });
 }

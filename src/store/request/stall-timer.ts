@@ -23,12 +23,12 @@ export function timerWithoutStalls(runtime: Runtime, limitMs: number, listener: 
   function step(leftMs: number): Timer {
     const delayMs = Math.min(leftMs, stepMs);
     const dueAt = runtime.now() + delayMs;
-    const goOn = (): void => {
+    const tick = (): void => {
       listener.onSkipped(runtime.now() - dueAt);
       if (leftMs > delayMs) timer = step(leftMs - delayMs);
       else listener.onDue();
     };
-    return runtime.setTimer(delayMs, goOn, { isLimit: true });
+    return runtime.setTimer(delayMs, tick, { isLimit: true });
   }
 }
 

@@ -15,7 +15,7 @@ const noWatchId = -1n;
 const reconnectMinMs = 20;
 const reconnectMaxMs = 1_000;
 /** The upper limit of the idle timeout. etcd may need a long time to catch a watch up on missed events. */
-const maxPatienceMs = 60_000;
+const maxProbeTimeoutMs = 60_000;
 
 /**
  * Multiplexes all watches of a connection over one stream.
@@ -38,7 +38,7 @@ export class WatchHub {
    * How long a stream may take to respond to a probe. Doubles after each timeout, and halves with each sign
    * of activity.
    */
-  #patienceMs: number;
+  #probeTimeoutMs: number;
   #lastId = 0n;
   #closed = false;
 
@@ -49,11 +49,11 @@ export class WatchHub {
   constructor(context: StoreContext, heartbeatMs: number) {
     this.#context = context;
     this.#heartbeatMs = heartbeatMs;
-    this.#patienceMs = 2 * heartbeatMs;
+    this.#probeTimeoutMs = 2 * heartbeatMs;
     this.#transport = context.transport;
     this.#runtime = context.runtime;
     this.#endpoints = context.endpoints;
-    context.highWater.onOtherStore = (revision) => this.#otherStore(revision);
+    context.highWater.onClusterReplaced = (revision) => this.#clusterReplaced(revision);
   }
 
   open(request: WatchSpec, listener: WatchListener): Watch {
@@ -81,11 +81,11 @@ export class WatchHub {
   readonly #drop = (watch: Watch): void => {
     if (!this.#watches.delete(watch.id)) return;
     this.#link?.cancel(watch);
-    if (this.#watches.size === 0) this.#rest();
+    if (this.#watches.size === 0) this.#goIdle();
   };
 
   /** Closes the stream and cancels the timer when no watches remain. */
-  #rest(): void {
+  #goIdle(): void {
     this.#reconnect?.cancel();
     this.#reconnect = undefined;
     this.#unlink();
@@ -95,14 +95,14 @@ export class WatchHub {
   #endAll(error: ConclaveError): void {
     const watches = [...this.#watches.values()];
     this.#watches.clear();
-    this.#rest();
+    this.#goIdle();
     for (const watch of watches) watch.end(error);
   }
 
   /**
    * Fails all watches after the cluster was replaced. Their revisions are invalid, so watchers must re-read.
    */
-  #otherStore(revision: bigint): void {
+  #clusterReplaced(revision: bigint): void {
     const text = `watch: etcd was re-created or restored from a snapshot, and is at revision ${revision}`;
     this.#endAll(new CompactedError(text, revision));
   }
@@ -114,8 +114,8 @@ export class WatchHub {
     const link = new WatchLink(this.#context, {
       endpoint,
       heartbeatMs: this.#heartbeatMs,
-      patienceMs: () => this.#patienceMs,
-      nextQuestion: () => this.#question(),
+      probeTimeoutMs: () => this.#probeTimeoutMs,
+      nextProbe: () => this.#probeRequest(),
       onSilence: (silentMs) => this.#silent(link, silentMs),
     });
     this.#link = link;
@@ -134,7 +134,7 @@ export class WatchHub {
   }
 
   /** Builds a probe: a watch that filters out all events, on a key that this client is allowed to watch. */
-  #question(): WatchRequest | undefined {
+  #probeRequest(): WatchRequest | undefined {
     const [watch] = this.#watches.values();
     if (!watch) return undefined;
     const { key } = watch.spec.range;
@@ -155,7 +155,7 @@ export class WatchHub {
   }
 
   #silent(link: WatchLink, silentMs: number): void {
-    this.#patienceMs = Math.min(2 * this.#patienceMs, maxPatienceMs);
+    this.#probeTimeoutMs = Math.min(2 * this.#probeTimeoutMs, maxProbeTimeoutMs);
     const error = new TransportError('unavailable', `no response on the watch stream for ${silentMs} ms`);
     // Order matters, because the reset also ends the stream. The reset fails the calls that are waiting on
     // the same dead connection.
@@ -174,10 +174,10 @@ export class WatchHub {
     }));
     const ours = toConclaveError(error, 'watch', false);
     if (ours instanceof AuthError) this.#endAll(ours);
-    else this.#connectLater(this.#failures);
+    else this.#scheduleReconnect(this.#failures);
   }
 
-  #connectLater(failures: number): void {
+  #scheduleReconnect(failures: number): void {
     if (this.#reconnect) return;
     const ceilingMs = backOffMs(failures, reconnectMinMs, reconnectMaxMs);
     this.#reconnect = this.#runtime.setTimer(this.#runtime.random() * ceilingMs, () => this.#connect(), {
@@ -189,14 +189,14 @@ export class WatchHub {
     const { revision } = message.header;
     // A creation response does not count as activity, because etcd sends it before it looks up the missed
     // events.
-    if (link.heard(message.header) || message.events.length > 0)
-      this.#patienceMs = Math.max(this.#patienceMs / 2, 2 * this.#heartbeatMs);
+    if (link.recordMessage(message.header) || message.events.length > 0)
+      this.#probeTimeoutMs = Math.max(this.#probeTimeoutMs / 2, 2 * this.#heartbeatMs);
     if (message.watchId === noWatchId && !message.created) {
       const isInOrder = link.progressed(revision);
       for (const watch of this.#watches.values()) watch.progress(revision, isInOrder);
       return;
     }
-    const watch = this.#watches.get(message.created ? link.answered(message) : message.watchId);
+    const watch = this.#watches.get(message.created ? link.acknowledgeCreate(message) : message.watchId);
     if (!watch) return;
     if (message.canceled) return this.#canceled(link, watch, message);
     if (message.created) {
@@ -224,7 +224,7 @@ export class WatchHub {
     if (outcomeOf(error) === 'not-done' || watch.refusals === 0) {
       const attempt = ++watch.refusals;
       report('conclave:retry', () => ({ what, attempt, error }));
-      return this.#connectLater(attempt - 1);
+      return this.#scheduleReconnect(attempt - 1);
     }
     this.#finish(watch, toConclaveError(error, what, false));
   }
@@ -232,6 +232,6 @@ export class WatchHub {
   #finish(watch: Watch, error: ConclaveError): void {
     this.#watches.delete(watch.id);
     watch.end(error);
-    if (this.#watches.size === 0) this.#rest();
+    if (this.#watches.size === 0) this.#goIdle();
   }
 }

@@ -1,6 +1,6 @@
 import type { Runtime, Timer } from '../../base/runtime.js';
 import type { StoreContext } from '../request/context.js';
-import { hasMend } from '../request/etcd-version.js';
+import { hasFix } from '../request/etcd-version.js';
 import type { Header } from '../model/results.js';
 import type { Stream, WatchCommand, WatchMessage, WatchRequest } from '../transport.js';
 import type { Watch } from './watch.js';
@@ -11,7 +11,7 @@ const noWatchId = -1n;
  * Limits the creations in flight. A reconnect may re-create thousands of watches, and lease renewals must not
  * queue behind all of them.
  */
-const maxUnanswered = 500;
+const maxPendingCreates = 500;
 /**
  * The lag in revisions at which progress is requested. To reopen a watch, etcd scans everything since its
  * start revision, which blocks writes.
@@ -23,16 +23,16 @@ const farBehind = 10_000n;
  */
 const staleMs = 60_000;
 /** The first patch releases in which a progress notification cannot overtake events. */
-const tellsProgressInOrder = { 4: 25, 5: 8 };
+const orderedProgressSince = { 4: 25, 5: 8 };
 
 export interface WatchLinkOptions {
   readonly endpoint: string;
   /** How long the stream may be idle before it is probed. */
   readonly heartbeatMs: number;
   /** Returns how long the stream may take to respond to a probe. */
-  readonly patienceMs: () => number;
+  readonly probeTimeoutMs: () => number;
   /** Returns a request that creates a probe watch, or undefined if nothing is being watched. */
-  readonly nextQuestion: () => WatchRequest | undefined;
+  readonly nextProbe: () => WatchRequest | undefined;
   readonly onSilence: (silentMs: number) => void;
 }
 
@@ -49,16 +49,16 @@ export class WatchLink {
   readonly #context: StoreContext;
   readonly #runtime: Runtime;
   readonly #options: WatchLinkOptions;
-  readonly #over = new AbortController();
+  readonly #closed = new AbortController();
   /** The watches to create once earlier creations are acknowledged. */
   readonly #waiting = new Set<Watch>();
   /** The ids of the creations in flight, in the order sent. */
-  readonly #unanswered = new Set<bigint>();
+  readonly #pendingCreates = new Set<bigint>();
   #timer: Timer | undefined;
-  #heardAt: number;
-  #asked: { readonly at: number; readonly revision: bigint } | undefined;
+  #lastMessageAt: number;
+  #pendingProbe: { readonly at: number; readonly revision: bigint } | undefined;
   /** The id of the probe watch, until the next probe cancels it. */
-  #questionId: bigint | undefined;
+  #probeWatchId: bigint | undefined;
   /**
    * Whether this member sends a progress notification only after all earlier events. Undefined until it is
    * needed.
@@ -72,8 +72,8 @@ export class WatchLink {
     this.#context = context;
     this.#runtime = context.runtime;
     this.#options = options;
-    this.#heardAt = context.runtime.now();
-    this.#progressAt = this.#heardAt;
+    this.#lastMessageAt = context.runtime.now();
+    this.#progressAt = this.#lastMessageAt;
   }
 
   get endpoint(): string {
@@ -91,9 +91,9 @@ export class WatchLink {
 
   #createNext(): void {
     for (const watch of this.#waiting) {
-      if (this.#unanswered.size >= maxUnanswered) return;
+      if (this.#pendingCreates.size >= maxPendingCreates) return;
       this.#waiting.delete(watch);
-      this.#unanswered.add(watch.id);
+      this.#pendingCreates.add(watch.id);
       this.stream.send(watch.createCommand());
     }
   }
@@ -102,18 +102,18 @@ export class WatchLink {
    * Returns the id of the creation that a message responds to. etcd omits the id when it rejects a creation,
    * but it responds in order.
    */
-  answered({ watchId, canceled }: WatchMessage): bigint {
+  acknowledgeCreate({ watchId, canceled }: WatchMessage): bigint {
     // Look up the oldest id only if necessary, because that is slow on a Set whose first element is deleted
     // repeatedly.
-    const id = watchId === noWatchId ? this.#oldestUnanswered() : watchId;
-    this.#unanswered.delete(id);
-    if (canceled && id === this.#questionId) this.#questionId = undefined; // there is nothing to cancel
+    const id = watchId === noWatchId ? this.#oldestPendingCreate() : watchId;
+    this.#pendingCreates.delete(id);
+    if (canceled && id === this.#probeWatchId) this.#probeWatchId = undefined; // there is nothing to cancel
     this.#createNext();
     return id;
   }
 
-  #oldestUnanswered(): bigint {
-    const [oldest = noWatchId] = this.#unanswered;
+  #oldestPendingCreate(): bigint {
+    const [oldest = noWatchId] = this.#pendingCreates;
     return oldest;
   }
 
@@ -122,15 +122,16 @@ export class WatchLink {
    *
    * @returns whether a probe was pending
    */
-  heard(header: Header): boolean {
+  recordMessage(header: Header): boolean {
     const { highWater } = this.#context;
-    highWater.sees(header);
-    const asked = this.#asked;
-    this.#heardAt = this.#runtime.now();
-    this.#asked = undefined;
+    highWater.observe(header);
+    const pendingProbe = this.#pendingProbe;
+    this.#lastMessageAt = this.#runtime.now();
+    this.#pendingProbe = undefined;
     // After a second of inactivity, the member should have caught up. (A compaction message has no revision.)
-    if (asked && header.revision !== 0n && header.revision < asked.revision) highWater.onDoubt();
-    return asked !== undefined;
+    if (pendingProbe && header.revision !== 0n && header.revision < pendingProbe.revision)
+      highWater.onStaleResponse();
+    return pendingProbe !== undefined;
   }
 
   /**
@@ -154,39 +155,39 @@ export class WatchLink {
 
   close(): void {
     this.#timer?.cancel();
-    this.#over.abort();
+    this.#closed.abort();
     this.stream.close();
   }
 
   #beat(dueAt: number): void {
-    const { heartbeatMs, patienceMs, onSilence } = this.#options;
+    const { heartbeatMs, probeTimeoutMs, onSilence } = this.#options;
     const now = this.#runtime.now();
     // If the process was paused, the response may be unread in the socket. Probe again before declaring a
     // timeout.
-    const stoodStill = now - dueAt > heartbeatMs / 2;
-    const silentMs = this.#asked && !stoodStill ? now - this.#asked.at : 0;
-    if (silentMs >= patienceMs()) return onSilence(silentMs);
-    if (this.#asked && !stoodStill) this.#askOtherwise();
-    else if (this.#isBehind(now) || now - this.#heardAt >= heartbeatMs) this.#ask();
+    const wasPaused = now - dueAt > heartbeatMs / 2;
+    const silentMs = this.#pendingProbe && !wasPaused ? now - this.#pendingProbe.at : 0;
+    if (silentMs >= probeTimeoutMs()) return onSilence(silentMs);
+    if (this.#pendingProbe && !wasPaused) this.#probeWithWatch();
+    else if (this.#isBehind(now) || now - this.#lastMessageAt >= heartbeatMs) this.#requestProgress();
     this.startHeartbeat();
   }
 
-  #ask(): void {
-    this.#asked = { at: this.#runtime.now(), revision: this.#context.highWater.latest.revision };
+  #requestProgress(): void {
+    this.#pendingProbe = { at: this.#runtime.now(), revision: this.#context.highWater.latest.revision };
     this.stream.send({ kind: 'progress' });
   }
 
-  #askOtherwise(): void {
-    if (this.#questionId !== undefined) {
-      this.stream.send({ kind: 'cancel', watchId: this.#questionId });
-      this.#questionId = undefined;
+  #probeWithWatch(): void {
+    if (this.#probeWatchId !== undefined) {
+      this.stream.send({ kind: 'cancel', watchId: this.#probeWatchId });
+      this.#probeWatchId = undefined;
       return;
     }
-    const question = this.#options.nextQuestion();
-    if (!question) return;
-    this.#questionId = question.watchId;
-    this.#unanswered.add(question.watchId);
-    this.stream.send(question);
+    const probe = this.#options.nextProbe();
+    if (!probe) return;
+    this.#probeWatchId = probe.watchId;
+    this.#pendingCreates.add(probe.watchId);
+    this.stream.send(probe);
   }
 
   /** Returns whether to request progress even on a busy stream, so that its idle watches can advance. */
@@ -194,15 +195,15 @@ export class WatchLink {
     const missing = this.#context.highWater.latest.revision - this.#progress;
     const isStale = missing > 0n && now - this.#progressAt >= staleMs;
     if (missing < farBehind && !isStale) return false;
-    if (this.#isInOrder === undefined) void this.#askVersion();
+    if (this.#isInOrder === undefined) void this.#fetchVersion();
     return this.#isInOrder === true;
   }
 
-  async #askVersion(): Promise<void> {
+  async #fetchVersion(): Promise<void> {
     this.#isInOrder = false;
-    const options = { signal: this.#over.signal, requireLeader: false };
+    const options = { signal: this.#closed.signal, requireLeader: false };
     const status = this.#context.transport.unary(this.endpoint, 'status', {}, options);
     const { version } = await status.catch(() => ({ version: '' }));
-    this.#isInOrder = hasMend(version, tellsProgressInOrder);
+    this.#isInOrder = hasFix(version, orderedProgressSince);
   }
 }

@@ -38,7 +38,7 @@ export class Watch {
   /** The cluster's revision when this watch was created on the current stream. */
   #createdAt: bigint | undefined;
   #announced = false;
-  #over = false;
+  #isDone = false;
 
   constructor(request: WatchSpec, listener: WatchListener, onCancel: (watch: Watch) => void) {
     this.spec = request;
@@ -57,8 +57,8 @@ export class Watch {
 
   /** Cancels the watch. The listener is not called after this returns. Idempotent. */
   cancel(): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isDone) return;
+    this.#isDone = true;
     this.#onCancel(this);
   }
 
@@ -96,26 +96,26 @@ export class Watch {
    *   ignored.
    */
   progress(revision: bigint, isInOrder: boolean): void {
-    if (isInOrder && this.#createdAt !== undefined && revision > this.#createdAt) this.passOver(revision);
-    if (this.#announced && !this.#over) this.#listener.progress?.(revision);
+    if (isInOrder && this.#createdAt !== undefined && revision > this.#createdAt) this.skipThrough(revision);
+    if (this.#announced && !this.#isDone) this.#listener.progress?.(revision);
   }
 
   /**
    * Skips the revisions up to and including `revision`, whose changes are already known, so that a reconnect
    * does not request them again.
    */
-  passOver(revision: bigint): void {
+  skipThrough(revision: bigint): void {
     if (this.#next !== 0n && revision >= this.#next) this.#next = revision + 1n;
   }
 
   end(error: ConclaveError): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isDone) return;
+    this.#isDone = true;
     this.#listener.ended(error);
   }
 
   #deliver(revision: bigint, events: readonly StoreEvent[]): void {
-    if (this.#over || revision < this.#next) return;
+    if (this.#isDone || revision < this.#next) return;
     this.#next = revision + 1n;
     this.#listener.events(revision, events);
   }

@@ -682,8 +682,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a transfer fails when etcd is unavailable',
     file: 'src/hold/observe.ts',
-    find: "again: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),",
-    replace: 'again: () => false,',
+    find: "shouldRetry: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),",
+    replace: 'shouldRetry: () => false,',
     test: 'transfer-outage',
   },
 ];

@@ -114,7 +114,7 @@ export const threadMutants: readonly Mutant[] = [
   {
     name: 'thread: it does not learn the term of the main thread',
     file: 'src/session/keeper.ts',
-    find: 'store.context.highWater.learns(mark);',
+    find: 'store.context.highWater.merge(mark);',
     replace: '',
     test: 'session-7',
   },
@@ -157,7 +157,7 @@ export const threadMutants: readonly Mutant[] = [
   {
     name: 'thread: the main thread does not learn its term',
     file: 'src/session/session-in-thread.ts',
-    find: 'this.#highWater.learns({ revision: 0n, raftTerm: event.raftTerm });',
+    find: 'this.#highWater.merge({ revision: 0n, raftTerm: event.raftTerm });',
     replace: '',
     test: 'session-6',
     simulation: { workload: 'threaded-mutex', size: 'micro', seed: 187, rule: 'T1' },

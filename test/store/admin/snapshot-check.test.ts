@@ -11,7 +11,7 @@ function complaintOf(bytes: Uint8Array, pieceBytes: number): string | undefined 
   const check = new SnapshotCheck();
   for (let at = 0; at < bytes.length; at += pieceBytes) check.update(bytes.subarray(at, at + pieceBytes));
   expect(check.size).toBe(bytes.length);
-  return check.complaint();
+  return check.verify();
 }
 
 describe.each([1, 7, 31, 32, 33, 512, 1_550, 10_000])('in pieces of %i bytes', (pieceBytes) => {
