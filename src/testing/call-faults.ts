@@ -54,7 +54,7 @@ export interface CallFilter<T extends Target = Target> {
 }
 
 /** The effect of a fault on one request. */
-export type Fate =
+export type FaultEffect =
   /** The request never arrives. */
   | { readonly kind: 'lose-request' }
   /** The request is executed, but the response never arrives. */
@@ -82,12 +82,12 @@ export interface InterceptedCall<T extends Target = Target> {
 
 /** A fault to inject, and whether it is silent or the client gets a connection error. */
 export interface Injection {
-  readonly fate: Fate;
+  readonly effect: FaultEffect;
   readonly isSilent: boolean;
 }
 
 interface Armed {
-  readonly verdict: Injection;
+  readonly injection: Injection;
   readonly matches: (call: InterceptedCall) => boolean;
   remaining: number;
 }
@@ -100,13 +100,13 @@ export class CallFaults {
    * @throws RangeError if `nth` is not a positive integer
    * @throws TypeError for an unknown method, because the fault would never fire and the test would pass
    */
-  add<T extends Target>(filter: CallFilter<T>, verdict: Injection): Fault {
+  add<T extends Target>(filter: CallFilter<T>, injection: Injection): Fault {
     const { nth = 1, method } = filter;
     if (method !== undefined && !Object.hasOwn(targets, method))
       throw new TypeError(`unknown method ${method}; expected one of ${Object.keys(targets).join(', ')}`);
     if (!Number.isInteger(nth) || nth < 1)
       throw new RangeError(`nth must be an integer of at least 1, got ${nth}`);
-    const armed: Armed = { verdict, remaining: nth, matches: (call) => matches(call, filter) };
+    const armed: Armed = { injection, remaining: nth, matches: (call) => matches(call, filter) };
     this.#armed.add(armed);
     return {
       get hasFired() {
@@ -129,7 +129,7 @@ export class CallFaults {
     for (const armed of this.#armed) {
       if (!armed.matches(call) || --armed.remaining > 0) continue;
       this.#armed.delete(armed);
-      return armed.verdict;
+      return armed.injection;
     }
     return undefined;
   }

@@ -20,7 +20,7 @@ export class CatchUp {
   }
 
   /** Starts a catch-up on a member. It overlaps with any catch-up already in progress there. */
-  begin(endpoint: string, revisions: number): void {
+  start(endpoint: string, revisions: number): void {
     const endsAt = this.#clock.now() + this.#msPerRevision * revisions;
     this.#endsAt.set(endpoint, Math.max(endsAt, this.#endsAt.get(endpoint) ?? 0));
   }

@@ -16,13 +16,13 @@ export class DeadlockError extends Error {
 
   /** @hidden */
   constructor(clock: VirtualClock, peers: readonly Peer[], trace: Trace, limitMs: number) {
-    const why =
+    const reason =
       clock.nextAt === undefined
         ? 'the promise can never settle because no timers are pending'
         : `the promise did not settle within the limit of ${limitMs} ms`;
     const states = peers.map((peer) => `  ${peer.describe()}`);
     const latest = trace.tail.slice(-latestLines).map((line) => `  ${line}`);
     const when = `virtual time is ${Math.round(clock.now())} ms`;
-    super([`${why}; ${when}`, hint, ...states, 'Recent traffic:', ...latest].join('\n'));
+    super([`${reason}; ${when}`, hint, ...states, 'Recent traffic:', ...latest].join('\n'));
   }
 }

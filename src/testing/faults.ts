@@ -2,7 +2,7 @@ import { Conclave } from '../conclave.js';
 import type { Engine } from '../memory/engine.js';
 import { get, prefix, put, remove } from '../store/model/operations.js';
 import { type Method, TransportError } from '../store/transport.js';
-import type { CallFilter, Fate, Fault, Target } from './call-faults.js';
+import type { CallFilter, FaultEffect, Fault, Target } from './call-faults.js';
 import type { CatchUp } from './catch-up.js';
 import { checkDelay, checkMs, type Delay } from './path.js';
 import type { StreamKind } from './faulty-stream.js';
@@ -217,12 +217,12 @@ export abstract class Faults {
 
   /** Drops a request before it is executed. */
   dropRequest<T extends Target>(client: Party, options: CallFilter<T> & LossOptions = {}): Fault {
-    return this.#aim(client, options, { kind: 'lose-request' });
+    return this.#arm(client, options, { kind: 'lose-request' });
   }
 
   /** Executes a request but drops its response. */
   dropReply<T extends Target>(client: Party, options: CallFilter<T> & LossOptions = {}): Fault {
-    return this.#aim(client, options, { kind: 'lose-reply' });
+    return this.#arm(client, options, { kind: 'lose-reply' });
   }
 
   /**
@@ -233,12 +233,12 @@ export abstract class Faults {
     client: Party,
     options: CallFilter<M> & LossOptions & { ms: number },
   ): Fault {
-    return this.#aim(client, options, { kind: 'delay-request', ms: options.ms });
+    return this.#arm(client, options, { kind: 'delay-request', ms: options.ms });
   }
 
   /** Executes a request immediately and delays its response by `ms`. */
   delayReply<T extends Target>(client: Party, options: CallFilter<T> & { ms: number }): Fault {
-    return this.#aim(client, options, { kind: 'delay-reply', ms: options.ms });
+    return this.#arm(client, options, { kind: 'delay-reply', ms: options.ms });
   }
 
   /** Executes a request immediately, drops its response, and executes it again after `ms`. */
@@ -246,7 +246,7 @@ export abstract class Faults {
     client: Party,
     options: CallFilter<M> & LossOptions & { ms: number },
   ): Fault {
-    return this.#aim(client, options, { kind: 'repeat-request', ms: options.ms });
+    return this.#arm(client, options, { kind: 'repeat-request', ms: options.ms });
   }
 
   // Cluster faults
@@ -409,12 +409,12 @@ export abstract class Faults {
     return this.peers.flatMap((peer) => routes(peer, endpoint));
   }
 
-  #aim<T extends Target>(client: Party, options: CallFilter<T> & LossOptions, fate: Fate): Fault {
-    if ('ms' in fate) checkMs('ms', fate.ms);
+  #arm<T extends Target>(client: Party, options: CallFilter<T> & LossOptions, effect: FaultEffect): Fault {
+    if ('ms' in effect) checkMs('ms', effect.ms);
     routes(this.peerOf(client), options.endpoint); // throws for an unknown endpoint, where the fault would never fire
     const { faults } = this.peerOf(client).transport;
-    const fault = faults.add(options, { fate, isSilent: options.isSilent ?? false });
-    this.disturb(fate.kind, client);
+    const fault = faults.add(options, { effect, isSilent: options.isSilent ?? false });
+    this.disturb(effect.kind, client);
     return fault;
   }
 

@@ -34,14 +34,14 @@ export class FaultyCall<Response> implements Interruptible {
     );
   }
 
-  send(verdict: Injection | undefined): void {
+  send(injection: Injection | undefined): void {
     const { route } = this.#parts;
     const { toMember, toClient } = route;
     const back = (settle: () => void): void => toClient.send(settle);
     const lost = (): void => {
-      if (!verdict?.isSilent) toClient.send(() => this.interrupt(broken()));
+      if (!injection?.isSilent) toClient.send(() => this.interrupt(broken()));
     };
-    switch (verdict?.fate.kind) {
+    switch (injection?.effect.kind) {
       case undefined:
         return toMember.send(() => this.#execute(back));
       case 'lose-request':
@@ -49,18 +49,18 @@ export class FaultyCall<Response> implements Interruptible {
       case 'lose-reply':
         return toMember.send(() => this.#execute(lost));
       case 'delay-reply': {
-        const { ms } = verdict.fate;
+        const { ms } = injection.effect;
         return toMember.send(() => this.#execute((settle) => route.later(ms, () => back(settle))));
       }
       case 'delay-request': {
-        const { ms } = verdict.fate;
+        const { ms } = injection.effect;
         return toMember.send(() => {
           lost();
           route.later(ms, () => this.#execute(back)); // the response is ignored if the client already got an error
         });
       }
       case 'repeat-request': {
-        const { ms } = verdict.fate;
+        const { ms } = injection.effect;
         return toMember.send(() => {
           this.#execute(lost);
           route.later(ms, () => this.#execute(() => {}));

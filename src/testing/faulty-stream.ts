@@ -15,7 +15,7 @@ export interface StreamParts<Command, Message> {
   /** Called with each message, before the listener. */
   readonly onMessage: (message: Message) => void;
   /** Called once, when the client side closes. */
-  readonly onOver: () => void;
+  readonly onClosed: () => void;
 }
 
 /**
@@ -27,7 +27,7 @@ export class FaultyStream<Command, Message> implements Stream<Command>, Interrup
   readonly #parts: StreamParts<Command, Message>;
   #served: Stream<Command> | undefined;
   #isBroken = false;
-  #isOver = false;
+  #isClosed = false;
 
   constructor(parts: StreamParts<Command, Message>) {
     this.kind = parts.kind;
@@ -41,25 +41,25 @@ export class FaultyStream<Command, Message> implements Stream<Command>, Interrup
   }
 
   send(command: Command): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#parts.route.toMember.send(() => this.#served?.send(command));
   }
 
   close(): void {
-    if (this.#isOver) return;
-    this.#over();
+    if (this.#isClosed) return;
+    this.#markClosed();
     this.#parts.route.toMember.send(() => this.#unserve());
   }
 
   interrupt(error: TransportError): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#parts.route.remove(this);
     this.#parts.route.toMember.send(() => this.#unserve());
     this.#endSoon(error);
   }
 
   sever(): void {
-    if (!this.#isOver) this.#over();
+    if (!this.#isClosed) this.#markClosed();
     this.#unserve();
   }
 
@@ -95,12 +95,12 @@ export class FaultyStream<Command, Message> implements Stream<Command>, Interrup
 
   #deliver(message: () => void): void {
     const { detours = [], route } = this.#parts;
-    const ways = [...detours, route.toClient];
-    ways.reduceRight((arrive, way) => () => way.send(arrive), message)();
+    const paths = [...detours, route.toClient];
+    paths.reduceRight((arrive, path) => () => path.send(arrive), message)();
   }
 
   #receive(message: Message): void {
-    if (this.#isOver || this.#isBroken) return;
+    if (this.#isClosed || this.#isBroken) return;
     this.#parts.onMessage(message);
     this.#parts.listener.message(message);
   }
@@ -114,15 +114,15 @@ export class FaultyStream<Command, Message> implements Stream<Command>, Interrup
   }
 
   #end(error: TransportError): void {
-    if (this.#isOver) return;
-    this.#over();
+    if (this.#isClosed) return;
+    this.#markClosed();
     this.#parts.listener.ended(error);
   }
 
-  #over(): void {
-    this.#isOver = true;
+  #markClosed(): void {
+    this.#isClosed = true;
     this.#parts.route.remove(this);
-    this.#parts.onOver();
+    this.#parts.onClosed();
   }
 }
 
@@ -131,9 +131,9 @@ export function deadStream<Command, Message>(
   listener: StreamListener<Message>,
   error: TransportError,
 ): Stream<Command> {
-  let isOver = false;
+  let isClosed = false;
   void Promise.resolve().then(() => {
-    if (!isOver) listener.ended(error);
+    if (!isClosed) listener.ended(error);
   });
-  return { send: () => {}, close: () => void (isOver = true) };
+  return { send: () => {}, close: () => void (isClosed = true) };
 }

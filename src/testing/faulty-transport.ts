@@ -17,7 +17,7 @@ import { CallFaults, type RequestTo, type Target } from './call-faults.js';
 import { FaultyCall } from './faulty-call.js';
 import type { CatchUp } from './catch-up.js';
 import { deadStream, FaultyStream, type StreamKind } from './faulty-stream.js';
-import { type FatedRenewal, KeepAliveService } from './keep-alive-service.js';
+import { type InterceptedRenewal, KeepAliveService } from './keep-alive-service.js';
 import type { RevisionHistory } from './revision-history.js';
 import { type Lag, Route } from './route.js';
 import type { VirtualClock } from './virtual-clock.js';
@@ -139,7 +139,7 @@ export class FaultyTransport implements Transport {
       if (method === 'leaseGrant' && 'id' in response) this.leases.add(response.id);
       return response;
     };
-    this.#note({ method, endpoint, request });
+    this.#record({ method, endpoint, request });
     const call = new FaultyCall({ route, signal, execute });
     call.send(this.faults.injectionFor({ method, endpoint, request }));
     try {
@@ -168,7 +168,7 @@ export class FaultyTransport implements Transport {
             served.message(message);
             const start = watches.get(message.watchId)?.startRevision ?? 0n;
             if (message.created && start > 0n)
-              this.#options.catchUp.begin(endpoint, Number(message.header.revision - start) + 1);
+              this.#options.catchUp.start(endpoint, Number(message.header.revision - start) + 1);
           },
           ended: (error) => served.ended(error),
         }),
@@ -176,7 +176,7 @@ export class FaultyTransport implements Transport {
         this.#options.onTraffic('watched', endpoint, message);
         if (message.canceled) watches.delete(message.watchId);
       },
-      onOver: () => {
+      onClosed: () => {
         this.#streams.delete(stream);
         this.#watches.delete(watches);
       },
@@ -186,7 +186,7 @@ export class FaultyTransport implements Transport {
     return {
       send: (command) => {
         if (command.kind === 'create') {
-          this.#note({ method: 'watch', endpoint, request: command });
+          this.#record({ method: 'watch', endpoint, request: command });
           watches.set(command.watchId, command);
         } else if (command.kind === 'cancel') {
           watches.delete(command.watchId);
@@ -201,7 +201,7 @@ export class FaultyTransport implements Transport {
   keepAliveStream(endpoint: string, listener: StreamListener<KeepAliveMessage>): Stream<KeepAliveCommand> {
     const route = this.#route(endpoint);
     if (route instanceof TransportError) return deadStream(listener, route);
-    const stream = new FaultyStream<FatedRenewal, KeepAliveMessage>({
+    const stream = new FaultyStream<InterceptedRenewal, KeepAliveMessage>({
       kind: 'keepAlive',
       route,
       listener,
@@ -213,14 +213,14 @@ export class FaultyTransport implements Transport {
           onBreak: () => stream.break(),
         }),
       onMessage: (message) => this.#options.onTraffic('renewed', endpoint, message),
-      onOver: () => this.#streams.delete(stream),
+      onClosed: () => this.#streams.delete(stream),
     });
     this.#streams.add(stream);
     return {
       send: (command) => {
         const call = { method: 'keepAlive', endpoint, request: command } as const;
-        this.#note(call);
-        stream.send({ command, verdict: this.faults.injectionFor(call) });
+        this.#record(call);
+        stream.send({ command, injection: this.faults.injectionFor(call) });
       },
       close: () => stream.close(),
     };
@@ -256,7 +256,7 @@ export class FaultyTransport implements Transport {
     const { revisions } = this.#options;
     const options = { signal: never, requireLeader };
     const { lag, endpoint } = route;
-    if (lag && method === 'get' && readsOld(request as GetOp, lag)) {
+    if (lag && method === 'get' && isStaleRead(request as GetOp, lag)) {
       const revision = revisions.ago(lag.ms);
       const old: Calls[M]['request'] = { ...request, revision };
       const response = await this.#inner.unary(endpoint, method, old, options).catch(isCompacted);
@@ -289,14 +289,14 @@ export class FaultyTransport implements Transport {
    * Records a message. The cast is needed because the compiler cannot correlate a method with its request
    * type.
    */
-  #note(sent: Pick<Sent, 'method' | 'endpoint' | 'request'>): void {
+  #record(sent: Pick<Sent, 'method' | 'endpoint' | 'request'>): void {
     this.#options.onTraffic('sends', sent.endpoint, sent.method, sent.request);
     this.sent.push({ ...sent, at: this.#options.clock.now() } as Sent);
   }
 }
 
 /** Returns whether a lagging member serves this read of the latest revision from its stale state. */
-function readsOld(request: GetOp, { readsStale }: Lag): boolean {
+function isStaleRead(request: GetOp, { readsStale }: Lag): boolean {
   return request.revision === 0n && (readsStale || request.serializable);
 }
 

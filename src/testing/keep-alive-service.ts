@@ -9,9 +9,9 @@ import type { Injection } from './call-faults.js';
 import type { Route } from './route.js';
 
 /** A lease renewal and the fault to inject into it, if any. */
-export interface FatedRenewal {
+export interface InterceptedRenewal {
   readonly command: KeepAliveCommand;
-  readonly verdict: Injection | undefined;
+  readonly injection: Injection | undefined;
 }
 
 export interface KeepAliveServiceParts {
@@ -29,27 +29,27 @@ const { signal } = new AbortController();
  * renewal only after responding to the previous one. A stream cannot lose one message and continue, so a lost
  * renewal either breaks the stream or silences it permanently.
  */
-export class KeepAliveService implements Stream<FatedRenewal> {
+export class KeepAliveService implements Stream<InterceptedRenewal> {
   readonly #parts: KeepAliveServiceParts;
   readonly #stream: Stream<KeepAliveCommand>;
-  readonly #waiting: FatedRenewal[] = [];
+  readonly #waiting: InterceptedRenewal[] = [];
   /** The renewal that is waiting for its response. */
-  #present: FatedRenewal | undefined;
+  #current: InterceptedRenewal | undefined;
   #isMute = false;
 
   constructor(parts: KeepAliveServiceParts) {
     this.#parts = parts;
     this.#stream = parts.inner.keepAliveStream(parts.route.endpoint, {
-      message: (message) => this.#answer(message),
+      message: (message) => this.#respond(message),
       ended: (error) => {
         if (!this.#isMute) parts.listener.ended(error);
       },
     });
   }
 
-  send(renewal: FatedRenewal): void {
+  send(renewal: InterceptedRenewal): void {
     this.#waiting.push(renewal);
-    if (!this.#present) this.#serveNext();
+    if (!this.#current) this.#serveNext();
   }
 
   close(): void {
@@ -58,24 +58,24 @@ export class KeepAliveService implements Stream<FatedRenewal> {
   }
 
   #serveNext(): void {
-    this.#present = this.#isMute ? undefined : this.#waiting.shift();
-    if (!this.#present) return;
-    const { command, verdict } = this.#present;
-    if (verdict?.fate.kind === 'lose-request') return this.#lose(verdict);
+    this.#current = this.#isMute ? undefined : this.#waiting.shift();
+    if (!this.#current) return;
+    const { command, injection } = this.#current;
+    if (injection?.effect.kind === 'lose-request') return this.#lose(injection);
     const { staleTerm } = this.#parts.route;
-    if (staleTerm !== undefined) return void this.#answerFromOldBooks(command, staleTerm);
+    if (staleTerm !== undefined) return void this.#respondAsStaleLeader(command, staleTerm);
     this.#stream.send(command);
   }
 
-  #answer(message: KeepAliveMessage): void {
-    const verdict = this.#present?.verdict;
-    if (verdict?.fate.kind === 'lose-reply') return this.#lose(verdict);
+  #respond(message: KeepAliveMessage): void {
+    const injection = this.#current?.injection;
+    if (injection?.effect.kind === 'lose-reply') return this.#lose(injection);
     const reply = (): void => {
       if (this.#isMute) return;
       this.#parts.listener.message(message);
       this.#serveNext();
     };
-    if (verdict?.fate.kind === 'delay-reply') this.#parts.route.later(verdict.fate.ms, reply);
+    if (injection?.effect.kind === 'delay-reply') this.#parts.route.later(injection.effect.ms, reply);
     else reply();
   }
 
@@ -85,7 +85,7 @@ export class KeepAliveService implements Stream<FatedRenewal> {
     if (!isSilent) this.#parts.onBreak();
   }
 
-  async #answerFromOldBooks({ lease }: KeepAliveCommand, raftTerm: bigint): Promise<void> {
+  async #respondAsStaleLeader({ lease }: KeepAliveCommand, raftTerm: bigint): Promise<void> {
     const { inner, route } = this.#parts;
     const request = { id: lease, keys: false };
     const options = { signal, requireLeader: false };
@@ -95,6 +95,6 @@ export class KeepAliveService implements Stream<FatedRenewal> {
       request,
       options,
     );
-    this.#answer({ header: { ...header, raftTerm }, lease, ttlSeconds: grantedTtlSeconds });
+    this.#respond({ header: { ...header, raftTerm }, lease, ttlSeconds: grantedTtlSeconds });
   }
 }

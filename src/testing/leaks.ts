@@ -8,7 +8,7 @@ import type { Peer } from './peer.js';
 export interface Leak {
   readonly what: string;
   /** Whether a fault may have caused the leak. If so, it has one lease TTL to disappear. */
-  readonly mayPass: boolean;
+  readonly mayExpire: boolean;
 }
 
 /** Thrown when resources remain after a world has closed all its clients. */
@@ -41,7 +41,7 @@ export function findLeaks({ engine, peers, mayRemain }: LeakScope): Leak[] {
   const isCrashed = (lease: bigint): boolean => ownerOf(lease)?.activity === 'crashed';
   const leak = (what: string, lease: bigint): Leak => ({
     what,
-    mayPass: ownerOf(lease)?.isDisturbed ?? false,
+    mayExpire: ownerOf(lease)?.isDisturbed ?? false,
   });
 
   const isMeantToStay = (key: string): boolean => isPersistentKey(key) || mayRemain(key);
@@ -51,8 +51,8 @@ export function findLeaks({ engine, peers, mayRemain }: LeakScope): Leak[] {
    */
   const isKeeping = (id: bigint): boolean => {
     const { keys: attached } = engine.execute('leaseTimeToLive', { id, keys: true });
-    const its = attached.length > 0 ? attached.map((key) => textOf({ key })) : keysEverPut(id, peers);
-    return its.length > 0 && its.every(isMeantToStay);
+    const leaseKeys = attached.length > 0 ? attached.map((key) => textOf({ key })) : keysEverPut(id, peers);
+    return leaseKeys.length > 0 && leaseKeys.every(isMeantToStay);
   };
 
   const { leases } = engine.execute('leaseList', {});

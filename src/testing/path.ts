@@ -17,10 +17,10 @@ export function checkMs(name: string, ms: number): void {
 }
 
 /** The reason that a path is blocked. */
-export type Obstacle = 'partition' | 'paused' | 'silent';
+export type BlockReason = 'partition' | 'paused' | 'silent';
 
-interface Parcel {
-  hasTravelled: boolean;
+interface Packet {
+  isDue: boolean;
   readonly deliver: () => void;
 }
 
@@ -32,9 +32,9 @@ interface Parcel {
  */
 export class Path {
   readonly #clock: VirtualClock;
-  readonly #obstacles = new Set<Obstacle>();
+  readonly #blockReasons = new Set<BlockReason>();
   #delayMs: () => number = () => 0;
-  #waiting: Parcel[] = [];
+  #waiting: Packet[] = [];
   #isClosed = false;
 
   constructor(clock: VirtualClock) {
@@ -42,7 +42,7 @@ export class Path {
   }
 
   get isBlocked(): boolean {
-    return this.#obstacles.size > 0;
+    return this.#blockReasons.size > 0;
   }
 
   /** The number of packets that have not arrived. */
@@ -60,22 +60,22 @@ export class Path {
     if (this.#isClosed) return;
     const travelMs = this.#delayMs() + extraMs;
     if (travelMs === 0 && this.#waiting.length === 0 && !this.isBlocked) return deliver();
-    const parcel: Parcel = { hasTravelled: travelMs === 0, deliver };
-    this.#waiting.push(parcel);
-    if (parcel.hasTravelled) return;
+    const packet: Packet = { isDue: travelMs === 0, deliver };
+    this.#waiting.push(packet);
+    if (packet.isDue) return;
     this.#clock.setTimer(travelMs, () => {
-      parcel.hasTravelled = true;
+      packet.isDue = true;
       this.#flush();
     });
   }
 
-  block(obstacle: Obstacle): void {
-    this.#obstacles.add(obstacle);
+  block(reason: BlockReason): void {
+    this.#blockReasons.add(reason);
   }
 
   /** Removes a block. Buffered packets arrive in a later clock step, without any time passing. */
-  unblock(obstacle: Obstacle): void {
-    if (!this.#obstacles.delete(obstacle) || this.isBlocked) return;
+  unblock(reason: BlockReason): void {
+    if (!this.#blockReasons.delete(reason) || this.isBlocked) return;
     this.#clock.soon(() => this.#flush());
   }
 
@@ -87,7 +87,7 @@ export class Path {
 
   #flush(): void {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
-      if (this.isBlocked || !next.hasTravelled) return; // a delivery may block the path
+      if (this.isBlocked || !next.isDue) return; // a delivery may block the path
       this.#waiting.shift();
       next.deliver();
     }

@@ -35,14 +35,14 @@ export class PeerThread {
 
   start(settings: KeeperSettings, listener: ThreadListener): Thread {
     const { runtime } = this;
-    const news = new Mailbox<FromThread>(this.#main, (message) => listener.message(message));
+    const events = new Mailbox<FromThread>(this.#main, (message) => listener.message(message));
     const death = new Mailbox<Error>(this.#main, (error) => listener.ended(error));
     const commands = new Mailbox<ToThread>(runtime, (message) => keeper.receive(message));
     const keeper = new Keeper({
       ...settings,
       runtime,
       openTransport: () => this.#transport,
-      send: (message) => news.put(message),
+      send: (message) => events.put(message),
     });
     const end = (): Promise<void> => {
       this.kill = () => {};
@@ -55,9 +55,9 @@ export class PeerThread {
     };
     return {
       send: (message) => commands.put(message),
-      receive: () => news.take(),
+      receive: () => events.take(),
       terminate: () => {
-        news.close();
+        events.close();
         death.close();
         return end();
       },

@@ -69,10 +69,10 @@ export class Peer {
 
   /** Describes the peer's state for error messages. */
   describe(): string {
-    const ways = this.transport.routes
+    const unreachable = this.transport.routes
       .filter(({ isOpen }) => !isOpen)
       .map(({ endpoint }) => `cannot reach ${endpoint}`);
-    return [`${this.name} is ${this.activity}`, ...ways].join(', ');
+    return [`${this.name} is ${this.activity}`, ...unreachable].join(', ');
   }
 
   /** Stops the peer's timers and blocks its traffic in both directions. */

@@ -2,7 +2,7 @@ import { type Probe, probes } from '../base/probes.js';
 import type { Fault } from './call-faults.js';
 import type { Peer } from './peer.js';
 
-export interface ProbeAim {
+export interface ProbeHookOptions {
   /**
    * Restricts the hook to this peer.
    *
@@ -16,7 +16,7 @@ export interface ProbeAim {
 export class ProbeHooks {
   readonly #hooks = new Set<(peer: Peer, passed: Probe) => void>();
 
-  add(name: Probe, { peer: only, callback }: ProbeAim): Fault {
+  add(name: Probe, { peer: only, callback }: ProbeHookOptions): Fault {
     let hasFired = false;
     const hook = (peer: Peer, passed: Probe): void => {
       if (passed !== name || (only !== undefined && peer !== only)) return;

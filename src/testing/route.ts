@@ -1,6 +1,6 @@
 import type { TransportError } from '../store/transport.js';
 import type { CatchUp } from './catch-up.js';
-import { type Obstacle, Path } from './path.js';
+import { type BlockReason, Path } from './path.js';
 import type { VirtualClock } from './virtual-clock.js';
 
 /** One or both directions of a connection. */
@@ -39,12 +39,12 @@ export class Route {
   staleTerm: bigint | undefined;
   /** The member's lag, or undefined if it is up to date. */
   lag: Lag | undefined;
-  #lateCopies = 0;
+  #delayedCallbacks = 0;
   /** The number of streams that the member is serving on this route. */
   streamsServed = 0;
   readonly #clock: VirtualClock;
   readonly #catchUp: CatchUp;
-  readonly #underWay = new Set<Interruptible>();
+  readonly #inFlight = new Set<Interruptible>();
 
   constructor(clock: VirtualClock, endpoint: string, catchUp: CatchUp) {
     this.#clock = clock;
@@ -68,46 +68,46 @@ export class Route {
   }
 
   /** Whether nothing is in flight. */
-  get isQuiet(): boolean {
-    return this.#paths.every(({ inFlight }) => inFlight === 0) && this.#lateCopies === 0;
+  get isIdle(): boolean {
+    return this.#paths.every(({ inFlight }) => inFlight === 0) && this.#delayedCallbacks === 0;
   }
 
   /** Runs a callback on the member after `ms`, even if the connection has closed. */
-  later(ms: number, happen: () => void): void {
-    this.#lateCopies++;
+  later(ms: number, callback: () => void): void {
+    this.#delayedCallbacks++;
     this.#clock.setTimer(ms, () => {
-      this.#lateCopies--;
-      happen();
+      this.#delayedCallbacks--;
+      callback();
     });
   }
 
   add(interruptible: Interruptible): void {
-    this.#underWay.add(interruptible);
+    this.#inFlight.add(interruptible);
   }
 
   remove(interruptible: Interruptible): void {
-    this.#underWay.delete(interruptible);
+    this.#inFlight.delete(interruptible);
   }
 
-  block(obstacle: Obstacle, direction: Direction = 'both'): void {
+  block(obstacle: BlockReason, direction: Direction = 'both'): void {
     if (direction !== 'replies') this.toMember.block(obstacle);
     if (direction !== 'requests') this.toClient.block(obstacle);
   }
 
-  unblock(obstacle: Obstacle): void {
+  unblock(obstacle: BlockReason): void {
     this.toMember.unblock(obstacle);
     this.toClient.unblock(obstacle);
   }
 
   /** Fails all calls and streams on the client side. Data that they already sent may still arrive. */
   interruptAll(error: TransportError): void {
-    for (const each of [...this.#underWay]) each.interrupt(error);
+    for (const each of [...this.#inFlight]) each.interrupt(error);
   }
 
   /** Closes the connection permanently without notifying the client side. */
   crash(): void {
     for (const path of this.#paths) path.close();
-    for (const each of [...this.#underWay]) each.sever();
+    for (const each of [...this.#inFlight]) each.sever();
   }
 
   get #paths(): readonly Path[] {

@@ -190,7 +190,7 @@ class Run {
   async #allArrives(): Promise<void> {
     const world = this.#world;
     const isUnderWay = ({ peer }: SimulatedClient): boolean =>
-      peer.transport.routes.some(({ isQuiet }) => !isQuiet);
+      peer.transport.routes.some(({ isIdle: isQuiet }) => !isQuiet);
     const limit = world.now() + endLimitMs;
     while (this.#all.some(isUnderWay) && world.now() < limit) await world.advance(sliceMs);
   }
