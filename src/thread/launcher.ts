@@ -62,7 +62,7 @@ export class Launcher {
     };
     this.#worker = worker;
     worker.on('error', (error) => (failure = error)).on('exit', onExit);
-    worker.on('message', (message: FromWorker) => this.#hear(message));
+    worker.on('message', (message: FromWorker) => this.#handleMessage(message));
     port.on('message', (message: FromThread) => listener.message(message));
     return {
       send: (message) => port.postMessage(message),
@@ -108,7 +108,7 @@ export class Launcher {
     }
   }
 
-  #hear(message: FromWorker): void {
+  #handleMessage(message: FromWorker): void {
     if (message.kind === 'ready') return this.#onStarted();
     if (message.kind === 'read') return void this.#read(message.name);
     const { what, attempt, error } = message;

@@ -13,28 +13,28 @@ import type { FromWorker, Secrets, WorkerData } from './worker-data.js';
  * How long to wait for the main thread to read a secret. After waiting for both the certificates and the
  * password, a new stream must still have time to respond before it times out.
  */
-const secretPatienceMs = 50;
+const secretTimeoutMs = 50;
 
 const { port, settings, clockOriginMs, options, functions, secrets } = workerData as WorkerData;
 const runtime = runtimeFrom(clockOriginMs);
 /** Requests to the main thread that have no response yet. */
-const questions = new Map<keyof Secrets, { answered: Promise<void>; answer: () => void }>();
+const pendingReads = new Map<keyof Secrets, { answered: Promise<void>; answer: () => void }>();
 
-function tell(message: FromWorker): void {
+function post(message: FromWorker): void {
   parentPort?.postMessage(message);
 }
 
-function ask(name: keyof Secrets): Promise<void> {
+function requestSecret(name: keyof Secrets): Promise<void> {
   let answer = (): void => {};
   const answered = new Promise<void>((resolve) => (answer = resolve));
-  questions.set(name, { answered, answer });
-  tell({ kind: 'read', name });
+  pendingReads.set(name, { answered, answer });
+  post({ kind: 'read', name });
   return answered;
 }
 
 /** Returns a fresh value if the main thread responds in time, and otherwise the last value that it read. */
 async function read<Name extends keyof Secrets>(name: Name): Promise<Secrets[Name]> {
-  await settledWithin(runtime, questions.get(name)?.answered ?? ask(name), secretPatienceMs);
+  await settledWithin(runtime, pendingReads.get(name)?.answered ?? requestSecret(name), secretTimeoutMs);
   const secret = secrets[name];
   if (secret === undefined) throw new Error('the main thread has not provided a value yet');
   return secret;
@@ -56,14 +56,14 @@ const keeper = new Keeper({
 process.removeAllListeners('warning'); // the main thread has already warned about the same options
 subscribe('conclave:retry', (event) => {
   const { what, attempt, error } = event as DiagnosticEvents['conclave:retry'];
-  tell({ kind: 'retry', what, attempt, error: String(error) });
+  post({ kind: 'retry', what, attempt, error: String(error) });
 });
 parentPort?.on('message', (latest: Partial<Secrets>) => {
   Object.assign(secrets, latest);
   for (const name of functions.filter((each) => each in latest)) {
-    questions.get(name)?.answer();
-    questions.delete(name);
+    pendingReads.get(name)?.answer();
+    pendingReads.delete(name);
   }
 });
 port.on('message', (message: ToThread) => keeper.receive(message));
-tell({ kind: 'ready' });
+post({ kind: 'ready' });
