@@ -95,7 +95,7 @@ class DecisionProcess<Result> {
 
   async decided(): Promise<Result> {
     const { request, session } = this.#ticket;
-    const { line, taken } = this.#spot;
+    const { line, taken } = this.#entry;
     return withOwnSignal(this.#wait.signal, async (stopSignal) => {
       if (this.#update(taken)) return this.#outcome();
       // The last party to arrive does not need a watch.
@@ -115,10 +115,10 @@ class DecisionProcess<Result> {
     });
   }
 
-  get #spot(): TicketEntry {
-    const [spot] = this.#ticket.entries;
-    if (!spot) throw new TypeError('the ticket is not in any wait queue');
-    return spot;
+  get #entry(): TicketEntry {
+    const [entry] = this.#ticket.entries;
+    if (!entry) throw new TypeError('the ticket is not in any wait queue');
+    return entry;
   }
 
   #outcome(): Result {
@@ -189,7 +189,7 @@ class DecisionProcess<Result> {
     const proposal = this.#proposal;
     if (!proposal || !this.#barrier) return this.#result !== undefined;
     const { session } = this.#ticket;
-    const { line } = this.#spot;
+    const { line } = this.#entry;
     stopSignal.throwIfAborted();
     session.assertAlive();
     session.options.runtime.probe('barrier.propose');

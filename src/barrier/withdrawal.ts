@@ -29,8 +29,8 @@ export async function withdraw(keys: BarrierKeys, ticket: Ticket): Promise<Arriv
 }
 
 async function withdrawOnce(keys: BarrierKeys, ticket: Ticket): Promise<ArrivalResult | undefined> {
-  const { session, key, entries: spots } = ticket;
-  const line = spots[0]?.line;
+  const { session, key, entries } = ticket;
+  const line = entries[0]?.line;
   if (!line) return undefined;
   const isUndecided = compare.createRevision(keys.outcomesFrom(ticket.createRevision), '=', 0n);
   // The other parties see the deletion and the withdrawal at the same revision. If there are no other

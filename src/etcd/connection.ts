@@ -144,8 +144,8 @@ export class EtcdConnection implements Tokens {
     { token, requireLeader }: RequestHeaders,
     listener: GrpcCallListener,
   ): GrpcCall {
-    const { userAgent, maxAnswerBytes } = this.#settings.connection;
-    const options = { path, token, requireLeader, userAgent, maxAnswerBytes };
+    const { userAgent, maxResponseBytes } = this.#settings.connection;
+    const options = { path, token, requireLeader, userAgent, maxResponseBytes };
     return call.start(() => new GrpcCall(http2, options, listener));
   }
 

@@ -8,7 +8,7 @@ export interface GrpcCallOptions extends RequestHeaders {
   /** The path that identifies the gRPC method. */
   readonly path: string;
   readonly userAgent: string;
-  readonly maxAnswerBytes: number;
+  readonly maxResponseBytes: number;
 }
 
 export interface GrpcCallListener {
@@ -30,9 +30,9 @@ export class GrpcCall implements StreamReceiver {
   #isDone = false;
 
   constructor(connection: Http2Connection, options: GrpcCallOptions, listener: GrpcCallListener) {
-    const { path, token, requireLeader, userAgent, maxAnswerBytes } = options;
+    const { path, token, requireLeader, userAgent, maxResponseBytes } = options;
     this.#listener = listener;
-    this.#messages = new Splitter(maxAnswerBytes);
+    this.#messages = new Splitter(maxResponseBytes);
     this.#stream = connection.open(
       {
         ':path': path,

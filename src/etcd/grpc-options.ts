@@ -12,7 +12,7 @@ export interface ConnectionOptions {
   readonly authority: string | undefined;
   readonly userAgent: string;
   readonly maxRequestBytes: number;
-  readonly maxAnswerBytes: number;
+  readonly maxResponseBytes: number;
   readonly usesProxy: boolean;
 }
 
@@ -42,7 +42,7 @@ export function fromGrpcOptions(options: GrpcOptions): ConnectionOptions {
     authority: textOf(options['grpc.default_authority']),
     userAgent: agents.filter((agent) => agent !== undefined).join(' '),
     maxRequestBytes: limitOf(options['grpc.max_send_message_length']),
-    maxAnswerBytes: limitOf(options['grpc.max_receive_message_length']),
+    maxResponseBytes: limitOf(options['grpc.max_receive_message_length']),
     usesProxy: options['grpc.enable_http_proxy'] !== 0,
   };
 }

@@ -283,12 +283,9 @@ export class Acquirer {
     return { ticket, isSameRequest: isSame && isAll, reentrantGrant };
   }
 
-  #alreadyHeld({
-    ticket: { entries: spots, createRevision },
-    isSameRequest,
-  }: EnclosingHold): AlreadyHeldError {
+  #alreadyHeld({ ticket: { entries, createRevision }, isSameRequest }: EnclosingHold): AlreadyHeldError {
     const { isReentrant, title, lines } = this.#options;
-    const shared = spots.find(({ line }) => lines.some(({ prefix }) => prefix === line.prefix));
+    const shared = entries.find(({ line }) => lines.some(({ prefix }) => prefix === line.prefix));
     const key = shared?.key ?? '';
     const facts = { key, fencingToken: createRevision };
     const hint = hintFor({ mayBeReentrant: isReentrant !== undefined, isSameRequest });
@@ -333,9 +330,9 @@ async function moveToBack(ticket: Ticket, take: () => Promise<Ticket>): Promise<
  */
 async function leftoverTicket(
   taking: Promise<Ticket | undefined>,
-  { ended: over }: Wait,
+  { ended }: Wait,
 ): Promise<Ticket | undefined> {
-  const hasGivenUp = over.aborted;
+  const hasGivenUp = ended.aborted;
   const ticket = await taking.catch(() => undefined);
   if (hasGivenUp || !ticket) return ticket;
   await leaveLine(ticket);

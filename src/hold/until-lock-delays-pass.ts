@@ -8,11 +8,11 @@ import type { Ticket } from '../line/ticket.js';
  * @throws the same errors as `LockDelay.pass`
  */
 export async function untilLockDelaysPass(ticket: Ticket, wait: Wait): Promise<void> {
-  const { session, createRevision, entries: spots } = ticket;
+  const { session, createRevision, entries } = ticket;
   const onWaiting = (what: string): void => void (wait.waitReason = what);
   await withOwnSignal(wait.signal, (childSignal) =>
     Promise.all(
-      spots.map(async ({ line, key, taken }) =>
+      entries.map(async ({ line, key, taken }) =>
         line.delay?.pass({ session, key, createRevision, settings: taken.settings }, childSignal, onWaiting),
       ),
     ),

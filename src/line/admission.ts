@@ -39,8 +39,8 @@ async function untilLineAdmits(
   signal: Signal,
   onBlocked: OnBlocked,
 ): Promise<'admitted' | 'yields'> {
-  const { request, session, entries: spots } = ticket;
-  const [entry, ...others] = spots;
+  const { request, session, entries } = ticket;
+  const [entry, ...others] = entries;
   if (!entry || others.length > 0)
     throw new TypeError('a ticket in several wait queues must watch its predecessors');
   let verdict = evaluate(ticket, entry.taken, onBlocked);

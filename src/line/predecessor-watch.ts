@@ -85,10 +85,10 @@ export class PredecessorWatch implements Resyncable {
    * Reads the watched tickets and also the waiter's own ticket, so that its removal is detected eventually.
    */
   resyncRead(): ResyncRead {
-    const { createRevision, entries: spots } = this.ticket;
+    const { createRevision, entries } = this.ticket;
     const watches = this.#watches; // the watched tickets may change before the response arrives
     const tickets = [
-      ...spots.map(({ key }) => ({ key, createRevision })),
+      ...entries.map(({ key }) => ({ key, createRevision })),
       ...watches.map(({ ticket }) => ticket),
     ];
     return {

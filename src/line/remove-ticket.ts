@@ -107,8 +107,8 @@ function isRevoked({ signal }: Ticket['session']): boolean {
  * others.
  */
 async function removeOnce(ticket: Ticket): Promise<TicketRemoval> {
-  const { session, entries: spots, createRevision } = ticket;
-  const removals = spots.map(({ line, key }): TxnOp => {
+  const { session, entries, createRevision } = ticket;
+  const removals = entries.map(({ line, key }): TxnOp => {
     const mine = compare.createRevision(key, '=', createRevision);
     return { kind: 'txn', if: [mine], then: [remove(key), ...line.opsToLeave(key)], else: [] };
   });
@@ -132,9 +132,9 @@ async function exchangeOnce(
   nextKeys: readonly string[],
   { isOverQuota }: Readonly<Attempts>,
 ): Promise<TicketRemoval> {
-  const { session, entries: spots, request } = ticket;
+  const { session, entries, request } = ticket;
   const value = request.spec.ticketValue(session);
-  const exchange = spots.flatMap(({ line, key }, i) => [
+  const exchange = entries.flatMap(({ line, key }, i) => [
     remove(key),
     ...line.opsToLeave(key),
     ...(isOverQuota ? [] : [put(nextKeys[i] ?? '', value, { lease: session.leaseId })]),

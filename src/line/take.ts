@@ -90,8 +90,8 @@ export async function takeIfAdmitted(request: TicketRequest, signal: Signal): Pr
   const free = request.lines.flatMap((line) => line.isFree());
   const taken = await takeTicketIf(request, { signal, if: free });
   if (taken instanceof Ticket) return keepIfAdmitted(taken);
-  const { rule, ticketValue, watches: follows } = request.spec;
-  if (follows === 'predecessor') return undefined; // the wait queue is not empty
+  const { rule, ticketValue, watches } = request.spec;
+  if (watches === 'predecessor') return undefined; // the wait queue is not empty
   const rejection = rejectionIn(taken);
   if (rejection) throw rejection;
   const value = toBytes(ticketValue(request.session));

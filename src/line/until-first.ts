@@ -70,15 +70,15 @@ async function checkAhead(
   { blocked, atLeast, onBlocked }: CheckOptions,
   signal: Signal,
 ): Promise<Ahead | undefined> {
-  const { createRevision, entries: spots } = ticket;
+  const { createRevision, entries } = ticket;
   const reads = [
-    ...spots.map(({ key }) => get(key, { keysOnly: true })),
+    ...entries.map(({ key }) => get(key, { keysOnly: true })),
     ...blocked.map(({ line }) => line.findsBefore(createRevision)),
     ...blocked.slice(0, 1).map(({ line }) => line.findsOldest()),
   ];
   const { revision, found } = await readAtLeast(ticket, reads, atLeast, signal);
-  if (!spots.every((_, i) => found[i]?.createRevision === createRevision)) return undefined;
-  const before = found.slice(spots.length, -1);
+  if (!entries.every((_, i) => found[i]?.createRevision === createRevision)) return undefined;
+  const before = found.slice(entries.length, -1);
   const [predecessor] = before;
   const [next] = blocked;
   const oldest = found.at(-1);

@@ -146,12 +146,12 @@ export class ReadHold extends Hold {
  * checks for newer tickets cannot detect that a writer left and thereby admitted a reader behind it.
  */
 async function exchangeIfAlone(ticket: Ticket): ReturnType<typeof takeTicketIf> {
-  const { session, request, entries: spots, key } = ticket;
+  const { session, request, entries, key } = ticket;
   return takeTicketIf(
     { ...request, spec: writing },
     {
       signal: session.signal,
-      if: [...ticket.guards(), ...spots.flatMap(({ line }) => line.isOnly(key))],
+      if: [...ticket.guards(), ...entries.flatMap(({ line }) => line.isOnly(key))],
       then: [remove(key), ticket.removeRequest()],
     },
   );

@@ -43,8 +43,8 @@ export class Registration extends Hold {
   }
 }
 
-function writtenOn({ ticket: { key, entries: spots } }: Grant): string | undefined {
-  const tickets = spots[0]?.taken.tickets ?? [];
+function writtenOn({ ticket: { key, entries } }: Grant): string | undefined {
+  const tickets = entries[0]?.taken.tickets ?? [];
   const mine = tickets.find((each) => toText(each.key) === key);
   return mine && toText(mine.value);
 }

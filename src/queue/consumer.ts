@@ -52,7 +52,7 @@ export class Consumer {
   readonly #listener: ConsumerListener;
   #pending: PendingReceive[] = [];
   #isRunning = false;
-  /** The latest search or claim has failed: `obstacle` names the error. */
+  /** The latest search or claim has failed: `waitReason` names the error. */
   #hasFailed = false;
   /** This process has taken jobs since it last stood in line: those who stand there come first. */
   #isServed = false;

@@ -78,5 +78,5 @@ export function stream<Request extends Message, Response extends Message>(
   name: RpcName<Request, Response>,
   serve: (caller: RpcCaller<EncodableOf<Response>>) => Requests<ValuesOf<Request>>,
 ): Rpc {
-  return { ...name, isStream: true, serve: serve };
+  return { ...name, isStream: true, serve };
 }

@@ -47,10 +47,10 @@ export class KeepAliveThread {
   start(): void {
     const { startThread, maxStallMs, watchHeartbeatMs } = this.#options;
     // A stall may start just before the next heartbeat is due.
-    const patienceMs = maxStallMs + this.#heartbeatMs;
+    const stallTimeoutMs = maxStallMs + this.#heartbeatMs;
     try {
       this.#thread = startThread(
-        { patienceMs, watchHeartbeatMs, timeoutMs: this.#store.timeoutMs },
+        { stallTimeoutMs, watchHeartbeatMs, timeoutMs: this.#store.timeoutMs },
         { message: (message) => this.#dispatch(message), ended: (error) => this.#ended(error) },
       );
     } catch (error) {

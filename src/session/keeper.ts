@@ -117,12 +117,14 @@ export class Keeper {
   }
 
   #expectHeartbeat(): void {
-    const { runtime, patienceMs } = this.#options;
+    const { runtime, stallTimeoutMs } = this.#options;
     this.#watchdog?.cancel();
     if (this.#sessions.size === 0) return;
     // Let the leases expire instead of revoking them: code that is still running needs the margin to detect
     // the loss.
-    this.#watchdog = runtime.setTimer(patienceMs, () => this.#endAll({ kind: 'stalled' }), { isLimit: true });
+    this.#watchdog = runtime.setTimer(stallTimeoutMs, () => this.#endAll({ kind: 'stalled' }), {
+      isLimit: true,
+    });
   }
 
   #endAll(event?: ThreadEvent): void {

@@ -116,9 +116,9 @@ export class SessionMonitor {
     }
     for (const message of messages?.kvs ?? []) this.handleMessage(message);
     const notes = new Map<string, TxnOp>(); // several holds may share one ticket
-    dependents.forEach(({ value: dependent, isLinked: isIn }, i) => {
-      if (isIn && kvs[i]?.createRevision !== dependent.createRevision) dependent.keyGone();
-      const note = isIn && kvs[i] && due[i]?.writeOn(kvs[i]);
+    dependents.forEach(({ value: dependent, isLinked }, i) => {
+      if (isLinked && kvs[i]?.createRevision !== dependent.createRevision) dependent.keyGone();
+      const note = isLinked && kvs[i] && due[i]?.writeOn(kvs[i]);
       if (note) notes.set(dependent.key, note);
     });
     // No retry is needed: the next resync checks whether the notes were written.

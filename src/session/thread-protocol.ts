@@ -65,7 +65,7 @@ export interface ThreadListener {
 /** The settings that a keep-alive thread starts with. */
 export interface KeeperSettings {
   /** The thread stops renewing all sessions if it receives no heartbeat for this long. */
-  readonly patienceMs: number;
+  readonly stallTimeoutMs: number;
   readonly timeoutMs: number;
   readonly watchHeartbeatMs: number;
 }

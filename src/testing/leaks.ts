@@ -84,16 +84,16 @@ function leaksOf({ name, runtime, thread, transport, isDisturbed }: Peer): Leak[
       const inMs = Math.round(dueAt - runtime.now());
       return {
         what: `timer of ${name}, due in ${inMs} ms${origin ? `, ${callerIn(origin)}` : ''}`,
-        mayPass: isDisturbed,
+        mayExpire: isDisturbed,
       };
     },
   );
-  const leftOpen = transport.leftOpen.map((what) => ({ what: `${what} of ${name}`, mayPass: false }));
+  const leftOpen = transport.leftOpen.map((what) => ({ what: `${what} of ${name}`, mayExpire: false }));
   const served = transport.routes
     .filter(({ streamsServed }) => streamsServed > 0)
     .map(({ endpoint, streamsServed }) => ({
       what: `${streamsServed} streams of ${name} at ${endpoint}`,
-      mayPass: isDisturbed,
+      mayExpire: isDisturbed,
     }));
   return [...timers, ...leftOpen, ...served];
 }

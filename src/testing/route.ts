@@ -89,14 +89,14 @@ export class Route {
     this.#inFlight.delete(interruptible);
   }
 
-  block(obstacle: BlockReason, direction: Direction = 'both'): void {
-    if (direction !== 'replies') this.toMember.block(obstacle);
-    if (direction !== 'requests') this.toClient.block(obstacle);
+  block(reason: BlockReason, direction: Direction = 'both'): void {
+    if (direction !== 'replies') this.toMember.block(reason);
+    if (direction !== 'requests') this.toClient.block(reason);
   }
 
-  unblock(obstacle: BlockReason): void {
-    this.toMember.unblock(obstacle);
-    this.toClient.unblock(obstacle);
+  unblock(reason: BlockReason): void {
+    this.toMember.unblock(reason);
+    this.toClient.unblock(reason);
   }
 
   /** Fails all calls and streams on the client side. Data that they already sent may still arrive. */

@@ -338,7 +338,7 @@ export class World extends Faults implements AsyncDisposable {
     const routes = this.peers.flatMap(({ transport }) => transport.routes);
     const lateLimit = this.now() + latenessLimitMs;
     await this.settle();
-    while (routes.some(({ isIdle: isQuiet }) => !isQuiet) && (await this.#clock.step(lateLimit)));
+    while (routes.some(({ isIdle }) => !isIdle) && (await this.#clock.step(lateLimit)));
 
     const find = (): readonly Leak[] =>
       findLeaks({
@@ -348,11 +348,7 @@ export class World extends Faults implements AsyncDisposable {
       });
     const limit = this.now() + longestLeaseMs(this.engine) + graceMs;
     let leaks = find();
-    while (
-      leaks.length > 0 &&
-      leaks.every(({ mayExpire: mayPass }) => mayPass) &&
-      (await this.#clock.step(limit))
-    )
+    while (leaks.length > 0 && leaks.every(({ mayExpire }) => mayExpire) && (await this.#clock.step(limit)))
       leaks = find();
     return leaks;
   }

@@ -192,7 +192,7 @@ describe('the value of a member', () => {
 });
 
 describe('a watch of a group', () => {
-  // guarantees.md: counter-atomic
+  // guarantees.md: membership-events
   it('tells the present members first, then each change #membership-18', async () => {
     const a = await one.group('workers').join('1', { id: 'a' });
     const watcher = new Watcher(other.group('workers'));

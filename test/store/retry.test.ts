@@ -86,7 +86,7 @@ describe('a repetition', () => {
     const runtime = new ManualRuntime();
     runtime.chance = 0.5;
     const abort = new AbortController();
-    const options = { again: () => true, signal: abort.signal };
+    const options = { shouldRetry: () => true, signal: abort.signal };
     const pausing = retry(runtime, () => Promise.reject(error), options);
     const ended = expect(pausing).rejects.toBe('enough');
     let answer: (value: string) => void = () => {};

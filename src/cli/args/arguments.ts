@@ -96,7 +96,7 @@ function scan(
       options: typesOf(known),
       allowPositionals: true,
     });
-    return { values: values, positionals };
+    return { values, positionals };
   } catch (error) {
     // Drop the rest of Node's message, whose advice does not apply here.
     const what = oneLine(error).replace(/(\. To specify .*|\.)$/, '');

@@ -24,7 +24,7 @@ queue, so for a holder it can be earlier than the acquisition. On a terminal, HE
   examples: ['conclave inspect orders/42', 'conclave inspect downloads --kind semaphore'],
   operands: ['NAME'],
   options: { kind: kindOption('all kinds in use, or mutex with --path'), path: pathOption },
-  async run(conclave, { operands: [place], options: { kind } }, { isJson, reportEmpty: tellWhere }) {
+  async run(conclave, { operands: [place], options: { kind } }, { isJson, reportEmpty }) {
     // A path does not reveal the kind of resource, because most kinds store their tickets at the same keys
     // under it.
     const only = kind ?? (typeof place === 'string' ? undefined : 'mutex');
@@ -39,7 +39,7 @@ queue, so for a holder it can be earlier than the acquisition. On a terminal, HE
     }
     if (typeof place !== 'string') return;
     (await lookAlikesOf(conclave, place)).forEach(warn);
-    if (!shown.some(isInUse)) await tellWhere(`no holders or waiters for ${JSON.stringify(place)}`);
+    if (!shown.some(isInUse)) await reportEmpty(`no holders or waiters for ${JSON.stringify(place)}`);
   },
 });
 

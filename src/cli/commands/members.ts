@@ -34,12 +34,12 @@ Each row shows the member's ID, value, process, join time and fencing token.`,
 async function printMembers(
   name: string,
   group: Group,
-  { isJson, print, reportEmpty: tellWhere }: Context,
+  { isJson, print, reportEmpty }: Context,
 ): Promise<void> {
   const list = await group.members();
   const unreadable = list.unreadable.map(({ error, ...member }) => ({ ...member, error: error.message }));
   if (list.members.length + unreadable.length === 0)
-    await tellWhere(`group ${JSON.stringify(name)} has no members`);
+    await reportEmpty(`group ${JSON.stringify(name)} has no members`);
   if (isJson) {
     print({ ...list, unreadable });
     return;

@@ -53,7 +53,7 @@ the notification arrives, so the system that it writes to should check the fenci
         throw usageError(`--${option} requires --force`);
     return args;
   },
-  async run(conclave, { operands: [place], options }, { isJson, print, signals, reportEmpty: tellWhere }) {
+  async run(conclave, { operands: [place], options }, { isJson, print, signals, reportEmpty }) {
     const { reason, deadline: deadlineMs, force, ticket, token: fencingToken } = options;
     const interruption = signals.interruption();
     const kind = options.kind ?? (await onlyKindInUse(conclave, place));
@@ -61,7 +61,7 @@ the notification arrives, so the system that it writes to should check the fenci
     if (force) {
       const hit = await conclave.forceRelease(kind, place, defined({ reason, ticket, fencingToken }));
       print({ ...named, hit: hit ?? null }, hit ? `released by force: ${describe(hit)}` : 'free');
-      if (!hit && typeof place === 'string') await tellWhere(`${JSON.stringify(place)} is not held`);
+      if (!hit && typeof place === 'string') await reportEmpty(`${JSON.stringify(place)} is not held`);
       return;
     }
     const asked = await conclave
@@ -75,7 +75,7 @@ the notification arrives, so the system that it writes to should check the fenci
     const outcome = asked.length > 0 ? 'released' : 'free';
     print({ ...named, asked, held }, ...(held.length === 0 ? [outcome] : []));
     if (asked.length === 0 && typeof place === 'string')
-      await tellWhere(`${JSON.stringify(place)} is not held`);
+      await reportEmpty(`${JSON.stringify(place)} is not held`);
     if (held.length === 0) return;
     const who = held.map(({ holder }) => describeHolder(holder)).join(', ');
     throw new Failure(exitStatus.notAcquired, `still held by ${who}. Use --force to force-release it`);

@@ -214,7 +214,7 @@ class Watches implements Requests<Request> {
 function toEventMessage({ type, kv, prevKv }: StoreEvent): EncodableOf<typeof Event> {
   return {
     type: type === 'put' ? 'PUT' : 'DELETE',
-    kv: kv,
+    kv,
     prev_kv: prevKv,
   };
 }

@@ -88,7 +88,7 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'a transfer takes the key from a callback that runs',
     file: 'src/election/leadership.ts',
-    find: 'if (this.hasBody) this.requestStop',
+    find: 'if (this.hasBody)\n      this.requestStop',
     replace: 'if (this.key === key) this.requestStop',
     test: 'election-53',
   },

@@ -337,7 +337,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a commit outlives its hold while another one stands on the ticket',
     file: 'src/hold/hold.ts',
-    find: 'if (this.#commitsInFlight > 0 && this.grant.isShared) await session.epoch.fenceThenRead([]).catch(() => {});',
+    find: 'if (this.#commitsInFlight > 0 && this.grant.isShared)\n        await session.epoch.fenceThenRead([]).catch(() => {});',
     replace: '',
     test: 'lock-85',
   },

@@ -85,8 +85,8 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a multi-lock is granted although one of its tickets was removed',
     file: 'src/line/until-first.ts',
-    find: 'if (!spots.every((_, i) => found[i]',
-    replace: 'if (!spots.slice(0, 1).every((_, i) => found[i]',
+    find: 'if (!entries.every((_, i) => found[i]',
+    replace: 'if (!entries.slice(0, 1).every((_, i) => found[i]',
     test: 'lock-79',
   },
   {
@@ -514,8 +514,8 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a retry over the quota overlooks the ticket that an applied exchange created',
     file: 'src/line/remove-ticket.ts',
-    find: 'if (!response.succeeded)\n    return { existed: false, next:',
-    replace: 'if (!response.succeeded)\n    return { existed: false, next: isOverQuota ? undefined :',
+    find: 'existed: false,\n      next: strategy',
+    replace: 'existed: false,\n      next: isOverQuota ? undefined : strategy',
     test: 'lock-34',
   },
   {

@@ -335,7 +335,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'an observer ends when its watch was compacted away',
     file: 'src/store/read/mirror.ts',
-    find: " && !isConclaveError(error, 'COMPACTED')) throw error;",
+    find: " && !isConclaveError(error, 'COMPACTED'))\n        throw error;",
     replace: ') throw error;',
     test: 'election-28',
     simulation: { workload: 'election', size: 'micro', seed: 3, rule: 'I7' },
@@ -420,8 +420,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'slow is taken for lost',
     file: 'src/store/read/mirror.ts',
-    find: 'const now = response && delivered.isCaughtUp ?',
-    replace: 'const now = response ?',
+    find: 'response && delivered.isCaughtUp',
+    replace: 'response',
     test: 'election-30',
   },
   {

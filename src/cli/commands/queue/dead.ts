@@ -51,11 +51,7 @@ async function settle(
   print({ id, did }, did === 'retry' ? 'put back' : 'dropped');
 }
 
-async function list(
-  conclave: Conclave,
-  name: string,
-  { isJson, reportEmpty: tellWhere }: Context,
-): Promise<void> {
+async function list(conclave: Conclave, name: string, { isJson, reportEmpty }: Context): Promise<void> {
   const rows: (readonly string[])[] = [];
   for await (const letter of conclave.queue(name).deadLetters.list()) {
     const { id, reason, attempts, diedAt, error = '' } = letter;
@@ -63,5 +59,5 @@ async function list(
     rows.push([id, reason, String(attempts), diedAt.toISOString(), oneLine(error)]);
   }
   if (!isJson) printTable(['ID', 'REASON', 'ATTEMPTS', 'SINCE', 'ERROR'], rows);
-  if (rows.length === 0) await tellWhere(`queue ${JSON.stringify(name)} has no dead-letter jobs`);
+  if (rows.length === 0) await reportEmpty(`queue ${JSON.stringify(name)} has no dead-letter jobs`);
 }

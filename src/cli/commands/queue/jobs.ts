@@ -26,11 +26,7 @@ Jobs are listed in queue order. To list dead-letter jobs, use "conclave queue de
     group: { value: 'GROUP', description: 'list only the jobs in this group' },
     limit: { value: 'N', description: 'maximum number of jobs to list (default 20)', parse: parseCount },
   },
-  async run(
-    conclave,
-    { operands: [name], options: { state, group, limit = 20 } },
-    { isJson, reportEmpty: tellWhere },
-  ) {
+  async run(conclave, { operands: [name], options: { state, group, limit = 20 } }, { isJson, reportEmpty }) {
     const queue = conclave.queue(name);
     const found: JobInfo[] = [];
     let after: string | undefined;
@@ -45,7 +41,7 @@ Jobs are listed in queue order. To list dead-letter jobs, use "conclave queue de
       const all = await queue.inspect();
       const options = group === undefined ? '--state' : '--state and --group';
       if (remaining(all) > 0) warn(`${nothing}; ${summary(name, all)}. Use ${options} to list other jobs`);
-      else await tellWhere(`queue ${JSON.stringify(name)} has ${nothing}`);
+      else await reportEmpty(`queue ${JSON.stringify(name)} has ${nothing}`);
     }
     if (isJson) {
       for (const job of jobs) printJson(job);

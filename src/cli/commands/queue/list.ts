@@ -9,7 +9,7 @@ Each row shows the number of waiting, running and dead-letter jobs, and the numb
   examples: ['conclave queue list'],
   operands: [],
   options: {},
-  async run(conclave, _, { isJson, reportEmpty: tellWhere }) {
+  async run(conclave, _, { isJson, reportEmpty }) {
     const rows: (readonly string[])[] = [];
     for await (const name of conclave.queues()) {
       const state = await conclave.queue(name).inspect();
@@ -20,6 +20,6 @@ Each row shows the number of waiting, running and dead-letter jobs, and the numb
     }
     const header = ['NAME', 'READY', 'DELAYED', 'GROUPED', 'HELD', 'RUNNING', 'DEAD', 'WORKERS', 'PAUSED'];
     if (!isJson) printTable(header, rows, ['PAUSED']);
-    if (rows.length === 0) await tellWhere('no queues');
+    if (rows.length === 0) await reportEmpty('no queues');
   },
 });

@@ -55,9 +55,9 @@ export const queueSchedules: Command = command({
   examples: ['conclave queue schedules reports'],
   operands: ['NAME'],
   options: {},
-  async run(conclave, { operands: [name] }, { isJson, reportEmpty: tellWhere }) {
+  async run(conclave, { operands: [name] }, { isJson, reportEmpty }) {
     const schedules = await conclave.queue(name).schedules();
-    if (schedules.length === 0) await tellWhere(`queue ${JSON.stringify(name)} has no schedules`);
+    if (schedules.length === 0) await reportEmpty(`queue ${JSON.stringify(name)} has no schedules`);
     if (isJson) {
       for (const schedule of schedules) printJson(schedule);
       return;
