@@ -10,7 +10,7 @@ import { prefix } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { Broadcast } from './broadcast.js';
 import { Codec, type ValidValue, isSame } from './codec.js';
-import { ConfigWatcher } from './follower.js';
+import { ConfigWatcher } from './config-watcher.js';
 import { checkConfigOptions, type ReadOptions, type SettingsOptions } from './options.js';
 import { Snapshot } from './snapshot.js';
 import { type SetOptions, ConfigWriter } from './writer.js';

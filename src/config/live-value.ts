@@ -9,7 +9,7 @@ import type { KeyValue } from '../store/model/results.js';
 import { Broadcast } from './broadcast.js';
 import { Codec, type ValidValue, isSame } from './codec.js';
 import { Fallback } from './fallback.js';
-import { ConfigWatcher } from './follower.js';
+import { ConfigWatcher } from './config-watcher.js';
 import { checkConfigOptions, type ConfigOptions, type ReadOptions } from './options.js';
 import { type SetOptions, ConfigWriter } from './writer.js';
 

@@ -7,7 +7,7 @@ import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { compare, type Compare, get, type Op, put, remove } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { retry, tryAgain } from '../store/request/retry.js';
-import type { ConfigWatcher } from './follower.js';
+import type { ConfigWatcher } from './config-watcher.js';
 
 /**
  * Controls which value a write may overwrite. By default, it overwrites only the value that this object last

@@ -22,7 +22,7 @@ import { KeepAliveStream } from './keep-alive-stream.js';
 import { Lessor } from './lessor.js';
 import { Mvcc, type WriteTransaction } from './mvcc.js';
 import { read } from './reading.js';
-import { etcdError } from './refusal.js';
+import { etcdError } from './etcd-error.js';
 import { checkRequest } from './request-check.js';
 import { type ServedStream, StreamSet } from './served-stream.js';
 import { WatcherGroup } from './watcher.js';

@@ -7,7 +7,7 @@ import type {
   TransportError,
 } from '../store/transport.js';
 import type { Lessor } from './lessor.js';
-import { etcdError } from './refusal.js';
+import { etcdError } from './etcd-error.js';
 import { SendQueue } from './served-stream.js';
 
 /**

@@ -1,7 +1,7 @@
 import type { Runtime, Timer } from '../base/runtime.js';
 import type { KeyChange } from './key-history.js';
 import type { KeyText } from '../store/model/key-text.js';
-import { etcdError } from './refusal.js';
+import { etcdError } from './etcd-error.js';
 
 /** 1.5 times etcd's default election timeout, rounded up. Shorter TTLs are raised to this value. */
 const minTtlSeconds = 2;

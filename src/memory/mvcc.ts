@@ -2,7 +2,7 @@ import type { KeyRange } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { type KeyChange, KeyHistory } from './key-history.js';
 import { keyText, type Span, spanOf } from '../store/model/key-text.js';
-import { etcdError } from './refusal.js';
+import { etcdError } from './etcd-error.js';
 import { SortedMap } from './sorted-map.js';
 
 /** A readable view of the keyspace: either the committed state or the state seen by a running transaction. */

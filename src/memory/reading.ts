@@ -2,7 +2,7 @@ import { compareBytes } from '../base/bytes.js';
 import type { Compare, GetOp, SortTarget } from '../store/model/operations.js';
 import type { GetResult, KeyValue } from '../store/model/results.js';
 import type { View } from './mvcc.js';
-import { etcdError } from './refusal.js';
+import { etcdError } from './etcd-error.js';
 
 /**
  * Executes a range request. As in etcd, `count` is the number of keys in the range before revision bounds and

@@ -1,6 +1,6 @@
 import type { KeyRange, Op, PutOp, TxnOp } from '../store/model/operations.js';
 import { type KeyText, keyText } from '../store/model/key-text.js';
-import { etcdError } from './refusal.js';
+import { etcdError } from './etcd-error.js';
 
 /**
  * The limit for each list in a transaction. A nested transaction can use what remains after the longest

@@ -10,7 +10,7 @@ import type {
   WatchRequest,
 } from '../store/transport.js';
 import type { Mvcc } from './mvcc.js';
-import { etcdError } from './refusal.js';
+import { etcdError } from './etcd-error.js';
 import { SendQueue } from './served-stream.js';
 import { Watcher, type WatcherGroup } from './watcher.js';
 

@@ -2,7 +2,7 @@ import type { GetOp, Op, PutOp, RemoveOp, TxnOp } from '../store/model/operation
 import type { OpResult, PutResult, RemoveResult, TxnResult } from '../store/model/results.js';
 import type { View, WriteTransaction } from './mvcc.js';
 import { checkRevision, copyOf, holds, read } from './reading.js';
-import { etcdError } from './refusal.js';
+import { etcdError } from './etcd-error.js';
 
 /** Returns whether a lease exists. */
 export type LeaseCheck = (lease: bigint) => boolean;

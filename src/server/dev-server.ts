@@ -5,7 +5,7 @@ import { type Runtime, systemRuntime } from '../base/runtime.js';
 import { checkOptions } from '../base/wait.js';
 import { Engine, type EngineOptions } from '../memory/engine.js';
 import { openData } from './data/open-data.js';
-import type { Flushed } from './departures.js';
+import type { Flushed } from './response-queue.js';
 import { GrpcHandler } from './grpc.js';
 import { HttpHandler } from './http.js';
 import { servicesOf } from './services/all.js';

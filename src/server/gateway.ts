@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { asTransportError, statuses } from '../etcd/transport-error.js';
 import { MalformedMessage } from '../etcd/wire/reader.js';
 import { TransportError, type TransportStatus } from '../store/transport.js';
-import { ResponseQueue, type Flushed } from './departures.js';
+import { ResponseQueue, type Flushed } from './response-queue.js';
 import type { Requests, Rpc } from './rpc.js';
 
 /** The limit for a JSON body. etcd accepts 1.5 MiB, and base64 encoding makes the data larger. */

@@ -10,7 +10,7 @@ import type { Socket } from 'node:net';
 import { asTransportError, statuses } from '../etcd/transport-error.js';
 import { Splitter } from '../etcd/wire/splitter.js';
 import { TransportError } from '../store/transport.js';
-import { ResponseQueue, type Flushed } from './departures.js';
+import { ResponseQueue, type Flushed } from './response-queue.js';
 import type { RpcCaller, Requests, Rpc } from './rpc.js';
 
 /** etcd's default limit: 1.5 MiB for the request plus 512 KiB of gRPC overhead. */

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 
 import type { Engine } from '../memory/engine.js';
 import { TransportError } from '../store/transport.js';
-import type { Flushed } from './departures.js';
+import type { Flushed } from './response-queue.js';
 import { sendError, serveJson } from './gateway.js';
 import type { Rpc } from './rpc.js';
 

@@ -3,7 +3,7 @@ import type { Header } from '../../store/model/results.js';
 import { TransportError, type TransportStatus } from '../../store/transport.js';
 import { bool, list, Message, nested, text, uint64 } from '../message.js';
 import { type Rpc, unary } from '../rpc.js';
-import { EmptyRequest, header, HeaderResponse } from './answers.js';
+import { EmptyRequest, header, HeaderResponse } from './responses.js';
 
 const Member = new Message({
   ID: uint64(1),

@@ -6,8 +6,8 @@ import type { Answer, Header, KeyValue } from '../../store/model/results.js';
 import { TransportError } from '../../store/transport.js';
 import { bytes, int64, Message, nested, type ValuesOf } from '../message.js';
 import { type RpcCaller, type Rpc, stream, unary } from '../rpc.js';
-import { header, HeaderResponse, keyValue } from './answers.js';
-import { waitQueueRange, joinWaitQueue, untilFirst } from './succession.js';
+import { header, HeaderResponse, keyValue } from './responses.js';
+import { waitQueueRange, joinWaitQueue, untilFirst } from './wait-queue.js';
 
 const LeaderKey = new Message({ name: bytes(1), key: bytes(2), rev: int64(3), lease: int64(4) });
 const leader = (number: number) => nested(number, () => LeaderKey);

@@ -1,5 +1,5 @@
 import type { Engine } from '../../memory/engine.js';
-import { etcdError } from '../../memory/refusal.js';
+import { etcdError } from '../../memory/etcd-error.js';
 import type { Compare, GetOp, Op, PutOp, RemoveOp, TxnOp } from '../../store/model/operations.js';
 import type {
   Answer,
@@ -23,7 +23,7 @@ import {
   enumField,
 } from '../message.js';
 import { type Rpc, unary } from '../rpc.js';
-import { header, HeaderResponse, keyRange, keyValue } from './answers.js';
+import { header, HeaderResponse, keyRange, keyValue } from './responses.js';
 
 const RangeRequest = new Message({
   key: bytes(1),

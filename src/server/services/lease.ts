@@ -2,7 +2,7 @@ import { whenAborted } from '../../base/when-aborted.js';
 import type { Engine } from '../../memory/engine.js';
 import { bool, bytes, int64, list, Message, nested, text } from '../message.js';
 import { type Rpc, stream, unary } from '../rpc.js';
-import { EmptyRequest, header, HeaderResponse } from './answers.js';
+import { EmptyRequest, header, HeaderResponse } from './responses.js';
 
 const LeaseGrantRequest = new Message({ TTL: int64(1), ID: int64(2) });
 const LeaseGrantResponse = new Message({ header, ID: int64(2), TTL: int64(3), error: text(4) });

@@ -3,8 +3,8 @@ import { get, remove } from '../../store/model/operations.js';
 import { TransportError } from '../../store/transport.js';
 import { bytes, int64, Message } from '../message.js';
 import { type Rpc, unary } from '../rpc.js';
-import { header, HeaderResponse } from './answers.js';
-import { waitQueueRange, joinWaitQueue, untilFirst } from './succession.js';
+import { header, HeaderResponse } from './responses.js';
+import { waitQueueRange, joinWaitQueue, untilFirst } from './wait-queue.js';
 
 const LockRequest = new Message({ name: bytes(1), lease: int64(2) });
 const LockResponse = new Message({ header, key: bytes(2) });

@@ -16,7 +16,7 @@ import {
   enumField,
 } from '../message.js';
 import { type Rpc, unary } from '../rpc.js';
-import { EmptyRequest, header, HeaderResponse } from './answers.js';
+import { EmptyRequest, header, HeaderResponse } from './responses.js';
 
 const StatusResponse = new Message({
   header,

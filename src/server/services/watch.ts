@@ -17,7 +17,7 @@ import {
   enumList,
 } from '../message.js';
 import { type RpcCaller, type Requests, type Rpc, stream } from '../rpc.js';
-import { EmptyRequest, header, keyRange, keyValue } from './answers.js';
+import { EmptyRequest, header, keyRange, keyValue } from './responses.js';
 
 const Event = new Message({
   type: enumField(1, ['PUT', 'DELETE']),

@@ -10,7 +10,7 @@ export const configMutants: readonly Mutant[] = [
   },
   {
     name: 'config: what nobody has confirmed counts as fresh',
-    file: 'src/config/follower.ts',
+    file: 'src/config/config-watcher.ts',
     find: 'return this.#connection.runtime.now() - this.#confirmedAt;',
     replace:
       'return Math.min(this.#connection.runtime.now() - this.#confirmedAt, this.#seen ? 1 : Infinity);',
@@ -18,7 +18,7 @@ export const configMutants: readonly Mutant[] = [
   },
   {
     name: 'config: a refused read ends it for good',
-    file: 'src/config/follower.ts',
+    file: 'src/config/config-watcher.ts',
     find: 'for (const each of [...broadcasts, this.#states]) each.fail(error);',
     replace: 'for (const each of [...broadcasts, this.#states]) each.fail(error);\n        break;',
     test: 'config-10',
@@ -60,7 +60,7 @@ export const configMutants: readonly Mutant[] = [
   },
   {
     name: 'config: readers are not told of a refused read',
-    file: 'src/config/follower.ts',
+    file: 'src/config/config-watcher.ts',
     find: 'for (const each of [...broadcasts, this.#states]) each.fail(error);',
     replace: 'this.#states.fail(error);',
     test: 'config-10',
@@ -83,7 +83,7 @@ export const configMutants: readonly Mutant[] = [
   },
   {
     name: 'a value of another store is taken for one that was seen',
-    file: 'src/config/follower.ts',
+    file: 'src/config/config-watcher.ts',
     find: 'state.readAt !== undefined && this.#generation !== store.generation',
     replace: 'this.#seen && state.revision < this.#seen.revision',
     test: 'store-37',
