@@ -151,7 +151,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'nothing looks after held tickets',
     file: 'src/session/session-monitor.ts',
-    find: 'if (isIn && kvs[i]?.createRevision !== dependent.createRevision) dependent.keyGone();',
+    find: 'if (isLinked && kvs[i]?.createRevision !== dependent.createRevision) dependent.keyGone();',
     replace: '',
     test: 'lock-45',
   },
