@@ -16,7 +16,7 @@ export interface CommitResponse {
 /** A transaction that writes a key by which it can be recognized later: a ticket, a claim or a receipt. */
 export interface SettledCommit<Result> {
   /** The probes to fire before the request is sent and after the response arrives. */
-  readonly probes: readonly [sending: Probe, answered: Probe];
+  readonly probes: readonly [sending: Probe, responded: Probe];
   readonly if: readonly Compare[];
   readonly then: readonly Op[];
   /** The reads to run if the comparisons fail. */

@@ -22,7 +22,7 @@ export interface FencedRead {
 
 interface PendingRead {
   readonly ops: readonly GetOp[];
-  readonly answer: (fencedRead: FencedRead) => void;
+  readonly resolve: (fencedRead: FencedRead) => void;
 }
 
 /** The number of reads that fit in a transaction along with the put. The server's limit is 128 operations. */
@@ -108,7 +108,7 @@ export class Epoch {
    *   after that
    */
   async fenceThenRead(ops: readonly GetOp[]): Promise<FencedRead> {
-    const fenced = new Promise<FencedRead>((resolve) => this.#pending.push({ ops, answer: resolve }));
+    const fenced = new Promise<FencedRead>((resolve) => this.#pending.push({ ops, resolve }));
     if (!this.#bumping) void this.#drain();
     return raceSignal(fenced, this.#ended);
   }
@@ -131,7 +131,7 @@ export class Epoch {
 
   async #bump(batch: readonly PendingRead[]): Promise<void> {
     const reads = batch.flatMap(({ ops }) => ops);
-    const answer = await retry(
+    const response = await retry(
       this.#runtime,
       () =>
         this.#store.txn(
@@ -152,16 +152,16 @@ export class Epoch {
         },
       },
     );
-    if (!answer.succeeded) {
+    if (!response.succeeded) {
       this.#onGone();
       return;
     }
-    const { revision } = answer.header;
+    const { revision } = response.header;
     if (revision > this.#modRevision) this.#modRevision = revision;
-    const results = answer.responses.slice(1) as readonly GetResult[];
+    const results = response.responses.slice(1) as readonly GetResult[];
     let next = 0;
-    for (const { ops, answer: reply } of batch) {
-      reply({ revision, results: results.slice(next, (next += ops.length)) });
+    for (const { ops, resolve } of batch) {
+      resolve({ revision, results: results.slice(next, (next += ops.length)) });
     }
   }
 }

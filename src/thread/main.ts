@@ -18,23 +18,23 @@ const secretTimeoutMs = 50;
 const { port, settings, clockOriginMs, options, functions, secrets } = workerData as WorkerData;
 const runtime = runtimeFrom(clockOriginMs);
 /** Requests to the main thread that have no response yet. */
-const pendingReads = new Map<keyof Secrets, { answered: Promise<void>; answer: () => void }>();
+const pendingReads = new Map<keyof Secrets, { received: Promise<void>; onReceived: () => void }>();
 
 function post(message: FromWorker): void {
   parentPort?.postMessage(message);
 }
 
 function requestSecret(name: keyof Secrets): Promise<void> {
-  let answer = (): void => {};
-  const answered = new Promise<void>((resolve) => (answer = resolve));
-  pendingReads.set(name, { answered, answer });
+  let onReceived = (): void => {};
+  const received = new Promise<void>((resolve) => (onReceived = resolve));
+  pendingReads.set(name, { received, onReceived });
   post({ kind: 'read', name });
-  return answered;
+  return received;
 }
 
 /** Returns a fresh value if the main thread responds in time, and otherwise the last value that it read. */
 async function read<Name extends keyof Secrets>(name: Name): Promise<Secrets[Name]> {
-  await settledWithin(runtime, pendingReads.get(name)?.answered ?? requestSecret(name), secretTimeoutMs);
+  await settledWithin(runtime, pendingReads.get(name)?.received ?? requestSecret(name), secretTimeoutMs);
   const secret = secrets[name];
   if (secret === undefined) throw new Error('the main thread has not provided a value yet');
   return secret;
@@ -61,7 +61,7 @@ subscribe('conclave:retry', (event) => {
 parentPort?.on('message', (latest: Partial<Secrets>) => {
   Object.assign(secrets, latest);
   for (const name of functions.filter((each) => each in latest)) {
-    pendingReads.get(name)?.answer();
+    pendingReads.get(name)?.onReceived();
     pendingReads.delete(name);
   }
 });

@@ -19,7 +19,7 @@ import {
   readToken,
   readTxn,
   readWatchMessage,
-} from './answers.js';
+} from './responses.js';
 import { Reader } from './reader.js';
 import { writeGet, writePut, writeRemove, writeTxn, writeWatchCommand } from './requests.js';
 import { Writer } from './writer.js';

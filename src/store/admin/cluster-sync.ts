@@ -28,7 +28,7 @@ export interface SyncedEndpoints extends MembersResult {
 /** How long to wait for an address to respond. */
 const probeMs = 2_000;
 
-type ProbeResult = 'answers' | 'silent' | 'unusable' | 'other-scheme' | 'other-cluster';
+type ProbeResult = 'responsive' | 'silent' | 'unusable' | 'other-scheme' | 'other-cluster';
 
 interface Parts {
   readonly caller: AdminCaller;
@@ -48,20 +48,20 @@ export async function syncEndpoints(
     if (!schemes.has(schemeOf(endpoint))) return 'other-scheme';
     const timeoutMs = Math.min(probeMs, options.timeoutMs ?? Infinity);
     return caller.send('maintenance.status', {}, { ...options, endpoint, timeoutMs }).then(
-      (status) => (status.header.clusterId === header.clusterId ? 'answers' : 'other-cluster'),
+      (status) => (status.header.clusterId === header.clusterId ? 'responsive' : 'other-cluster'),
       () => 'silent',
     );
   };
   const probed = await Promise.all(
-    advertised(members).map(async (endpoint) => ({ endpoint, finding: await probe(endpoint) })),
+    advertised(members).map(async (endpoint) => ({ endpoint, result: await probe(endpoint) })),
   );
   options.signal?.throwIfAborted();
-  const isReachable = probed.some(({ finding }) => finding === 'answers');
-  const usable = probed.filter(({ finding }) => finding === 'answers' || finding === 'silent');
+  const isReachable = probed.some(({ result }) => result === 'responsive');
+  const usable = probed.filter(({ result }) => result === 'responsive' || result === 'silent');
   if (isReachable) endpoints.replace(usable.map(({ endpoint }) => endpoint));
-  const ignored = probed.flatMap(({ endpoint, finding }): IgnoredEndpoint[] => {
-    if (finding === 'answers') return [];
-    if (finding !== 'silent') return [{ endpoint, reason: finding }];
+  const ignored = probed.flatMap(({ endpoint, result }): IgnoredEndpoint[] => {
+    if (result === 'responsive') return [];
+    if (result !== 'silent') return [{ endpoint, reason: result }];
     return isReachable ? [] : [{ endpoint, reason: 'no-answer' }];
   });
   return { header, members, endpoints: endpoints.all, ignored };

@@ -15,7 +15,7 @@ export interface Reading {
 
 interface PendingRead {
   readonly ops: readonly GetOp[];
-  readonly answer: (reading: Promise<Reading>) => void;
+  readonly resolve: (reading: Promise<Reading>) => void;
 }
 
 /**
@@ -39,7 +39,7 @@ export class ReadBatcher {
    * @throws the same errors as a read-only `Store.txn`
    */
   read(ops: readonly GetOp[]): Promise<Reading> {
-    const reading = new Promise<Reading>((answer) => this.#pending.push({ ops, answer }));
+    const reading = new Promise<Reading>((resolve) => this.#pending.push({ ops, resolve }));
     if (!this.#runtime.afterArrivals) this.#flush();
     else if (this.#pending.length === 1) this.#runtime.afterArrivals(() => this.#flush());
     return reading;
@@ -74,7 +74,7 @@ export class ReadBatcher {
           return readTogether(this.#store, pendingRead.ops);
         },
       );
-      pendingRead.answer(own);
+      pendingRead.resolve(own);
     }
   }
 }
