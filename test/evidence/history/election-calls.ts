@@ -5,11 +5,13 @@ import type { Change, Operation } from './record.js';
 import type { Timed } from './wgl.js';
 
 /**
- * What the model of an election has to explain: as `lockCalls` for locks. A candidate that was not told that it leads (it
- * gave up, or nobody knows) may have led for a while, and been seen. What was not seen of those of unknown outcome need not
- * have been: it is left out, for the search to end.
+ * Returns the calls that the election model must explain, as `lockCalls` does for locks.
  *
- * @param operations of one election
+ * A candidate that never learned that it was elected (it gave up, or the outcome is unknown) may still have
+ * led for a while and been observed. If no client observed the value of such a call, the call need not have
+ * taken effect. It is omitted so that the search terminates.
+ *
+ * @param operations the operations on one election
  */
 export function electionCalls(
   operations: readonly Operation[],
@@ -18,7 +20,8 @@ export function electionCalls(
   const ends = endsOf(operations, { begin: 'campaign', end: 'resign' }, changes);
   const calls = ends.map(({ kind, key, client, from, to, goneAt }): Timed<ElectionCall> => {
     if (kind === 'expire') return { client, from, to, call: { kind, key } };
-    // It resolves when the time of its session is over, too: it is seen to lead until its lease ends.
+    // `resign` also resolves when the session's deadline passes. Others then see it as the leader until its
+    // lease expires.
     return { client, from, to: Math.max(to, goneAt), call: { kind: 'resign', key } };
   });
   const seen = new Set(
@@ -33,7 +36,7 @@ export function electionCalls(
   return calls;
 }
 
-/** A proclamation may have been written before it was known that no other can be. */
+/** A `proclaim` that fails with one of these codes may still have been written. */
 const written: ReadonlySet<string> = new Set(['HOLD_LOST', 'RESOURCE_EXHAUSTED']);
 
 function callOf({ call, outcome, error = '', input, output }: Operation): ElectionCall | undefined {

@@ -17,7 +17,7 @@ function observers({ entries, changes }: MadeUp): string[] {
   return judgeObservers(notesOf(entries), reigns).map(({ what }) => what);
 }
 
-/** Another output of the nth return of such a call, where there is a leader. */
+/** Changes the output of the nth call of this kind that returned a leader. */
 function withOutput(story: MadeUp, call: string, change: (output: Facts) => Facts, nth = 10): MadeUp {
   const ids = operationsOf(story.entries)
     .filter((each) => each.call === call && each.output['token'] !== undefined)
@@ -36,7 +36,7 @@ function withNote(story: MadeUp, change: (facts: Facts) => Facts, nth = 30): Mad
   return { ...story, entries };
 }
 
-it('all is well with what is as it should be', () => {
+it('accepts correct histories', () => {
   for (let seed = 1; seed <= 5; seed++) {
     for (const more of [{}, { losses: 0.2 }, { losses: 0.2, unknown: 0.1 }]) {
       const story = electionStory({ seed, rounds: 40, ...more });
@@ -48,23 +48,23 @@ it('all is well with what is as it should be', () => {
 });
 
 it.each<[string, string, (output: Facts) => Facts]>([
-  ['a term that is smaller than one before', 'campaign', (output) => ({ ...output, token: 2 })],
-  ['a leader that was not', 'leader', ({ value }) => ({ value, token: 1 })],
+  ['a term that is smaller than an earlier one', 'campaign', (output) => ({ ...output, token: 2 })],
+  ['a leader that never existed', 'leader', ({ value }) => ({ value, token: 1 })],
   ['a value that was not proclaimed', 'leader', ({ token }) => ({ token, value: 'x' })],
-])('the model cannot explain %s', (_, call, change) => {
+])('the model rejects %s', (_, call, change) => {
   const story = electionStory({ seed: 3, rounds: 40, losses: 0.1, unknown: 0.05 });
   expect(verdict(withOutput(story, call, change))).toBe('illegal');
 });
 
-it('the model cannot explain that nobody leads while one does', () => {
+it('the model rejects a read that finds no leader while there is one', () => {
   const story = electionStory({ seed: 4, rounds: 40 });
   const wrongs = Array.from({ length: 12 }, (_, nth) =>
     verdict(withOutput(story, 'leader', () => ({}), nth)),
   );
-  expect(wrongs).toContain('illegal'); // where the same one led all the time
+  expect(wrongs).toContain('illegal'); // for a read during which the leader did not change
 });
 
-it('the model cannot explain two leaders at a time', () => {
+it('the model rejects two concurrent leaders', () => {
   const story = electionStory({ seed: 4, rounds: 40 });
   const campaigns = operationsOf(story.entries).filter(
     ({ call, outcome }) => call === 'campaign' && outcome === 'ok',
@@ -77,15 +77,15 @@ it('the model cannot explain two leaders at a time', () => {
 });
 
 it.each<[string, (facts: Facts) => Facts]>([
-  ['a leader that was not', (facts) => ({ ...facts, token: 1 })],
-  ['a value that was not', (facts) => ({ ...facts, value: 'x' })],
-  ['one who did not lead at that revision', (facts) => ({ ...facts, revision: 2 })],
-])('an observer was told of %s', (_, change) => {
+  ['a leader that never existed', (facts) => ({ ...facts, token: 1 })],
+  ['a value that was never proclaimed', (facts) => ({ ...facts, value: 'x' })],
+  ['a candidate that did not lead at that revision', (facts) => ({ ...facts, revision: 2 })],
+])('detects an observer that was notified of %s', (_, change) => {
   const story = withNote(electionStory({ seed: 5, rounds: 40 }), change);
   expect(observers(story)).toEqual([expect.stringMatching(/^o\d was told of/)]);
 });
 
-it('an observer was told of an old leader after a new one', () => {
+it('detects an observer that was notified of an old leader after a newer one', () => {
   const story = electionStory({ seed: 5, rounds: 40 });
   const withoutRevision = (facts: Facts): Facts => ({ token: facts['token'], value: facts['value'] });
   const notes = notesOf(story.entries).filter(
@@ -102,7 +102,7 @@ it('an observer was told of an old leader after a new one', () => {
   ]);
 });
 
-it('between a leader and the one that follows it at once there is nobody without one', () => {
+it('detects an observer that saw no leader between two immediately consecutive leaders', () => {
   const stage = new Stage(1);
   stage.put('conclave/election/it/a-1', { value: 'a' });
   stage.put('conclave/election/it/b-1', { value: 'b' });
@@ -116,7 +116,7 @@ it('between a leader and the one that follows it at once there is nobody without
   expect(observers(stage)).toEqual([expect.stringMatching(/^o was told of \{\}: not so/)]);
 });
 
-it('an observer was told of the same leader twice, or not of one that came between', () => {
+it('detects an observer that saw the same leader twice, or missed a change', () => {
   const stage = new Stage(1);
   for (const each of ['a', 'b', 'c']) {
     stage.put(`conclave/election/it/${each}-1`, { value: each });
@@ -134,12 +134,12 @@ it('an observer was told of the same leader twice, or not of one that came betwe
     { token: 4, value: 'b' },
   ];
   expect(told(a, {}, b)).toBe(0);
-  expect(told(b, {})).toBe(0); // who looks on from then on
+  expect(told(b, {})).toBe(0); // an observer that started later
   expect(told(a, a)).toBe(1);
   expect(told(a, b)).toBe(1);
 });
 
-it('who has handed over may have gone before it gives the rest back', () => {
+it('accepts a successor that leads after a transfer, before the old leader calls resign', () => {
   const stage = new Stage(1);
   const [first, next] = ['conclave/election/it/a-1', 'conclave/election/it/b-1'];
   const lead = stage.invoke('a', 'campaign', 'it', { value: 'a' });
@@ -155,7 +155,7 @@ it('who has handed over may have gone before it gives the rest back', () => {
   stage.return(transfer, 'ok');
   const resign = stage.invoke('a', 'resign', 'it', { key: first, token });
   stage.now++;
-  stage.delete(first); // is seen late
+  stage.delete(first); // observed late
   stage.now++;
   stage.return(resign, 'ok');
   expect(verdict(stage)).toBe('linearizable');

@@ -1,18 +1,18 @@
 import type { Facts } from './record.js';
 
-/** Of what a client has written down; '' if it is not there. */
+/** Returns a recorded field as a string, or '' if it is missing. */
 export function textOf(facts: Facts, name: string): string {
   const value = facts[name];
   return typeof value === 'string' || typeof value === 'number' ? String(value) : '';
 }
 
-/** NaN if it is not there. */
+/** Returns a recorded field as a number, or NaN if it is missing. */
 export function numberOf(facts: Facts, name: string): number {
   const value = facts[name];
   return typeof value === 'number' ? value : NaN;
 }
 
-/** What is stored as JSON; nothing if it is none. */
+/** Parses a stored JSON object. Returns an empty object for any other value. */
 export function parseFacts(value: string): Facts {
   try {
     const parsed: unknown = JSON.parse(value);

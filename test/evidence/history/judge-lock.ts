@@ -12,7 +12,10 @@ import { lockModel } from './models/lock.js';
 import type { Violation } from './record.js';
 import { judgeByModel } from './wgl.js';
 
-/** Everything about one lock that holds at any time, whatever faults there were: I1 to I4, and linearizability. */
+/**
+ * Checks the properties of one lock that hold at all times and under any fault: I1 to I4, and
+ * linearizability.
+ */
 export function judgeLock(evidence: LineEvidence): Violation[] {
   const { kind, operations, changes } = evidence;
   return [
@@ -24,7 +27,7 @@ export function judgeLock(evidence: LineEvidence): Violation[] {
   ];
 }
 
-/** What is written under it. */
+/** Checks the writes that the lock guards. */
 function judgeRegisters(evidence: LineEvidence): Violation[] {
   const writes = evidence.operations.filter(({ call }) => call === 'write');
   return [...grouped(writes, ({ input }) => textOf(input, 'register'))].flatMap(([register, operations]) =>
@@ -39,7 +42,7 @@ const folders = {
   election: 'election',
 } as const;
 
-/** The prefix of its tickets. */
+/** Returns the prefix of a lock's tickets. */
 export function lineOf({ name: kind }: LockKind, namespace: string, name: string): string {
   const line = linePrefix(namespace, folders[kind], name);
   return kind === 'semaphore' ? `${line}t/` : line;

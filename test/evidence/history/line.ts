@@ -4,18 +4,18 @@ import type { LockKind } from './lock-kinds.js';
 import type { Operation } from './record.js';
 import type { Sight } from './witness.js';
 
-/** What the invariants of one lock, or one election, are about. */
+/** The input of the checkers for one lock or election. */
 export interface LineEvidence extends Sight {
   readonly kind: LockKind;
-  /** The prefix of its tickets: `conclave/lock/<name>/`, of a semaphore `conclave/semaphore/<name>/t/`. */
+  /** The prefix of the tickets, such as `conclave/lock/<name>/` or `conclave/semaphore/<name>/t/`. */
   readonly line: string;
-  /** Those on this lock alone. */
+  /** The operations on this lock only. */
   readonly operations: readonly Operation[];
-  /** Of all changes. */
+  /** The lifetimes of all keys, not only this lock's. */
   readonly lives: readonly Life[];
 }
 
-/** A client was told that it holds, or leads. */
+/** A successful `acquire` or `campaign`. */
 export interface Grant {
   readonly client: string;
   readonly key: string;
@@ -24,7 +24,7 @@ export interface Grant {
   readonly returnedAt: number;
 }
 
-/** In the order in which they were asked for. */
+/** Returns the grants in the order in which they were requested. */
 export function grantsOf(operations: readonly Operation[]): Grant[] {
   return operations.flatMap(({ call, outcome, client, output, invokedAt, returnedAt }) => {
     if (outcome !== 'ok' || (call !== 'acquire' && call !== 'campaign')) return [];
@@ -40,7 +40,7 @@ export function ticketsOf({ lives, line }: Pick<LineEvidence, 'lives' | 'line'>)
   return livesRightBelow(lives, line);
 }
 
-/** By the key of the ticket. */
+/** Returns the tickets, indexed by key. */
 export function ticketsByKey(evidence: Pick<LineEvidence, 'lives' | 'line'>): Map<string, Life> {
   return new Map(ticketsOf(evidence).map((ticket) => [ticket.key, ticket]));
 }
@@ -50,8 +50,9 @@ export function weightIn(kind: LockKind, value: string): number {
 }
 
 /**
- * When the rule let each ticket pass: the first revision at which its weight and those of all older ones, waiting or
- * holding, were within the capacity. It may then pass for as long as it stands. Tickets that never might are left out.
+ * Returns the revision at which the rule admitted each ticket: the first revision at which its weight plus
+ * the weights of all older tickets, waiting or holding, was within the capacity. A ticket stays admitted as
+ * long as it exists. Tickets that were never admitted are omitted.
  */
 export function admissions(kind: LockKind, tickets: readonly Life[]): Map<Life, number> {
   const events: { readonly revision: number; readonly ticket: Life; readonly weight: number }[] = [];
@@ -61,7 +62,7 @@ export function admissions(kind: LockKind, tickets: readonly Life[]): Map<Life, 
     if (ticket.deleteRevision < Infinity) events.push({ revision: ticket.deleteRevision, ticket, weight: 0 });
   }
   events.sort((a, b) => a.revision - b.revision);
-  /** In the order of their creation, as a map keeps it. */
+  /** The weights of the current tickets in creation order, which a Map preserves. */
   const line = new Map<Life, number>();
   const admitted = new Map<Life, number>();
   events.forEach(({ revision, ticket, weight }, i) => {

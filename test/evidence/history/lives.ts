@@ -1,23 +1,23 @@
 import type { Change } from './record.js';
 
-/** A key from one put to the next, or to its end. */
+/** One version of a key, from a put until the next put or the deletion. */
 export interface Form {
   readonly value: string;
   readonly from: number;
-  /** The first revision at which it is no more. */
+  /** The first revision at which this version is no longer current. */
   readonly to: number;
 }
 
-/** A key from its creation to its end. A ticket is never the same twice; other keys may have several lives. */
+/** The lifetime of a key, from creation to deletion. A ticket has only one; other keys may have several. */
 export interface Life {
   readonly key: string;
-  /** As it was created with. */
+  /** The lease that the key was created with. */
   readonly lease: string;
   readonly createRevision: number;
   readonly createdAt: number;
-  /** Infinity if it is still there. */
+  /** Infinity if the key still exists. */
   readonly deleteRevision: number;
-  /** When that was seen; Infinity if it is still there. */
+  /** The time at which the deletion was observed, or Infinity if the key still exists. */
   readonly deletedAt: number;
   readonly forms: readonly Form[];
 }
@@ -26,7 +26,7 @@ interface Growing extends Omit<Life, 'forms'> {
   readonly forms: { readonly value: string; readonly from: number; to: number }[];
 }
 
-/** All of them, in the order of their creation. */
+/** Returns the lifetimes of all keys, in creation order. */
 export function livesOf(changes: readonly Change[]): Life[] {
   const alive = new Map<string, Growing>();
   const lives: Growing[] = [];
@@ -50,7 +50,7 @@ export function livesOf(changes: readonly Change[]): Life[] {
   return lives;
 }
 
-/** What stands right below a prefix: tickets of a line, jobs of a queue. */
+/** Selects the keys directly under a prefix, such as the tickets of a wait queue or the jobs of a queue. */
 export function livesRightBelow(lives: readonly Life[], prefix: string): Life[] {
   return lives.filter(({ key }) => key.startsWith(prefix) && !key.includes('/', prefix.length));
 }
@@ -59,12 +59,12 @@ export function isStanding({ createRevision, deleteRevision }: Life, revision: n
   return createRevision <= revision && revision < deleteRevision;
 }
 
-/** What it was; undefined if it was not there. */
+/** Returns the version of a key at a revision, or undefined if the key did not exist. */
 export function formAt({ forms }: Life, revision: number): Form | undefined {
   return forms.find(({ from, to }) => from <= revision && revision < to);
 }
 
-/** The store's revision when everything had been seen that was seen at this time; 0 before the first change. */
+/** Returns the revision of the last change observed by this time, or 0 before the first change. */
 export function revisionAt(changes: readonly Change[], time: number): number {
   let [low, high] = [0, changes.length];
   while (low < high) {

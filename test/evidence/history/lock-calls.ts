@@ -5,17 +5,17 @@ import type { Change, Operation } from './record.js';
 import type { Timed } from './wgl.js';
 
 /**
- * What the model of a lock has to explain.
+ * Returns the calls that the lock model must explain.
  *
- * - An `acquire` of unknown outcome is left out: whatever it took, nobody was told a token of it, and it only stood in
- *   others' way. The same goes for a `write`, which changes nothing for others.
- * - A `downgrade`, of a writer to a reader, may have been done if its outcome is unknown, or if what was held is lost: it
- *   lets others in.
- * - A hold ends by its release, or, when its key was deleted without one, by itself at a time between its grant and the moment
- *   when that was seen: the environment's doing.
+ * - An `acquire` with an unknown outcome is omitted: no client received its token, so at most it blocked
+ *   others. A `write` with an unknown outcome is also omitted, because it changes nothing for other clients.
+ * - A `downgrade` from writer to reader may have been applied if its outcome is unknown or the hold was lost.
+ *   It is included because it admits other readers.
+ * - A hold ends with its release. If its key was deleted without a release, the environment ended the hold at
+ *   some time between the grant and the moment when the deletion was observed.
  *
- * @param operations of one lock
- * @param changes all of them; only the moments are used at which keys that were granted were seen to be deleted
+ * @param operations the operations on one lock
+ * @param changes all changes. Only the times at which granted keys were observed to be deleted are used
  */
 export function lockCalls(
   kind: LockKind,
@@ -52,21 +52,22 @@ export function lockCalls(
   return calls;
 }
 
-/** How a hold ended, and when. */
+/** How and when a hold ended. */
 export interface HoldEnd {
   readonly kind: 'release' | 'expire';
   readonly key: string;
   readonly client: string;
   readonly from: number;
   readonly to: number;
-  /** When its key was seen to be deleted; Infinity if it never was. */
+  /** The time at which the deletion of the key was observed, or Infinity if it never was. */
   readonly goneAt: number;
 }
 
 /**
- * Of all that was held.
+ * Returns how and when each hold ended.
  *
- * @param calls which ones begin a hold, by the key in their output, and which end it, by the key in their input
+ * @param calls the names of the call that starts a hold (its output has the key) and of the call that ends it
+ *   (its input has the key)
  */
 export function endsOf(
   operations: readonly Operation[],
@@ -77,7 +78,7 @@ export function endsOf(
   for (const operation of operations) {
     if (operation.call !== calls.begin || operation.outcome !== 'ok') continue;
     const key = textOf(operation.output, 'key');
-    // Of a re-entrant hold the first.
+    // For a re-entrant hold, use the first grant.
     if (!holds.has(key)) holds.set(key, operation);
   }
   const deletedAt = new Map<string, number>();
@@ -86,12 +87,13 @@ export function endsOf(
   for (const release of operations) {
     if (release.call !== calls.end) continue;
     const key = textOf(release.input, 'key');
-    // One that began when the key was gone already has not done it.
+    // A release that started after the key was deleted did not delete it.
     if (release.outcome === 'no' || release.invokedAt > (deletedAt.get(key) ?? Infinity)) continue;
-    // The last: those before it have ended a re-entrant hold within. But one that is sure to have done it goes first.
+    // Use the last release, since earlier ones ended nested re-entrant holds. A confirmed release takes
+    // precedence.
     if (releaseOf.get(key)?.outcome !== 'ok' || release.outcome === 'ok') releaseOf.set(key, release);
   }
-  // Whoever hands over gives up before it says that it does.
+  // A leader that transfers its leadership gives it up before it calls `resign`.
   const handedOverAt = new Map<string, number>();
   for (const { call, outcome, input, invokedAt } of operations)
     if (call === 'transfer' && outcome !== 'no') handedOverAt.set(textOf(input, 'key'), invokedAt);

@@ -1,23 +1,24 @@
 /**
- * Which tickets of a line may hold together. Each kind of lock is a matter of weights: those of all holders are within the
- * capacity. A ticket may pass when its weight and those of all older ones are: none overtakes.
+ * Defines which tickets of a wait queue may hold together. Every kind of lock is expressed in weights: the
+ * total weight of the holders must be within the capacity. A ticket is admitted when its weight plus the
+ * weights of all older tickets fits, so no ticket overtakes another.
  */
 export interface LockKind {
   readonly name: 'mutex' | 'read/write lock' | 'semaphore' | 'election';
   readonly capacity: number;
-  /** @param wish what was asked for, or what is written on the ticket */
+  /** @param wish the input of a call, or the value of a ticket */
   weightOf(wish: Wish): number;
 }
 
 export interface Wish {
   readonly mode?: unknown;
-  /** As workloads say it. */
+  /** The weight, as workloads record it. */
   readonly permits?: unknown;
-  /** As tickets say it. */
+  /** The weight, as tickets store it. */
   readonly weight?: unknown;
 }
 
-/** More readers than there will ever be. */
+/** More readers than any run has. */
 const everybody = 2 ** 30;
 
 export const mutex: LockKind = { name: 'mutex', capacity: 1, weightOf: () => 1 };

@@ -2,7 +2,10 @@ import { expect, it } from 'vitest';
 import { mutex } from '../workload/mutex.js';
 import { Stage } from './stories/stage.js';
 
-/** What clients do, in turn: `a+` takes the lock, and `a-` gives it back. Each uses the name of its ticket again. */
+/**
+ * Builds a history from steps: `a+` acquires the lock and `a-` releases it. Each client reuses its ticket
+ * name.
+ */
 function story(steps: string): Stage {
   const stage = new Stage(1);
   const tokens = new Map<string, number>();
@@ -23,7 +26,7 @@ function story(steps: string): Stage {
 const broken = ({ entries, changes }: Stage): string[] =>
   mutex.judge({ entries, changes, namespace: 'conclave', ttlMs: 2_000 }).map(({ rule }) => rule);
 
-it('tickets that had one name after the other are judged each by itself', () => {
+it('checks successive tickets with the same name separately', () => {
   expect(broken(story('a+ a- b+ b- a+ a- a+ a- b+ b-'))).toEqual([]);
   expect(broken(story('a+ a- b+ b- a+ b+ a- b-'))).toEqual(expect.arrayContaining(['I1', 'I4']));
 });

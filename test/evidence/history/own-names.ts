@@ -6,8 +6,8 @@ export interface Told {
 }
 
 /**
- * A session uses names of tickets again. Here each ticket has one that no other has, in the changes and in what clients were told:
- * the second of a name, and those after it, have their create revision in it.
+ * Gives each ticket a unique name, in both the changes and the entries, because sessions reuse ticket names.
+ * The second and later tickets with the same name get their create revision as a suffix.
  */
 export function withOwnNames<Evidence extends Told>(evidence: Evidence): Evidence {
   const firsts = new Map<string, number>();
@@ -16,7 +16,7 @@ export function withOwnNames<Evidence extends Told>(evidence: Evidence): Evidenc
     createRevision === undefined || createRevision === firsts.get(key) ? key : `${key}#${createRevision}`;
   const changes = evidence.changes.map((change): Change => {
     const { type, key, value, createRevision } = change;
-    // The mark of a lock delay is the key of a ticket.
+    // The value of a lock delay marker is the key of a ticket.
     if (!isTicket(key))
       return isTicket(value) ? { ...change, value: nameOf(value, standing.get(value)) } : change;
     if (type === 'put') {

@@ -4,13 +4,13 @@ import { fifoModel, type QueueCall } from './models/fifo.js';
 import { queuePatterns } from './queue-patterns.js';
 import { linearize, type Timed } from './wgl.js';
 
-/** Some calls whose times overlap, and whose results are right more often than not. */
+/** Generates a few overlapping calls whose results are usually correct. */
 function smallHistory(random: Random): Timed<QueueCall>[] {
   const below = (end: number): number => random.uint32() % end;
   const queue: string[] = [];
   const unknown = below(3) === 0 ? 0.3 : 0;
   return Array.from({ length: 4 + below(6) }, (_, i) => {
-    // Takes effect at i, or so, as others do.
+    // The call takes effect at about time i.
     const from = i - below(3);
     const isUnknown = random.next() < unknown;
     const time = { client: `c${i}`, from, to: isUnknown ? Infinity : Math.max(i + below(3), from) };
@@ -30,7 +30,7 @@ function smallHistory(random: Random): Timed<QueueCall>[] {
   });
 }
 
-it('the patterns find what the search over the model finds, in 10,000 small histories', () => {
+it('the patterns agree with the linearizability search on 10,000 small histories', () => {
   const random = new Random(4);
   let illegal = 0;
   let withUnknown = 0;
@@ -47,7 +47,7 @@ it('the patterns find what the search over the model finds, in 10,000 small hist
   expect(withUnknown).toBeGreaterThan(1_000);
 });
 
-/** One producer, one worker who is a little behind, `count` items. */
+/** Builds a history of `count` items with one producer and one worker that lags slightly. */
 function longHistory(count: number): Timed<QueueCall>[] {
   return Array.from({ length: count }, (_, i): Timed<QueueCall>[] => [
     { client: 'producer', from: i, to: i + 6, call: { kind: 'enqueue', id: `${i}` } },
@@ -83,7 +83,7 @@ it.each<[string, ...Timed<QueueCall>[]]>([
   expect(new Set(rules)).toEqual(new Set([`FIFO: ${pattern}`]));
 });
 
-it('a take of unknown outcome explains one item that is gone, and not two', () => {
+it('a dequeue with an unknown outcome explains one missing item, but not two', () => {
   const enqueue = (id: string, at: number): Timed<QueueCall> => {
     return { client: 'p', from: at, to: at + 0.5, call: { kind: 'enqueue', id } };
   };

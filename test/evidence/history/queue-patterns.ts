@@ -2,7 +2,10 @@ import type { QueueCall } from './models/fifo.js';
 import type { Violation } from './record.js';
 import type { Timed } from './wgl.js';
 
-/** When an item was put in, and when it was taken out. Infinity where that is not known, or not so. */
+/**
+ * The times at which an item was enqueued and dequeued. Infinity means that the time is unknown or never
+ * came.
+ */
 interface Item {
   readonly id: string;
   readonly put: Time;
@@ -17,22 +20,24 @@ interface Time {
 const never: Time = { from: Infinity, to: Infinity };
 
 /**
- * Is this the history of a FIFO queue? With distinct items it is linearizable unless it shows one of four patterns (Henzinger,
- * Sezgin, Vafeiadis, "Aspect-oriented linearizability proofs", CONCUR 2013), so no search is needed: O(n log n).
+ * Checks that the calls are a history of a FIFO queue. With distinct items, a history is linearizable unless
+ * it shows one of four patterns (Henzinger, Sezgin, Vafeiadis, "Aspect-oriented linearizability proofs",
+ * CONCUR 2013). No search is needed, so the check takes O(n log n).
  *
- * - phantom: taken, and put later or never.
- * - duplicate: taken twice.
- * - order inversion: put before another one, and taken after it, or never.
- * - false empty: at each moment of a call that found nothing something was there.
+ * - phantom: an item is dequeued before it is enqueued, or is never enqueued.
+ * - duplicate: an item is dequeued twice.
+ * - order inversion: an item is enqueued before another one, but dequeued after it or never.
+ * - false empty: a call finds no item, although the queue was not empty at any moment of the call.
  *
- * Of unknown outcome may be:
- * - `enqueue`: it was put if it was taken, at any time from then on; if nobody took it, it is as well never to have been put.
- * - `take`: it took some item that nobody is known to have taken, at any time from then on, or nothing. The oldest such items are
- *   those that must be gone first, and by the soonest; so the first `take` took the first of them, and so on. If that does
- *   not explain the history nothing does (an exchange argument: of two items the one that was put earlier always has to be gone at
- *   the same time or earlier).
+ * Two calls may have an unknown outcome:
+ * - `enqueue`: if the item was dequeued, it was enqueued at some time after the call started. Otherwise it is
+ *   treated as never enqueued.
+ * - `take`: at some time after it started, it removed either nothing or an item that no known call dequeued.
+ *   The oldest such items must be removed first and soonest, so the first `take` is matched with the oldest,
+ *   and so on. If this matching does not explain the history, none does. That follows from an exchange
+ *   argument: the earlier of two items must always be removed no later than the other.
  *
- * The tests compare it with the search over the model on many small histories.
+ * The tests compare this function with the linearizability search on many small histories.
  */
 export function queuePatterns(calls: readonly Timed<QueueCall>[]): Violation[] {
   const { items, violations } = itemsOf(calls);
@@ -77,9 +82,9 @@ function itemsOf(calls: readonly Timed<QueueCall>[]): { items: Item[]; violation
 }
 
 /**
- * One was put before another that somebody took before it. By a sweep over the puts: of all that had been put by then, the one
- * that was taken last is the one to compare with. Those that nobody took are taken at Infinity, so others that were not cannot
- * be before them.
+ * Finds items that were enqueued before another item but dequeued after it. Sweeps over the enqueues, and
+ * compares each item with the one that was dequeued last among all items already enqueued. Items that were
+ * never dequeued count as dequeued at Infinity, so no two of them form an inversion.
  */
 function inversions(items: readonly Item[]): Violation[] {
   const ranked = items.map((item) => ({ item, ...item.put }));
@@ -96,13 +101,16 @@ function inversions(items: readonly Item[]): Violation[] {
   });
 }
 
-/** An item is surely there between the end of its put and the beginning of its taking. */
+/**
+ * Finds calls that wrongly found the queue empty. An item is certainly in the queue from the end of its
+ * enqueue to the start of its dequeue.
+ */
 function falseEmpties(items: readonly Item[], empties: readonly Timed<QueueCall>[]): Violation[] {
   const spans = items
     .map(({ put, taken }) => ({ from: put.to, to: taken.from }))
     .filter(({ from, to }) => from < to)
     .sort((a, b) => a.from - b.from);
-  /** Times at which something was there, ends not included: no two of them overlap. */
+  /** The disjoint open intervals during which the queue was not empty. */
   const full: { from: number; to: number }[] = [];
   for (const span of spans) {
     const last = full.at(-1);
@@ -116,7 +124,7 @@ function falseEmpties(items: readonly Item[], empties: readonly Timed<QueueCall>
   });
 }
 
-/** The last that begins before this. */
+/** Returns the last interval that starts before `begin`. */
 function lastBefore(times: readonly Time[], begin: number): Time | undefined {
   let [low, high] = [0, times.length];
   while (low < high) {

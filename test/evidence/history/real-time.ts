@@ -1,4 +1,4 @@
-/** Something that took some time, and has its place in an order. */
+/** An event with a duration and a rank in some order. */
 export interface Ranked {
   readonly from: number;
   readonly to: number;
@@ -6,8 +6,8 @@ export interface Ranked {
 }
 
 /**
- * Those of which one had ended before the other began, although it does not come before it in the order: for each later one
- * at most one. By a sweep over the beginnings, O(n log n).
+ * Finds pairs in which one item ended before the other started, but does not have a lower rank. Returns at
+ * most one pair per later item. Sweeps over the start times in O(n log n).
  */
 export function outOfOrder<Item extends Ranked>(
   items: readonly Item[],

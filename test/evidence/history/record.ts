@@ -2,12 +2,12 @@ import { toText } from '../../../src/base/bytes.js';
 import type { StoreEvent } from '../../../src/store/model/results.js';
 
 /**
- * What a run leaves: what its clients called and were told (`Entry`), and everything that the store went through
- * (`ValueChange`). A simulation keeps both in memory; a run on a real cluster writes them to files, line by line, so that a
- * client that is killed has written all it knew. Checkers read nothing else.
+ * An entry in the clients' history. A run records the clients' calls and their results (`Entry`), and every
+ * change in etcd (`Change`). Checkers read nothing else. A simulation keeps both in memory. A run on a real
+ * cluster writes them to files line by line, so that a killed client has recorded everything it knew.
  *
- * Times are milliseconds of one clock that never goes back: virtual, or CLOCK_MONOTONIC of the one machine that all
- * processes share. Revisions and fencing tokens are numbers: no run gets near 2^53.
+ * Times are milliseconds on one monotonic clock: virtual time, or CLOCK_MONOTONIC of the machine that all
+ * processes share. Revisions and fencing tokens are numbers, because no run gets near 2^53.
  */
 export type Entry = Invocation | Return | Note;
 
@@ -15,37 +15,37 @@ export type Json =
   null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json | undefined };
 export type Facts = Readonly<Record<string, Json | undefined>>;
 
-/** A client calls the library. One that is not followed by its return was cut short: its process was killed. */
+/** The start of a call to the library. If no `Return` follows, the process was killed during the call. */
 export interface Invocation {
   readonly kind: 'invoke';
   readonly at: number;
   readonly client: string;
-  /** Of this call; unique among the calls of all clients. */
+  /** The id of this call, which is unique across all clients. */
   readonly id: string;
-  /** Such as 'acquire'; each workload says which there are. */
+  /** The name of the call, such as 'acquire'. Each workload defines its own. */
   readonly call: string;
-  /** What it is about: the name of a lock, a queue. */
+  /** The target of the call, such as the name of a lock or queue. */
   readonly on: string;
   readonly input: Facts;
 }
 
-/** What became of it. */
+/** The result of a call. */
 export interface Return {
   readonly kind: 'return';
   readonly at: number;
   readonly id: string;
   /**
-   * - `ok`: it took effect, and `output` tells how.
-   * - `no`: it surely took no effect, and never will.
-   * - `unknown`: it may have taken effect, or do so at any later time.
+   * - `ok`: the call took effect, and `output` has its result.
+   * - `no`: the call did not take effect, and never will.
+   * - `unknown`: the call may have taken effect, or may do so at any later time.
    */
   readonly outcome: 'ok' | 'no' | 'unknown';
   readonly output: Facts;
-  /** The code of the error, unless ok. */
+  /** The error code, unless the outcome is `ok`. */
   readonly error?: string;
 }
 
-/** A client was told something without asking: a loss, a value of an election. */
+/** A notification that a client received outside a call, such as a loss or the value of a leader. */
 export interface Note {
   readonly kind: 'note';
   readonly at: number;
@@ -55,20 +55,23 @@ export interface Note {
   readonly facts: Facts;
 }
 
-/** One event of the store. Those of one transaction have the same revision. */
+/** One change in etcd. The changes of one transaction have the same revision. */
 export interface Change {
   readonly revision: number;
-  /** When it was seen: in a simulation when it happened, on a real cluster somewhat later. */
+  /**
+   * The time at which the change was observed: immediately in a simulation, and slightly later on a real
+   * cluster.
+   */
   readonly at: number;
   readonly type: 'put' | 'delete';
   readonly key: string;
-  /** Empty in a delete. */
+  /** Empty for a delete. */
   readonly value: string;
-  /** Of the key; 0 in a delete. */
+  /** The key's create revision, or 0 for a delete. */
   readonly createRevision: number;
-  /** 1 in the put that created the key; 0 in a delete. */
+  /** 1 for the put that created the key, and 0 for a delete. */
   readonly version: number;
-  /** 0 if none. */
+  /** The lease ID in hexadecimal, or '0' if there is none. */
   readonly lease: string;
 }
 
@@ -85,10 +88,10 @@ export function changeOf({ type, kv }: StoreEvent, at: number): Change {
   };
 }
 
-/** A call with what became of it. */
+/** A call together with its result. */
 export interface Operation extends Omit<Invocation, 'kind' | 'at'> {
   readonly invokedAt: number;
-  /** Infinity if it never returned, or may take effect at any later time. */
+  /** Infinity if the call never returned, or may take effect at any later time. */
   readonly returnedAt: number;
   /** A call that never returned is `unknown`. */
   readonly outcome: Return['outcome'];
@@ -96,15 +99,15 @@ export interface Operation extends Omit<Invocation, 'kind' | 'at'> {
   readonly error: string | undefined;
 }
 
-/** Something that must not be. */
+/** A violation of an invariant. */
 export interface Violation {
   /** The invariant, such as I1, or the name of a model. */
   readonly rule: string;
-  /** For people: what happened, with the revisions and clients that show it. */
+  /** A human-readable description, with the revisions and clients involved. */
   readonly what: string;
 }
 
-/** The calls of a history, in the order in which they were made. */
+/** Returns the calls of a history in the order in which they started. */
 export function operationsOf(entries: readonly Entry[]): Operation[] {
   const returns = new Map<string, Return>();
   for (const entry of entries) if (entry.kind === 'return') returns.set(entry.id, entry);

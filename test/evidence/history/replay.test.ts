@@ -14,16 +14,16 @@ function wrongs(all: readonly Change[], options = {}): string[] {
   );
 }
 
-it('a store can have gone through what is as it should be', () => {
+it('accepts a valid sequence of changes', () => {
   expect(changes.length).toBeGreaterThan(40);
   expect(judgeReplay(changes)).toEqual([]);
 });
 
-it('every change that is missing is noticed', () => {
+it('detects any missing change', () => {
   for (let i = 1; i < changes.length - 1; i++) expect(wrongs(changes.toSpliced(i, 1))).not.toEqual([]);
 });
 
-it('is noticed where not every key was watched, if the key itself shows it', () => {
+it("detects a missing change when only some keys were watched, if the key's own history shows the gap", () => {
   expect(wrongs(changes.toSpliced(later, 1), { isWhole: false })).not.toEqual([]);
   expect(
     wrongs(
@@ -40,12 +40,12 @@ it.each<[string, number, Partial<Change>]>([
   ['it is version', later, { version: 9 }],
   ['it was not there', deletion, { key: 'conclave/lock/it/nobody' }],
   ['a delete says nothing', deletion, { value: 'x' }],
-])('%s...', (what, place, change) => {
+])('reports an inconsistent change with "%s..."', (what, place, change) => {
   const wrong = changes.with(place, { ...changes[place]!, ...change });
   expect(wrongs(wrong)).toContainEqual(expect.stringMatching(`^${what}`));
 });
 
-it('one transaction does not change a key twice', () => {
+it('detects a transaction that changes a key twice', () => {
   const twice = { ...changes[later]!, version: changes[later]!.version + 1 };
   expect(wrongs(changes.toSpliced(later + 1, 0, twice))).toContain(
     'the second change of one key in one transaction',

@@ -1,10 +1,10 @@
 import type { Change, Violation } from './record.js';
 
 /**
- * Can a store have gone through this? If not, whoever wrote it down has missed something, or was told what was not so, and
- * nothing that is concluded from it holds.
+ * Checks that etcd could have produced this sequence of changes. If not, the recorder missed a change or
+ * received a wrong one, and no conclusion drawn from the history is valid.
  *
- * @param isWhole these are the changes of all keys: every revision is there
+ * @param isWhole whether the changes cover all keys, so that every revision must be present
  */
 export function judgeReplay(
   changes: readonly Change[],

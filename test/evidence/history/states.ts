@@ -1,14 +1,14 @@
 import type { Change, Operation } from './record.js';
 
-/** What stands below a prefix from one change to the next. */
+/** The keys under a prefix between two consecutive changes. */
 export interface State {
   readonly revision: number;
-  /** When it was first seen. */
+  /** The time at which this state was first observed. */
   readonly at: number;
   readonly keys: ReadonlyMap<string, Change>;
 }
 
-/** All of them, in their order, from nothing on. */
+/** Returns all states in order, starting with the empty state. */
 export function statesOf(changes: readonly Change[], prefix: string): State[] {
   const states: State[] = [{ revision: 0, at: -Infinity, keys: new Map() }];
   for (const change of changes) {
@@ -23,13 +23,13 @@ export function statesOf(changes: readonly Change[], prefix: string): State[] {
   return states;
 }
 
-/** Where reads may be of the past, and changes may have been seen late. */
+/** The uncertainty of a history: whether reads may be stale, and how late changes may have been observed. */
 export interface Blur {
   readonly readsStale: boolean;
   readonly lagMs: number;
 }
 
-/** Those that a call can have met with: from its beginning to its end. */
+/** Returns the states that a call may have seen between its start and its end. */
 export function statesDuring<Its extends State>(
   states: readonly Its[],
   { invokedAt, returnedAt }: Operation,

@@ -11,7 +11,7 @@ function callsOf(story: Omit<LockStory, 'line'>): Timed<LockCall>[] {
   return lockCalls(story.kind, operationsOf(entries), changes);
 }
 
-/** It was told of the lock before the one who held it had given it back. */
+/** Moves one grant to just before the previous holder's release. */
 function overlapping(calls: readonly Timed<LockCall>[]): Timed<LockCall>[] {
   const middle = calls.findIndex(({ call, from }) => call.kind === 'release' && from > lastOf(calls) / 2);
   const early = calls
@@ -30,14 +30,14 @@ function lastOf(calls: readonly Timed<LockCall>[]): number {
 const kinds: readonly LockKind[] = [mutex, rwLock, semaphore(4)];
 
 describe.each(kinds)('a history of a $name', (kind) => {
-  it.each([0, 0.01, 0.2])('is linearizable, though a part of %d of the outcomes is unknown', (unknown) => {
+  it.each([0, 0.01, 0.2])('is linearizable when the fraction of unknown outcomes is %d', (unknown) => {
     for (let seed = 1; seed <= 8; seed++) {
       const calls = callsOf({ seed, kind, rounds: 100, unknown, losses: 0.1 });
       expect(linearize(lockModel(kind), calls)).toMatchObject({ kind: 'linearizable' });
     }
   });
 
-  it('is not, once a write is accepted whose hold was given back', () => {
+  it('is not linearizable if a write is accepted after its hold was released', () => {
     const calls = callsOf({ seed: 5, kind, rounds: 100 });
     const late = calls.map((each) =>
       each.call.kind === 'write' && each.from > lastOf(calls) / 2 && each.from < lastOf(calls) / 2 + 20
@@ -47,7 +47,7 @@ describe.each(kinds)('a history of a $name', (kind) => {
     expect(linearize(lockModel(kind), late)).toMatchObject({ kind: 'illegal' });
   });
 
-  it('is not, once a token is smaller than one before it', () => {
+  it('is not linearizable if a token is smaller than an earlier one', () => {
     const calls = callsOf({ seed: 6, kind, rounds: 100 });
     const middle = calls.findIndex(({ call, from }) => call.kind === 'acquire' && from > lastOf(calls) / 2);
     const wrong = calls.map((each, i) =>
@@ -57,7 +57,7 @@ describe.each(kinds)('a history of a $name', (kind) => {
   });
 });
 
-it('finds one overlapping grant among 4,000 calls, and says which', () => {
+it('finds one overlapping grant among 4,000 calls, and reports it', () => {
   const calls = callsOf({ seed: 2, kind: mutex, rounds: 1_340, unknown: 0.02, losses: 0.05 });
   expect(calls.length).toBeGreaterThan(3_800);
   expect(linearize(lockModel(mutex), calls)).toMatchObject({ kind: 'linearizable' });
@@ -68,7 +68,7 @@ it('finds one overlapping grant among 4,000 calls, and says which', () => {
   expect('report' in verdict && verdict.report).toMatch(/none of these can be next:\n {2}c\d: /);
 });
 
-it('goes through 10,000 calls of 8 clients without searching', () => {
+it('checks 10,000 calls from 8 clients with little backtracking', () => {
   const calls = callsOf({ seed: 3, kind: mutex, rounds: 3_340 });
   expect(calls.length).toBeGreaterThan(10_000);
   const { kind, steps } = linearize(lockModel(mutex), calls);
@@ -76,12 +76,12 @@ it('goes through 10,000 calls of 8 clients without searching', () => {
   expect(steps).toBeLessThan(100_000);
 });
 
-it('says so when it gives up', () => {
+it('reports that it gave up at the step limit', () => {
   const calls = callsOf({ seed: 4, kind: mutex, rounds: 100 });
   expect(linearize(lockModel(mutex), calls, { maxSteps: 50 })).toMatchObject({ kind: 'gave up' });
 });
 
-it('lets an unknown call have happened, late or never, and not early', () => {
+it('lets a call with an unknown outcome take effect late or never, but not before it started', () => {
   const acquire = (key: string, token: number, from: number, to: number): Timed<LockCall> => {
     return { client: key, from, to, call: { kind: 'acquire', key, token, weight: 1 } };
   };
@@ -95,7 +95,7 @@ it('lets an unknown call have happened, late or never, and not early', () => {
   expect(judge(acquire('a', 1, 0, 1), release('a', 5), acquire('b', 2, 3, 4))).toBe('illegal');
 });
 
-it('a hold whose key was deleted has ended at some time since its grant, until that was seen', () => {
+it('a hold whose key was deleted ends between its grant and the observation of the deletion', () => {
   const lost = acquired('a', 1, 0);
   const next = acquired('b', 2, 10);
   expect(verdictOf([lost, next], { a: 50 })).toBe('linearizable');
@@ -104,7 +104,7 @@ it('a hold whose key was deleted has ended at some time since its grant, until t
   expect(verdictOf([lost, next, written('a', 1, 20)], { a: 50 })).toBe('illegal');
 });
 
-it('what was surely given back is not held until an answer that never came', () => {
+it('a confirmed release ends the hold, even if a later release has an unknown outcome', () => {
   const [first, again] = [
     released('a', 10),
     { ...released('a', 30), outcome: 'unknown' as const, returnedAt: Infinity },
@@ -113,7 +113,7 @@ it('what was surely given back is not held until an answer that never came', () 
   expect(verdictOf([acquired('a', 1, 0), first, written('a', 1, 20), again], {})).toBe('illegal');
 });
 
-it('a writer that was lost while it became a reader may have let readers in', () => {
+it('a writer that was lost during a downgrade may have admitted readers', () => {
   const writer = { ...acquired('a', 1, 0), input: { mode: 'write' } };
   const reader = { ...acquired('b', 2, 20), input: { mode: 'read' } };
   const lost = {

@@ -1,51 +1,58 @@
 import type { Violation } from './record.js';
 
-/** What a history is compared with: one thing that does its calls one after the other. */
+/** The sequential specification that a history is checked against. */
 export interface Model<State, Call> {
   readonly name: string;
   readonly initial: State;
-  /** The state after a call that has gone as it says; undefined if it cannot go so in this state. */
+  /**
+   * Returns the state after a call, or undefined if the call cannot have its recorded result in this state.
+   */
   step(state: State, call: Call): State | undefined;
-  /** The same text for equal states, and for no others. */
+  /** Returns a string that is equal for two states if and only if the states are equal. */
   keyOf(state: State): string;
-  /** For reports. */
+  /** Formats a call for reports. */
   describe(call: Call): string;
 }
 
-/** A call, and when it was under way: it takes effect at one moment in between, both ends included. */
+/**
+ * A call with the interval during which it was in flight. It takes effect at one moment in that closed
+ * interval.
+ */
 export interface Timed<Call> {
   readonly call: Call;
   readonly client: string;
   readonly from: number;
-  /** Infinity: the outcome is unknown. It takes effect at some moment after `from`, or never. */
+  /** Infinity if the outcome is unknown. The call then takes effect at some moment after `from`, or never. */
   readonly to: number;
 }
 
 export type Verdict =
   | { readonly kind: 'linearizable'; readonly steps: number }
   | { readonly kind: 'illegal'; readonly steps: number; readonly report: string }
-  /** Neither shown to be legal nor to be illegal. */
+  /** The search reached its step limit without deciding. */
   | { readonly kind: 'gave up'; readonly steps: number };
 
 export interface SearchOptions {
-  /** @default 5 million: some seconds */
+  /** @default 5 million, which takes a few seconds */
   readonly maxSteps?: number;
 }
 
 /**
- * Is there an order of these calls, each at a moment of its own time, in which the model does them all with these results?
+ * Searches for an order of the calls in which each takes effect within its interval and the model produces
+ * all recorded results.
  *
- * The algorithm of Wing and Gong ("Testing and verifying concurrent objects", 1993) with Lowe's cache ("Testing for
- * linearizability", 2017), as in porcupine: a depth-first search that takes a call out of the list of all beginnings and
- * ends ("lift"), comes to the next end, and goes back ("unlift") when no call may be next. What was tried is remembered as
- * (calls taken, state).
+ * This is the algorithm of Wing and Gong ("Testing and verifying concurrent objects", 1993) with Lowe's cache
+ * ("Testing for linearizability", 2017), as in porcupine. A depth-first search removes a call from the list
+ * of all start and end events ("lift"), proceeds to the next end event, and backtracks ("unlift") when no
+ * call can be next. It caches each visited pair of (linearized calls, state).
  *
- * - What is remembered of such a pair is one number (Zobrist hashing) rather than a set of n bits, so a long history need
- *   not be cut into pieces to be held in memory. Two pairs of one number could only make a legal history look illegal, so
- *   whatever looks illegal is searched once more with other numbers.
- * - Calls that meet at one moment may have come in either order. Where many do, as when virtual time stands still, the search
- *   grows by leaps: whoever writes a history gives each entry a time of its own.
- * - Calls of unknown outcome are tried last, or each of them would first be taken to have happened at once.
+ * - Each pair is cached as one number (Zobrist hashing) instead of a set of n bits, so a long history fits in
+ *   memory without being split. A hash collision can only make a legal history look illegal, so an illegal
+ *   verdict is confirmed by a second search with a different salt.
+ * - Calls that touch at one moment may take effect in either order. If many do, as when virtual time does not
+ *   advance, the search space explodes. Recorders must therefore give each entry a distinct time.
+ * - Calls with an unknown outcome are tried last. Otherwise the search would first assume that each took
+ *   effect immediately.
  */
 export function linearize<State, Call>(
   model: Model<State, Call>,
@@ -56,7 +63,7 @@ export function linearize<State, Call>(
   return first.kind === 'illegal' ? new Search(model, calls, 1).run(maxSteps) : first;
 }
 
-/** The same for a judge: having given up is a complaint, too. */
+/** Runs `linearize` as a checker. Giving up also counts as a violation. */
 export function judgeByModel<State, Call>(
   model: Model<State, Call>,
   calls: readonly Timed<Call>[],
@@ -68,19 +75,22 @@ export function judgeByModel<State, Call>(
   return [{ rule: `linearizable ${model.name}`, what }];
 }
 
-/** A call that was taken, and what is needed to go back. */
+/** A linearized call, with the state needed to backtrack. */
 interface Frame<State> {
   readonly node: number;
   readonly before: State;
 }
 
-/** Nodes of the two lists: the beginnings and ends of known calls in order of time, and the unknown calls behind them. */
+/**
+ * The search over two linked lists: the start and end events of known calls in time order, followed by the
+ * unknown calls.
+ */
 class Search<State, Call> {
   readonly #model: Model<State, Call>;
-  /** Known calls by their begin, then unknown ones by theirs. */
+  /** The known calls sorted by start time, followed by the unknown calls sorted by start time. */
   readonly #calls: readonly Timed<Call>[];
   readonly #known: number;
-  /** For each node its call: `~call` if it is the end of it. */
+  /** The call index of each node, or `~call` for an end event. */
   readonly #callOf: Int32Array;
   readonly #endOf: Int32Array;
   readonly #next: Int32Array;
@@ -90,7 +100,7 @@ class Search<State, Call> {
   readonly #salt: number;
   readonly #states = new Map<string, number>();
   readonly #seen = new Set<number>();
-  /** Of the calls that are taken. */
+  /** The two halves of the hash of the linearized calls. */
   #high = 0;
   #low = 0;
   #most = -1;
@@ -103,7 +113,8 @@ class Search<State, Call> {
     this.#salt = salt;
     this.#known = known.length;
     this.#calls = [...known, ...byBegin.filter(({ to }) => to === Infinity)];
-    // 0 is the head of the known, then come their begins and ends, the head of the unknown, and those.
+    // Node 0 is the head of the known calls. Their start and end events follow, then the head of the unknown
+    // calls, then the unknown calls.
     this.#unknownHead = 2 * known.length + 1;
     this.#nowhere = this.#unknownHead + 1 + (calls.length - known.length);
     this.#callOf = new Int32Array(this.#nowhere + 1);
@@ -120,7 +131,7 @@ class Search<State, Call> {
     let node = 1;
     let begun = 0;
     for (const call of ends) {
-      // What begins when another ends may have come before it.
+      // A call that starts exactly when another ends may take effect before it.
       for (; begun < this.#known && this.#at(begun).from <= this.#at(call).to; begun++) {
         this.#callOf[node] = begun;
         begins[begun] = node++;
@@ -139,8 +150,9 @@ class Search<State, Call> {
     let state = model.initial;
     let left = this.#known;
     let node = this.#first(0);
-    // Unknown calls may come next if they began before this: the first end of a known call that is not taken. Going back over an
-    // unknown call leaves it as it is; over a known one, that end comes next.
+    // An unknown call may be next only if it started before this bound, the earliest end of a known call that
+    // is not yet linearized. Backtracking over an unknown call leaves the bound unchanged. After backtracking
+    // over a known call, the scan reaches that end event again.
     let bound = Infinity;
     let steps = 0;
     while (left > 0) {
@@ -190,7 +202,9 @@ class Search<State, Call> {
     if (end > 0) this.#take(end);
   }
 
-  /** In the opposite order, or a begin that stood beside its end would come back at the wrong place. */
+  /**
+   * Reverses `#lift` in the opposite order. Otherwise a start event next to its end event would be misplaced.
+   */
   #unlift(node: number): void {
     const end = this.#endOf[node] ?? 0;
     if (end > 0) this.#putBack(end);
@@ -213,7 +227,10 @@ class Search<State, Call> {
     this.#low ^= scatter(2 * call + 1, this.#salt);
   }
 
-  /** With this call taken, and in this state, for the first time? */
+  /**
+   * Records the pair of the linearized calls (including this one) and the state. Returns whether the pair is
+   * new.
+   */
   #isNew(call: number, state: State): boolean {
     const key = this.#model.keyOf(state);
     let id = this.#states.get(key);
@@ -221,12 +238,12 @@ class Search<State, Call> {
     const high = this.#high ^ scatter(2 * call, this.#salt) ^ scatter(2 * id, this.#salt + 2);
     const low = this.#low ^ scatter(2 * call + 1, this.#salt) ^ scatter(2 * id + 1, this.#salt + 2);
     const { size } = this.#seen;
-    // 53 bits: what a number holds.
+    // A number holds 53 bits.
     this.#seen.add((high >>> 11) * 2 ** 32 + (low >>> 0));
     return this.#seen.size > size;
   }
 
-  /** No call may be next: how far it has come, for the report. */
+  /** Records a dead end, at which no call can be next, for the report. */
   #remember(taken: number, state: State): void {
     this.#most = taken;
     const waiting: number[] = [];
@@ -249,7 +266,7 @@ class Search<State, Call> {
   }
 }
 
-/** Bits that have nothing to do with those of another index (the finalizer of MurmurHash3). */
+/** Hashes an index to pseudorandom bits with the finalizer of MurmurHash3. */
 function scatter(index: number, salt: number): number {
   let bits = (Math.imul(index + 1, 0x9e3779b1) ^ Math.imul(salt + 1, 0x85ebca77)) | 0;
   bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b);

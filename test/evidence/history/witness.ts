@@ -3,17 +3,21 @@ import { revisionAt } from './lives.js';
 import type { Change, Operation } from './record.js';
 
 /**
- * What writes tell of the revision that the store had before they began. Who calls notes the time before it sends anything, and
- * after it was told, by the one clock of all processes. So a write that began after something was told was applied after it,
- * at a larger revision: however late the answer came, whichever member gave it, and whenever the dump saw it.
+ * Derives from writes an upper bound on etcd's revision at a given time.
  *
- * Fencing tokens are no such witness: a ticket may be older than the call that it is given to.
+ * A caller records the time before it sends a request and after it receives the response, on a clock that all
+ * processes share. So a write that started after some response arrived was applied later, at a larger
+ * revision. This holds regardless of how late the response was, which member sent it, and when the dump
+ * observed the change.
+ *
+ * Fencing tokens cannot serve as such a witness, because a ticket may be older than the call that receives
+ * it.
  */
 export class Witness {
-  /** By the time at which they began; each with the smallest revision from there on. */
+  /** The writes sorted by start time, each with the smallest revision among itself and all later writes. */
   readonly #writes: { readonly began: number; revision: number }[];
 
-  /** @param operations of all clients; the more there are, the more it knows */
+  /** @param operations the operations of all clients. More operations give tighter bounds */
   constructor(operations: readonly Operation[]) {
     this.#writes = operations
       .filter(({ call, outcome }) => call === 'write' && outcome === 'ok')
@@ -25,7 +29,10 @@ export class Witness {
       each.revision = smallest = Math.min(smallest, each.revision);
   }
 
-  /** The smallest revision of a write that began after this time, not at it; Infinity if there is none. */
+  /**
+   * Returns the smallest revision of a write that started strictly after this time, or Infinity if there is
+   * none.
+   */
   after(time: number): number {
     let [low, high] = [0, this.#writes.length];
     while (low < high) {
@@ -37,16 +44,20 @@ export class Witness {
   }
 }
 
-/** By what it is told which revision the store had. */
+/** The data from which etcd's revision at a given time is determined. */
 export interface Sight {
   readonly changes: readonly Change[];
-  /** How much later than it happened a change may have been seen. @default 0 */
+  /**
+   * The maximum delay between a change and its observation.
+   *
+   * @default 0
+   */
   readonly lagMs?: number;
-  /** @default nobody: it is as late as `lagMs` */
+  /** @default none, so only `lagMs` bounds the revision */
   readonly witness?: Witness;
 }
 
-/** No smaller than the revision that the store had at this time, and no larger than it must be. */
+/** Returns the tightest known upper bound on etcd's revision at this time. */
 export function revisionBy({ changes, lagMs = 0, witness }: Sight, time: number): number {
   return Math.min(revisionAt(changes, time + lagMs), witness?.after(time) ?? Infinity);
 }

@@ -1,14 +1,15 @@
 import type { Life } from '../lives.js';
 import type { Change, Violation } from '../record.js';
 
-/** Clocks go at most a tenth too fast. */
+/** Clocks run at most 10% too fast. */
 const fastest = 1.1;
 
 /**
- * The lock delay of a line: nobody overwrites the mark of a holder that was lost before so much time has passed since its
- * ticket went, by his clock. Whoever gives it back in order removes his mark.
+ * Checks the lock delay. After a holder is lost, no client overwrites its marker until the delay has elapsed
+ * since its ticket was deleted, as measured by that client's clock. A holder that releases normally deletes
+ * its marker.
  *
- * @param marker the key of the mark: its value is a ticket
+ * @param marker the key of the marker, whose value is the key of a ticket
  */
 export function judgeDelays(
   changes: readonly Change[],

@@ -24,7 +24,7 @@ function withoutChange(story: MadeUp, isIt: (change: Change) => boolean): MadeUp
   return { ...story, changes: story.changes.toSpliced(it, 1) };
 }
 
-/** The calls of one job. */
+/** Returns the ids of the calls of one kind for one job. */
 function idsOf(story: MadeUp, call: string, job: string): string[] {
   return operationsOf(story.entries)
     .filter((each) => each.call === call && (each.input['id'] ?? each.output['id']) === job)
@@ -37,14 +37,14 @@ function changed(story: MadeUp, change: (entry: Entry) => Entry | undefined): Ma
 
 const job7 = 'conclave/queue/q/job/j7';
 
-it('all is well with what is as it should be', () => {
+it('accepts correct histories', () => {
   for (let seed = 1; seed <= 10; seed++) {
     expect(complaints(queueStory({ seed, jobs: 60 }))).toEqual([]);
     expect(complaints(queueStory({ seed, jobs: 60, unknown: 0.1, losses: 0.1 }))).toEqual([]);
   }
 });
 
-it('a job that is not stored', () => {
+it('detects an enqueued job that is not stored', () => {
   const story = queueStory({ seed: 1, jobs: 20 });
   const lost = {
     ...story,
@@ -53,7 +53,7 @@ it('a job that is not stored', () => {
   expect(complaints(lost)).toContain('j7 was enqueued, and is not stored');
 });
 
-it('a job that goes although nobody has done it', () => {
+it('detects a job that is deleted without an acknowledgment', () => {
   const story = queueStory({ seed: 1, jobs: 20 });
   const ids = new Set(idsOf(story, 'ack', 'j7'));
   const undone = changed(story, (entry) => ('id' in entry && ids.has(entry.id) ? undefined : entry));
@@ -62,20 +62,20 @@ it('a job that goes although nobody has done it', () => {
   ]);
 });
 
-it('a job that is left over', () => {
+it('detects a job that remains after the queue is drained', () => {
   const story = queueStory({ seed: 1, jobs: 20 });
   const left = withoutChange(story, ({ key, type }) => key === job7 && type === 'delete');
   expect(complaints(left)).toContain('j7 is left over');
 });
 
-it('a job that nobody has enqueued', () => {
+it('detects a job that no client enqueued', () => {
   const story = queueStory({ seed: 1, jobs: 20 });
   const ids = new Set(idsOf(story, 'enqueue', 'j7'));
   const phantom = changed(story, (entry) => ('id' in entry && ids.has(entry.id) ? undefined : entry));
   expect(complaints(phantom)).toEqual(['nobody has enqueued j7']);
 });
 
-it('a job that is stored twice', () => {
+it('detects a job that is stored twice', () => {
   const story = queueStory({ seed: 1, jobs: 20 });
   const put = story.changes.find(({ key }) => key === job7)!;
   const revision = story.changes.at(-1)!.revision + 1;
@@ -88,7 +88,7 @@ it('a job that is stored twice', () => {
   );
 });
 
-it('a delivery under a token that is no claim', () => {
+it('detects a delivery whose token matches no claim', () => {
   const story = queueStory({ seed: 1, jobs: 20 });
   const [id] = idsOf(story, 'receive', 'j7');
   const wrong = changed(story, (entry) =>
@@ -99,7 +99,7 @@ it('a delivery under a token that is no claim', () => {
   ]);
 });
 
-it('a delivery that two get', () => {
+it('detects a delivery that two workers receive', () => {
   const story = queueStory({ seed: 1, jobs: 20 });
   const [id] = idsOf(story, 'receive', 'j7');
   const { output } = operationsOf(story.entries).find((each) => each.id === id)!;
@@ -111,7 +111,7 @@ it('a delivery that two get', () => {
   expect(complaints({ ...story, entries })).toEqual([expect.stringMatching(/^j7 was delivered twice/)]);
 });
 
-it('an acknowledgement that is confirmed twice, or to one who has not done it', () => {
+it('detects a second confirmed acknowledgment, from a worker that did not finish the job', () => {
   const story = queueStory({ seed: 1, jobs: 20 });
   const entries: Entry[] = [
     ...story.entries,
@@ -124,7 +124,7 @@ it('an acknowledgement that is confirmed twice, or to one who has not done it', 
   ]);
 });
 
-it('a job that two have, or that is delivered again for nothing', () => {
+it('detects a job that two workers claim concurrently, or that is redelivered without a reason', () => {
   const story = queueStory({ seed: 2, jobs: 40 });
   const [again] = operationsOf(story.entries).filter(({ output }) => output['attempt'] === 2);
   const id = textOf(again!.output, 'id');
@@ -137,7 +137,7 @@ it('a job that two have, or that is delivered again for nothing', () => {
   const silent = changed(story, (entry) => ('id' in entry && nacks.has(entry.id) ? undefined : entry));
   expect(complaints(silent)).toContainEqual(expect.stringMatching(/^\w+ was claimed again for nothing/));
 
-  // As if it had been an acknowledgement that never arrived.
+  // Turn the nack into an acknowledgment that never reached etcd.
   const unanswered = changed(story, (entry) => {
     if (!('id' in entry) || !nacks.has(entry.id)) return entry;
     return entry.kind === 'invoke' ? { ...entry, call: 'ack' } : { ...entry, outcome: 'unknown' };

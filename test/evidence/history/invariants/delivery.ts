@@ -5,24 +5,24 @@ import { type Claim, type Job, jobsOf } from './jobs.js';
 
 export interface QueueEvidence {
   readonly namespace: string;
-  /** Its name. */
+  /** The name of the queue. */
   readonly queue: string;
-  /** Those on this queue alone. */
+  /** The operations on this queue only. */
   readonly operations: readonly Operation[];
   readonly lives: readonly Life[];
-  /** At the end nothing may be left. */
+  /** Whether the queue must be empty at the end. */
   readonly isDrained?: boolean;
 }
 
 /**
- * I5: what becomes of the jobs of a queue.
+ * I5: checks the life cycle of every job in a queue.
  *
- * - What was confirmed to be enqueued is in the store, and goes only when a worker has acknowledged it (or it was cancelled, or is
- *   a dead letter).
- * - Nothing is delivered that nobody has enqueued; a delivery is a claim that the store knows, and each goes to one.
- * - A job is acknowledged once, and whoever is told so has done it.
- * - It is claimed by one at a time, and again only after its claim was given back, its session was lost, an acknowledgement
- *   was not answered, or nobody was told of the delivery.
+ * - A job whose enqueue was confirmed is stored. It is deleted only when it is acknowledged, canceled or
+ *   dead-lettered.
+ * - Only enqueued jobs are delivered. Each delivery matches a claim in etcd and goes to one worker.
+ * - A job is acknowledged once, and a confirmed acknowledgment is the one that finished the job.
+ * - A job has one claim at a time. It is claimed again only if the previous claim was returned, its session
+ *   was lost, its acknowledgment was not confirmed, or no worker received the delivery.
  */
 export function judgeDelivery({ namespace, queue, operations, lives, ...how }: QueueEvidence): Violation[] {
   const jobs = jobsOf(lives, namespace, queue);
@@ -43,12 +43,12 @@ export function judgeDelivery({ namespace, queue, operations, lives, ...how }: Q
   return complaints.map((what) => ({ rule: 'I5', what }));
 }
 
-/** The calls about one job. */
+/** The calls that concern one job. */
 interface Calls {
   readonly enqueues: readonly Operation[];
   readonly receives: readonly Operation[];
   readonly acks: readonly Operation[];
-  /** `nack`, `cancel`. */
+  /** The calls of `nack` and `cancel`. */
   readonly others: readonly Operation[];
 }
 

@@ -27,18 +27,19 @@ describe('I10', () => {
       .filter(({ call }) => call === 'release')
       .map(({ input }) => input['key']),
   );
-  // Of one who found it out by nothing else.
+  // A loss of a hold that was never released, so this notification is the only way the holder could learn of
+  // it.
   const note = notesOf(entries).find(({ facts }) => !given.has(facts['key']))!;
 
-  it('all is well with what is as it should be', () => {
+  it('accepts a correct history', () => {
     expect(notesOf(entries).length).toBeGreaterThan(5);
     expect(losses(entries)).toEqual([]);
   });
 
-  it('nobody was told of a loss', () => {
+  it('detects a loss that was not reported', () => {
     const silent = entries.filter((entry) => entry !== note);
     expect(losses(silent)).toEqual([expect.stringMatching(/^c\d .* lost it at .*, and was not told$/)]);
-    // It had ended, or the last fault was later.
+    // There is no violation if the client had exited, or if the last fault came later.
     expect(losses(silent, { endedAt: () => note.at })).toEqual([]);
     expect(
       losses(
@@ -52,16 +53,16 @@ describe('I10', () => {
     return { ...note, at: note.at + ms };
   }
 
-  it('somebody was told late', () => {
+  it('detects a loss that was reported late', () => {
     const told = entries.map((entry) => (entry === note ? late(90) : entry));
     expect(losses(told)).toEqual([expect.stringMatching(/lost it at .*, and was told at/)]);
   });
 
-  it('somebody was told twice', () => {
+  it('detects a loss that was reported twice', () => {
     expect(losses([...entries, note])).toEqual([expect.stringMatching(/was told 2 times/)]);
   });
 
-  it('somebody was told who had given it back, or never held it', () => {
+  it('detects a loss reported for a hold that was released or never acquired', () => {
     const release = operationsOf(entries).find(
       ({ call, outcome }) => call === 'release' && outcome === 'ok',
     )!;
@@ -72,7 +73,7 @@ describe('I10', () => {
     ]);
   });
 
-  it('what somebody lost was had in exchange, by a call that ended so', () => {
+  it('accepts the loss of an exchanged hold during the acquire that fails with HOLD_LOST', () => {
     const { client } = note;
     const facts = { key: 'exchanged' };
     const at = 100_000;
@@ -86,7 +87,7 @@ describe('I10', () => {
   });
 });
 
-describe('I10, of a hold that was exchanged for another', () => {
+describe('I10, for a hold that was exchanged for another', () => {
   const grant = (client: string, key: string, token: number, at: number): Entry[] => [
     { kind: 'invoke', at, client, id: `${token}`, call: 'acquire', on: 'it', input: {} },
     { kind: 'return', at: at + 1, id: `${token}`, outcome: 'ok', output: { key, token } },
@@ -99,14 +100,14 @@ describe('I10, of a hold that was exchanged for another', () => {
   const losses = (client: string): number =>
     judgeLosses([...grant('a', 'r', 2, 20), ...grant(client, 'w', 3, 30)], exchanged, { boundMs }).length;
 
-  it("it is not lost, unless the other is another client's", () => {
+  it('does not count the old hold as lost, unless the new one belongs to another client', () => {
     expect(losses('a')).toBe(0);
     expect(losses('b')).toBe(1);
   });
 });
 
 describe('I8', () => {
-  it('nothing is left, but settings and what belongs to others', () => {
+  it('accepts leftover settings, job results and keys outside the namespace', () => {
     const stage = new Stage(1);
     stage.put('conclave/semaphore/s/limit', '3');
     stage.put('app/it', 'x');
@@ -116,7 +117,7 @@ describe('I8', () => {
     expect(judgeRemains({ namespace: 'conclave', lives: livesOf(stage.changes) })).toEqual([]);
   });
 
-  it('a ticket, a setting on a lease, a marker or a lease is left', () => {
+  it('detects a leftover ticket, leased setting, marker or lease', () => {
     const stage = new Stage(1);
     stage.put('conclave/lock/it/a-1', '{}', '00a');
     stage.put('conclave/gate/g', '{}', '00a');
@@ -131,19 +132,19 @@ describe('I8', () => {
   });
 });
 
-describe('the revision as a witness', () => {
-  it('agrees with the order of calls', () => {
+describe('the revision witness', () => {
+  it('accepts revisions that agree with the order of the calls', () => {
     expect(judgeWitness(operationsOf(entries))).toEqual([]);
   });
 
-  it('does not, if a call tells of a revision before it began', () => {
+  it('detects a call that returns a revision from before it started', () => {
     const operations = operationsOf(entries);
     const write = operations.findLast(({ call, outcome }) => call === 'write' && outcome === 'ok')!;
     const wrong = operations.map((each) => (each === write ? { ...each, output: { revision: 5 } } : each));
     expect(judgeWitness(wrong)).toMatchObject([{ rule: 'revision witness' }]);
   });
 
-  it('knows that a lock may be got by a ticket that another task has left', () => {
+  it('accepts an acquire that takes over an older ticket from another task', () => {
     const operations = operationsOf(entries);
     const last = operations.findLast(({ call, outcome }) => call === 'acquire' && outcome === 'ok')!;
     const late = operations.map((each) =>

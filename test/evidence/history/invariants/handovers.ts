@@ -2,7 +2,10 @@ import { numberOf, textOf } from '../facts.js';
 import type { Life } from '../lives.js';
 import type { Operation, Violation } from '../record.js';
 
-/** A transfer that is said to be done: when the leader went, nobody stood before the one it was to be, if that still stood. */
+/**
+ * Checks confirmed transfers. When the leader's ticket was deleted, no candidate was ahead of the chosen
+ * successor, provided that the successor's ticket still existed.
+ */
 export function judgeHandovers(
   operations: readonly Operation[],
   lives: readonly Life[],

@@ -4,9 +4,11 @@ import type { Violation } from '../record.js';
 import { revisionBy } from '../witness.js';
 
 /**
- * I1: those who were told that they hold are not too many, at any revision: from the one that the store had when they were
- * told, or the next that is known for sure, to the one at which their ticket went. The rule of the line plays no part in this,
- * only how many may hold together.
+ * I1: checks that the holders do not exceed the capacity at any revision.
+ *
+ * A hold counts from etcd's revision when the client received the grant (or the next revision that is known
+ * for certain) until its ticket was deleted. This check uses only the capacity, not the rule of the wait
+ * queue.
  */
 export function judgeHolding(evidence: LineEvidence): Violation[] {
   const { kind, operations } = evidence;
@@ -27,7 +29,7 @@ export function judgeHolding(evidence: LineEvidence): Violation[] {
     { at: span.from, by: span.weight, span },
     { at: span.to, by: -span.weight, span },
   ]);
-  // Who leaves at a revision is gone before somebody comes.
+  // At the same revision, apply departures before arrivals.
   edges.sort((a, b) => (a.at === b.at ? a.by - b.by : a.at < b.at ? -1 : 1));
   const holding = new Set<Span>();
   let total = 0;
@@ -42,17 +44,20 @@ export function judgeHolding(evidence: LineEvidence): Violation[] {
   return violations;
 }
 
-/** How many holds clients were told of, and how many of these I1 looks at. */
+/** The number of holds granted to clients, and how many of them I1 checks. */
 export interface Coverage {
   readonly told: number;
   readonly judged: number;
 }
 
-/** Of all locks and elections of a run. The tickets of the others had gone by the first revision that is known for sure. */
+/**
+ * Returns the coverage of all locks and elections in a run. A hold is not checked if its ticket was already
+ * deleted at the first revision that is known for certain.
+ */
 export function coverageOf(evidence: Omit<LineEvidence, 'kind' | 'line'>): Coverage {
   const tickets = new Map(evidence.lives.map((life) => [life.key, life]));
   const toldAt = new Map<string, number>();
-  // Of a re-entrant hold the first.
+  // For a re-entrant hold, use the first grant.
   for (const { key, returnedAt } of grantsOf(evidence.operations))
     if (!toldAt.has(key)) toldAt.set(key, returnedAt);
   const judged = [...toldAt].filter(
@@ -68,7 +73,7 @@ interface Span {
   readonly grant: Grant;
 }
 
-/** One for each form: a writer may become a reader. */
+/** Returns one span per version of the ticket, because a writer may downgrade to a reader. */
 function spansOf({ kind }: LineEvidence, grant: Grant, { forms }: Life, start: number): Span[] {
   return forms
     .map(({ from, to, value }) => ({ from: Math.max(from, start), to, weight: weightIn(kind, value), grant }))

@@ -3,10 +3,10 @@ import { idIn } from '../../../../src/queue/lane.js';
 import { QueueLayout } from '../../../../src/queue/layout.js';
 import type { Life } from '../lives.js';
 
-/** A job, as the store has it: all that stood under its id. */
+/** A job as etcd recorded it: all keys that were ever stored under its id. */
 export interface Job {
   readonly id: string;
-  /** Its bodies: more than one if it was enqueued anew after its end. */
+  /** The job's bodies. There are several if the id was enqueued again after the job finished. */
   readonly bodies: readonly Life[];
   /** The fencing token of a delivery is the create revision of its claim. */
   readonly claims: readonly Claim[];
@@ -16,13 +16,13 @@ export interface Job {
 export interface Claim {
   readonly life: Life;
   readonly token: number;
-  /** The claim, and with it the body: it is done. */
+  /** Whether the claim and the body were deleted together, which finishes the job. */
   readonly hasEndedJob: boolean;
-  /** Its worker's session is gone at this revision; Infinity if it is not. */
+  /** The revision at which the worker's session ended, or Infinity if it did not. */
   readonly sessionEnd: number;
 }
 
-/** What the store has recorded of a queue, by the ids of its jobs. */
+/** Returns the jobs that etcd recorded for a queue, by id. */
 export function jobsOf(lives: readonly Life[], namespace: string, queue: string): Map<string, Job> {
   const { jobs, active, deadOf } = layoutOf(namespace, queue);
   const sessions = new Map<string, number>();
@@ -60,7 +60,7 @@ function layoutOf(namespace: string, queue: string): { jobs: string; active: str
   return { jobs, active, deadOf: dead };
 }
 
-/** The name of a ticket begins with its lease. */
+/** Returns the key of a ticket's session. A ticket's name starts with its lease ID. */
 function sessionOf(key: string, namespace: string): string {
   const lease = /\/([0-9a-f]{1,16})-\d+$/.exec(key)?.[1] ?? '0';
   return sessionKey(namespace, BigInt(`0x${lease}`));

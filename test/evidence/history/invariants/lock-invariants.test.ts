@@ -24,13 +24,13 @@ function judge(kind: LockKind, entries: readonly Entry[], changes: readonly Chan
   return judgeLock({ kind, line, operations: operationsOf(entries), changes, lives: livesOf(changes) });
 }
 
-/** The rules that were broken, of all that is judged. */
+/** Runs all lock checkers, and returns the violated invariants. */
 function broken(kind: LockKind, { entries, changes }: MadeUp): string[] {
   const violations = judge(kind, entries, changes);
   return [...new Set(violations.map(({ rule }) => rule))];
 }
 
-/** Something else in the place of the nth return of such a call. */
+/** Changes the return entry of the nth successful call of this kind. */
 function withReturn(
   story: MadeUp,
   call: string,
@@ -60,17 +60,17 @@ function beginOf({ id }: Return, entries: readonly Entry[]): number {
 }
 
 describe.each([mutex, rwLock, semaphore(4)])('$name', (kind) => {
-  it('all is well with what is as it should be', () => {
+  it('correct histories violate nothing', () => {
     for (let seed = 1; seed <= 5; seed++) {
       expect(broken(kind, storyOf(kind, seed))).toEqual([]);
       expect(broken(kind, storyOf(kind, seed, { unknown: 0.15, losses: 0.2 }))).toEqual([]);
     }
   });
 
-  it('a grant that is told before its turn breaks I1 and I4', () => {
+  it('a grant that arrives before its turn violates I1 and I4', () => {
     const story = withReturn(storyOf(kind, 3), 'acquire', (end, all) => ({ at: beginOf(end, all) + 0.01 }));
     expect(broken(kind, story)).toEqual(expect.arrayContaining(['I4', `linearizable ${kind.name}`]));
-    // It had not even put its ticket.
+    // The grant arrives even before the ticket is created.
     const early = Array.from({ length: 30 }, (_, nth) =>
       broken(
         kind,
@@ -80,7 +80,7 @@ describe.each([mutex, rwLock, semaphore(4)])('$name', (kind) => {
     expect(early.flat()).toContain('I1');
   });
 
-  it('a token that another has breaks I2, and was never one of the ticket (I1)', () => {
+  it("another holder's token violates I2, and I1 because it does not match the ticket", () => {
     let first: Facts = {};
     const story = withReturn(storyOf(kind, 4), 'acquire', ({ output }) => ((first = output), {}), 10);
     const twice = withReturn(story, 'acquire', ({ output }) => ({
@@ -89,26 +89,26 @@ describe.each([mutex, rwLock, semaphore(4)])('$name', (kind) => {
     expect(broken(kind, twice)).toEqual(expect.arrayContaining(['I1', 'I2']));
   });
 
-  it('a token that is smaller than that of one who had it before breaks I2', () => {
+  it("a token that is smaller than an earlier holder's violates I2", () => {
     const story = withReturn(storyOf(kind, 4), 'acquire', ({ output }) => ({
       output: { ...output, token: 3 },
     }));
     expect(broken(kind, story)).toContain('I2');
   });
 
-  it('a write with a token that does not hold breaks I3', () => {
+  it('a write with the token of a non-holder violates I3', () => {
     const story = withWrite(storyOf(kind, 5), (_, facts) => ({
       value: JSON.stringify({ ...facts, token: 2 }),
     }));
     expect(broken(kind, story)).toEqual(['I3']);
   });
 
-  it('a write that was confirmed, and is not there, breaks I3', () => {
+  it('a confirmed write that is not stored violates I3', () => {
     const story = withWrite(storyOf(kind, 5), () => ({ key: 'elsewhere' }));
     expect(broken(kind, story)).toContain('I3');
   });
 
-  it('a write that nobody has tried breaks I3', () => {
+  it('a write that no client attempted violates I3', () => {
     const story = storyOf(kind, 5);
     const put = story.changes.filter(({ key }) => key === register)[20]!;
     const { token, client, n } = JSON.parse(put.value) as Record<string, number>;
@@ -122,15 +122,15 @@ describe.each([mutex, rwLock, semaphore(4)])('$name', (kind) => {
   });
 });
 
-it('an increment that was lost breaks I3', () => {
+it('a lost increment violates I3', () => {
   const story = withWrite(storyOf(mutex, 5), (_, facts) => {
     return { value: JSON.stringify({ ...facts, n: Number(facts['n']) - 1 }) };
   });
   expect(broken(mutex, story)).toEqual(['I3']);
 });
 
-it('two who hold at a time, each by its ticket, break I1', () => {
-  // As if the line were one of four permits.
+it('two concurrent holders, each with its own ticket, violate I1', () => {
+  // Check the history of a semaphore with four permits as if it were a mutex.
   const story = storyOf(semaphore(4), 6);
   const line = lineOf(mutex, namespace, name);
   const moved = (key: string): string => key.replace(lineOf(semaphore(4), namespace, name), line);
@@ -141,7 +141,7 @@ it('two who hold at a time, each by its ticket, break I1', () => {
   );
 });
 
-/** Calls of one client each, one after the other. */
+/** Builds a sequence of successful calls that do not overlap. */
 function calls(...all: readonly (readonly [client: string, call: string, facts: Facts])[]): Entry[] {
   return all.flatMap(([client, call, facts], i): Entry[] => [
     { kind: 'invoke', at: 10 * i, client, id: `${i}`, call, on: name, input: facts },
@@ -149,7 +149,7 @@ function calls(...all: readonly (readonly [client: string, call: string, facts: 
   ]);
 }
 
-it('a hold that is taken again within keeps its token', () => {
+it('a re-entrant acquire must keep its token', () => {
   const stage = new Stage(1);
   const key = 'conclave/lock/it/a-1';
   const token = stage.put(key, {});
@@ -167,7 +167,7 @@ it('a hold that is taken again within keeps its token', () => {
   ]);
 });
 
-it('a waiter that goes together with the one before it has never held', () => {
+it('a grant to a waiter whose ticket is deleted together with its predecessor violates I4', () => {
   const stage = new Stage(1);
   const [first, second] = ['conclave/lock/it/a-1', 'conclave/lock/it/a-2'];
   stage.put(first, {});
@@ -177,8 +177,8 @@ it('a waiter that goes together with the one before it has never held', () => {
   expect(broken(mutex, { entries, changes: stage.changes })).toEqual(['I4']);
 });
 
-it('a changed place in the line breaks I4 and nothing else', () => {
-  // The one before it waits, and had to go first; it is never told.
+it('overtaking a waiter violates I4 and nothing else', () => {
+  // The older ticket should go first, but is never granted.
   const early = {
     revision: 2,
     at: 0,
@@ -204,7 +204,7 @@ it('a changed place in the line breaks I4 and nothing else', () => {
   ]);
 });
 
-it('a write that was denied and is there breaks I3, whatever is unknown of others', () => {
+it("a rejected write that is stored violates I3, even if another client's write has an unknown outcome", () => {
   const line = lineOf(mutex, namespace, name);
   const stage = new Stage(1);
   const write = (client: string, told: Return['outcome'], isDone: boolean): void => {
@@ -226,7 +226,7 @@ it('a write that was denied and is there breaks I3, whatever is unknown of other
   expect(broken(mutex, stage)).toContain('I3');
 });
 
-describe('a dump that is late by up to a second', () => {
+describe('a dump that lags by up to a second', () => {
   const lagMs = 1_000;
   const line = lineOf(mutex, namespace, name);
 
@@ -238,7 +238,10 @@ describe('a dump that is late by up to a second', () => {
     return { kind: mutex, line, operations, changes, lives: livesOf(changes), lagMs, witness };
   }
 
-  /** One holds, the next one is told so as well and writes, and the first one goes 300 ms later. */
+  /**
+   * A second client is granted the lock and writes while the first holds it. The first ticket is deleted 300
+   * ms later.
+   */
   function overlapping(): MadeUp {
     const stage = new Stage(1);
     const take = (client: string): string => {
@@ -261,20 +264,20 @@ describe('a dump that is late by up to a second', () => {
     return stage;
   }
 
-  it('hides no overlap of less than that: a write tells of the revision', () => {
+  it('does not hide a shorter overlap, because writes reveal the revision', () => {
     const evidence = evidenceOf(overlapping());
     expect(judgeHolding(evidence).map(({ rule }) => rule)).toEqual(['I1']);
     expect(judgeTurns(evidence).map(({ rule }) => rule)).toEqual(['I4']);
     expect(coverageOf(evidence)).toEqual({ told: 2, judged: 2 });
   });
 
-  it('hides all of it if nobody writes, and it is known that nothing was looked at', () => {
+  it('hides the overlap if there are no writes, and the coverage shows that no hold was checked', () => {
     const evidence = evidenceOf(overlapping(), new Witness([]));
     expect([...judgeHolding(evidence), ...judgeTurns(evidence)]).toEqual([]);
     expect(coverageOf(evidence)).toEqual({ told: 2, judged: 0 });
   });
 
-  it('lets nothing that is as it should be look wrong', () => {
+  it('causes no false violations', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const random = new Random(seed);
       const { entries, changes } = storyOf(mutex, seed, { unknown: 0.15, losses: 0.2 });

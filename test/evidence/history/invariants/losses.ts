@@ -6,9 +6,11 @@ import { type Entry, type Note, notesOf, type Operation, operationsOf, type Viol
 import type { Bounds } from './waiting.js';
 
 /**
- * I10: who loses what it holds is told (`lost`) within the bound after its ticket went, once, and nobody is told so who has
- * given it back, or never held it. What was had in exchange may be lost before the call that asked for it has returned;
- * what was given for it is not lost.
+ * I10: checks that a holder is notified of a loss (`lost`) once, within the bound after its ticket was
+ * deleted, and that no loss is reported for a hold that was released or never acquired.
+ *
+ * When one hold is exchanged for another, the new hold may be lost before the call that requested it returns.
+ * The old hold does not count as lost.
  */
 export function judgeLosses(entries: readonly Entry[], lives: readonly Life[], bounds: Bounds): Violation[] {
   const operations = operationsOf(entries);
@@ -70,12 +72,12 @@ function wrongIn({ grant, notes, releases, goneAt }: Story, bounds: Bounds): str
   const given = releases.find(({ outcome }) => outcome === 'ok');
   if (note && given && given.returnedAt < note.at)
     return `was told at ${note.at} that it lost it, and had given it back at ${given.returnedAt}`;
-  // Told of the grant when it was gone already: the bound begins then.
+  // If the ticket was already deleted when the grant arrived, the bound starts at the grant.
   const from = Math.max(goneAt, grant.returnedAt, bounds.healedAt ?? 0);
   const latest = from + bounds.boundMs;
   if ((note?.at ?? Infinity) <= latest || goneAt === Infinity) return undefined;
   if ((bounds.endedAt?.(grant.client) ?? Infinity) <= latest) return undefined;
-  // Whoever gives it back is told by the answer.
+  // A client that releases the hold learns of the loss from the result of that call.
   if (releases.some(({ invokedAt }) => invokedAt <= latest)) return undefined;
   return `lost it at ${goneAt}, and was ${note ? `told at ${note.at}` : 'not told'}`;
 }

@@ -2,13 +2,17 @@ import { numberOf, parseFacts, textOf } from '../facts.js';
 import type { Change, Facts, Operation, Violation } from '../record.js';
 import { type State, statesDuring, statesOf } from '../states.js';
 
-/** Who belongs to a group from one change of that to the next. */
+/** The members of a group between two consecutive changes. */
 export interface Members extends State {
-  /** Their values by the keys of their tickets. */
+  /** The value of each member, by the key of its ticket. */
   readonly members: ReadonlyMap<string, string>;
 }
 
-/** @param prefix of the group; below it each id is a line, whose oldest ticket is the member */
+/**
+ * Returns the successive memberships of a group.
+ *
+ * @param prefix the group's key prefix. Under it, each id has a wait queue whose oldest ticket is the member
+ */
 export function membersOf(changes: readonly Change[], prefix: string): Members[] {
   const all: Members[] = [];
   for (const state of statesOf(changes, prefix)) {
@@ -25,7 +29,13 @@ export function membersOf(changes: readonly Change[], prefix: string): Members[]
   return all;
 }
 
-/** @param operations `join` and `leave` of an `author`, and `update` to `<author>.<number>` */
+/**
+ * I3: checks that confirmed values are stored, that values never go back, and that a member that left does
+ * not rejoin.
+ *
+ * @param operations `join` and `leave` calls with an `author`, and `update` calls with the value
+ *   `<author>.<number>`
+ */
 export function judgeMembers(
   operations: readonly Operation[],
   changes: readonly Change[],
@@ -45,7 +55,7 @@ export function judgeMembers(
     const { call, input, outcome, returnedAt } = operation;
     if (outcome !== 'ok') continue;
     const author = textOf(input, 'author');
-    // What stands may go with its lease only; but nothing is put anew.
+    // After `leave`, the ticket may remain until its lease expires, but it must not be written again.
     if (call === 'leave') {
       if ((latest.get(author)?.at ?? 0) > returnedAt + lagMs)
         complaints.push(`${author} has joined again after it had left`);
@@ -59,7 +69,11 @@ export function judgeMembers(
   return complaints.map((what) => ({ rule: 'I3', what }));
 }
 
-/** @param told each change, with `members`, `joined`, `updated` and `left`, as pairs of a key and a value */
+/**
+ * Checks the changes that one watcher received against the group's history.
+ *
+ * @param told the changes, each with `members`, `joined`, `updated` and `left` as key-value pairs
+ */
 export function judgeWatch(
   told: readonly Facts[],
   states: readonly Members[],

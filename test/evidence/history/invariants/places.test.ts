@@ -7,7 +7,7 @@ import { judgeOwnPlaces, judgeSharedPlaces } from './places.js';
 const line = 'conclave/lock/m/';
 const sessions = 'conclave/session/';
 
-/** One process, with its tasks and its tickets. */
+/** The history of one process, with its tasks and tickets. */
 class Story extends Stage {
   readonly #tokens = new Map<string, number>();
 
@@ -16,7 +16,11 @@ class Story extends Stage {
     this.put(`${sessions}a`, {}, 'a');
   }
 
-  /** A task asks. @returns what ends its call */
+  /**
+   * Starts an `acquire` in a new task.
+   *
+   * @returns a function that completes the call
+   */
   ask(input = {}): (outcome: Return['outcome'], ticket?: string) => void {
     this.now += 100;
     const id = this.invoke('c', 'acquire', 'm', input);
@@ -47,7 +51,7 @@ class Story extends Stage {
   }
 }
 
-it('a process that has somebody waiting keeps its place, whoever gives up', () => {
+it('detects a process that gives up its shared position while one of its tasks still waits', () => {
   const story = new Story();
   const first = story.ask();
   story.take('kept');
@@ -55,19 +59,19 @@ it('a process that has somebody waiting keeps its place, whoever gives up', () =
   first('no');
   const third = story.ask();
   second('no');
-  story.leave('kept'); // though the third one waits
+  story.leave('kept'); // although the third task still waits
   story.take('next');
   third('ok', 'next');
   story.leave('next');
   expect(story.judge(judgeSharedPlaces)).toEqual(['kept']);
 });
 
-it('nobody objects to a place that was given up when nobody waited, that was held, or that went with its session', () => {
+it('accepts the deletion of a ticket that had no waiter, was granted, or was lost with its session', () => {
   const story = new Story();
   const alone = story.ask();
   story.take('alone');
   alone('no');
-  const late = story.ask(); // when it is on its way out
+  const late = story.ask(); // while the ticket is being deleted
   story.leave('alone');
   story.take('held');
   late('ok', 'held');
@@ -86,14 +90,14 @@ it('nobody objects to a place that was given up when nobody waited, that was hel
   expect(story.judge(judgeOwnPlaces)).toEqual([]);
 });
 
-it('where each task has a place of its own it keeps that until it gives up', () => {
+it('detects a task that loses its own position before it gives up', () => {
   const story = new Story();
   const [first, second] = [story.ask(), story.ask()];
   story.take('first');
   story.take('second');
   first('no');
   story.leave('first');
-  story.leave('second'); // though it waits
+  story.leave('second'); // although the task still waits
   story.take('again');
   second('ok', 'again');
   expect(story.judge(judgeOwnPlaces)).toEqual(['second']);

@@ -4,22 +4,24 @@ import { grantsOf, type LineEvidence, ticketsOf } from '../line.js';
 import type { Life } from '../lives.js';
 import type { Entry, Facts, Violation } from '../record.js';
 
-/** What a record has at one moment of virtual time is less than this apart, and timers are more. */
+/** Entries recorded at one moment of virtual time are less than this far apart. Timers are farther apart. */
 const momentMs = 0.1;
 
 export interface PlacesEvidence extends Pick<LineEvidence, 'line' | 'operations' | 'lives'> {
   readonly entries: readonly Entry[];
-  /** The prefix of the keys of sessions. */
+  /** The prefix of the session keys. */
   readonly sessions: string;
 }
 
 /**
- * I11, where the tasks of a process share one place, as in the line of a mutex: it is kept for as long as one of them waits. By I4
- * nobody overtakes a place. So between two turns of a process that always waits each other one has one turn at most, however soon
- * its tasks give up.
+ * I11, for wait queues in which the tasks of a process share one position, as at a mutex: checks that the
+ * process keeps the position as long as any of its tasks waits.
  *
- * In virtual time only, where a task that has asked waits for its place from that moment on. Operations tell by `tries` that
- * they do not wait.
+ * By I4, no ticket is overtaken. So if a process always has a waiting task, every other process gets at most
+ * one turn between two of its turns, however quickly its tasks give up.
+ *
+ * This check works only in virtual time, where a task waits for the position from the moment of its call.
+ * Operations that do not wait are marked with `tries`.
  */
 export function judgeSharedPlaces(evidence: PlacesEvidence): Violation[] {
   const waits = grouped(
@@ -27,7 +29,7 @@ export function judgeSharedPlaces(evidence: PlacesEvidence): Violation[] {
     ({ client }) => client,
   );
   return givenUp(evidence).flatMap(({ ticket, session, client }) => {
-    // Who asked before there was a session came to the line at another time.
+    // A task that called before the session existed joined the wait queue at some later time.
     const isThere = ({ from }: Span): boolean => from > session.createdAt;
     const wait = joined((waits.get(client) ?? []).filter(isThere)).find(
       ({ from, to }) => from + momentMs < ticket.createdAt && ticket.deletedAt < to - momentMs,
@@ -37,8 +39,9 @@ export function judgeSharedPlaces(evidence: PlacesEvidence): Violation[] {
 }
 
 /**
- * I11, where each task has a place of its own, as in the line of a semaphore: it is kept until the task gives up. So a process has
- * never given up more places than its tasks have ended without a grant.
+ * I11, for wait queues in which each task has its own position, as at a semaphore: checks that a task keeps
+ * the position until it gives up. So the number of positions that a process has abandoned never exceeds the
+ * number of its calls that ended without a grant.
  */
 export function judgeOwnPlaces(evidence: PlacesEvidence): Violation[] {
   const failures = grouped(
@@ -49,7 +52,7 @@ export function judgeOwnPlaces(evidence: PlacesEvidence): Violation[] {
     places
       .sort((a, b) => a.ticket.deletedAt - b.ticket.deletedAt)
       .flatMap(({ ticket, client }, before) => {
-        // One that does not wait may leave the line before it tells so.
+        // A call that does not wait may leave the wait queue before it returns.
         const hasFailed = ({ from, to, tries }: Attempt): boolean =>
           to > session.createdAt && (tries ? from : to) < ticket.deletedAt + momentMs;
         const count = (failures.get(client) ?? []).filter(hasFailed).length;
@@ -69,9 +72,9 @@ interface Attempt extends Span {
   readonly isGranted: boolean;
 }
 
-/** In the order in which they began. */
+/** Returns the `acquire` calls in the order in which they started. */
 function attemptsOf({ entries, operations }: PlacesEvidence): Attempt[] {
-  // Of an outcome that is unknown the operation does not tell when it was known to be.
+  // An operation with an unknown outcome has no return time, so read that time from the entries.
   const endedAt = new Map(entries.flatMap((each) => (each.kind === 'return' ? [[each.id, each.at]] : [])));
   return operations
     .filter(({ call }) => call === 'acquire')
@@ -87,7 +90,7 @@ interface GivenUp {
   readonly client: string;
 }
 
-/** Tickets that went without a grant, and not with their session. */
+/** Returns the tickets that were deleted without a grant while their session was still alive. */
 function givenUp(evidence: PlacesEvidence): GivenUp[] {
   const { lives, operations, sessions } = evidence;
   const isSession = ({ key }: Life): boolean =>
@@ -103,12 +106,12 @@ function givenUp(evidence: PlacesEvidence): GivenUp[] {
   });
 }
 
-/** The name of the client, as every ticket tells it. */
+/** Returns the client name that is stored in a ticket. */
 function holderOf({ forms }: Life): string {
   return textOf((parseFacts(forms[0]?.value ?? '')['holder'] ?? {}) as Facts, 'name');
 }
 
-/** Those that follow each other without a gap are one. */
+/** Merges overlapping spans. */
 function joined(spans: readonly Span[]): Span[] {
   const whole: Span[] = [];
   for (const span of spans) {

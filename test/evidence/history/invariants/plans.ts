@@ -1,18 +1,25 @@
-/** Which member has which shard, by number, as stored. */
+/** The stored owner of each shard, indexed by shard number. */
 export type Plan = readonly (string | undefined)[];
 
-/** @throws if it is none */
+/**
+ * Parses a stored plan.
+ *
+ * @throws if the text is not a plan
+ */
 export function readStoredPlan(text: string): Plan {
   const { members, owners } = JSON.parse(text) as { members: string[]; owners: number[] };
   return owners.map((place) => members[place]);
 }
 
-/** How many shards are somebody else's. */
+/** Counts the shards whose owner changed. */
 export function moves(before: Plan, after: Plan): number {
   return after.filter((owner, shard) => owner !== before[shard]).length;
 }
 
-/** One after the other: nobody has two more than another, and no more moves than that takes. */
+/**
+ * Checks successive plans: the members' shard counts differ by at most one, and no more shards move than that
+ * requires.
+ */
 export function judgePlans(plans: readonly Plan[]): string[] {
   return plans.flatMap((plan, i) => {
     const before = plans[i - 1] ?? [];

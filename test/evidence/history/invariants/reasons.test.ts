@@ -5,7 +5,7 @@ import { judgeDelays } from './delays.js';
 import { judgeHandovers } from './handovers.js';
 import { judgeErrors, judgeReasons } from './reasons.js';
 
-/** One change at each revision and millisecond, of a key that is put or (`-key`) deleted. */
+/** Builds one change per revision and millisecond. `key` is a put, and `-key` is a delete. */
 function changesOf(...keys: readonly (string | readonly [key: string, value: string])[]): Change[] {
   const created = new Map<string, number>();
   return keys.map((each, i): Change => {
@@ -32,20 +32,20 @@ describe('I10, reasons', () => {
   const conflict = operation('acquire', { outcome: 'no', error: 'CONFLICT' });
   const lost = operation('release', { outcome: 'no', error: 'HOLD_LOST', input: { key: 't/1' } });
 
-  it('as long as no session has ended nobody is told that his ticket is missing', () => {
+  it('detects a CONFLICT error before any session has ended', () => {
     expect(rulesOf(changesOf('s/1', 't/1'), conflict)).toEqual(['I10']);
     expect(rulesOf(changesOf('s/1', 't/1', '-s/1'), conflict)).toEqual([]);
   });
 
-  it('whatever has ended, nobody is told what no fault explains', () => {
+  it('detects an error that no fault can explain', () => {
     const compacted = operation('acquire', { outcome: 'no', error: 'COMPACTED' });
     expect(judgeErrors([compacted, conflict, lost])).toMatchObject([{ rule: 'I10' }]);
   });
 
-  it('whose session lives on is not told that what he gives back was lost', () => {
+  it('detects a release that reports a loss although its session stays alive', () => {
     expect(rulesOf(changesOf('s/1', 't/1', '-t/1'), lost)).toEqual(['I10']);
     expect(rulesOf(changesOf('s/1', 't/1', '-s/1', '-t/1'), lost)).toEqual([]);
-    expect(rulesOf(changesOf('s/1', 't/1', '-s/1', '-t/1', 's/1'), lost)).toEqual([]); // by a late copy
+    expect(rulesOf(changesOf('s/1', 't/1', '-s/1', '-t/1', 's/1'), lost)).toEqual([]); // re-created by a duplicate request
     expect(rulesOf(changesOf('s/1', 't/1'), lost)).toEqual([]);
   });
 
@@ -56,7 +56,7 @@ describe('I10, reasons', () => {
     ['a', 50, 99, 1],
     ['a', 111, 200, 1],
   ])(
-    'a lease lost by a at 100 ends at 125, and %s stalls from %i to %i: %i violations',
+    'client a loses a lease at 100 that ends at 125, and client %s stalls from %i to %i: %i violations',
     (client, from, to, count) => {
       const changes = changesOf('s/1', 't/1', '-t/1', '-s/1').map((each, i) =>
         i === 3 ? { ...each, at: 125 } : each,
@@ -73,7 +73,7 @@ describe('I7, transfers', () => {
   const count = (...keys: readonly string[]): number =>
     judgeHandovers([transfer], livesOf(changesOf(...keys)), 'e/').length;
 
-  it('nobody stands between a leader that has handed over and the one it has named', () => {
+  it('detects a candidate that remains between the old leader and its chosen successor', () => {
     expect(count('e/1', 'e/2', 'e/3', '-e/1')).toBe(1);
     expect(count('e/1', 'e/2', 'e/3', '-e/2', '-e/1')).toBe(0);
     expect(count('e/1', 'e/2', 'e/3', '-e/3', '-e/1')).toBe(0);
@@ -86,7 +86,7 @@ describe('a lock delay', () => {
     return judgeDelays(changes, livesOf(changes), { marker: 'd', delayMs }).length;
   };
 
-  it('is waited for when a holder was lost, and not when it has given back', () => {
+  it('must elapse after a holder is lost, but not after a release', () => {
     expect(count(10, 't/1', ['d', 't/1'], '-t/1', 't/2', ['d', 't/2'])).toBe(1);
     expect(count(2, 't/1', ['d', 't/1'], '-t/1', 't/2', ['d', 't/2'])).toBe(0);
     expect(count(10, 't/1', ['d', 't/1'], '-t/1', '-d', 't/2', ['d', 't/2'])).toBe(0);

@@ -2,9 +2,12 @@ import { textOf } from '../facts.js';
 import type { Life } from '../lives.js';
 import type { Operation, Violation } from '../record.js';
 
-/** Of a program that does nothing but lose its sessions: nobody removes anything by hand, and all ask for what there is. */
+/**
+ * Errors that only a lost session explains, because the workloads delete nothing manually and request only
+ * what exists.
+ */
 const unexpected: ReadonlySet<string> = new Set(['CONFLICT', 'ALREADY_EXISTS', 'ALREADY_HELD']);
-/** What no fault explains. */
+/** Errors that no fault explains. */
 const inexplicable: ReadonlySet<string> = new Set([
   'COMPACTED',
   'FUTURE_REVISION',
@@ -14,7 +17,7 @@ const inexplicable: ReadonlySet<string> = new Set([
   'INVALID_VALUE',
 ]);
 
-/** A time in which a client's event loop was blocked. */
+/** A period during which a client's event loop was blocked. */
 export interface Stall {
   readonly client: string;
   readonly from: number;
@@ -22,17 +25,20 @@ export interface Stall {
 }
 
 interface ReasonOptions {
-  /** The prefix of their keys. */
+  /** The prefix of the session keys. */
   readonly sessions: string;
-  /** Of the sessions: one that has lived on for longer has not been lost. */
+  /** The session TTL. A session that survives a reported loss by more than this was not lost. */
   readonly ttlMs: number;
-  /** In their order. They do not count towards that: who stalls cannot revoke a lost lease that a late renewal has prolonged. */
+  /**
+   * The stalls, in order. They do not count toward the TTL, because a stalled client cannot revoke a lost
+   * lease that a late renewal has extended.
+   */
   readonly stalls?: readonly Stall[];
 }
 
 /**
- * I10: no error without a reason. As long as no session has ended, no ticket is missing; and whoever gives back what is his
- * is not told that he had lost it.
+ * I10: checks that every error has a cause. No ticket is missing before a session has ended, and a client
+ * that releases a valid hold is not told that it was lost.
  */
 export function judgeReasons(
   operations: readonly Operation[],
@@ -41,7 +47,7 @@ export function judgeReasons(
 ): Violation[] {
   const own = lives.filter(({ key }) => key.startsWith(sessions) && !key.includes('/', sessions.length));
   const firstEnd = Math.min(...own.map(({ deletedAt }) => deletedAt));
-  // Late copies of what began it may put its key again, when it has long been over.
+  // A duplicate of the request that opened the session may re-create its key long after the session ended.
   const endOf = ({ lease, createdAt }: Life): number =>
     own.find((each) => each.lease === lease && each.deletedAt >= createdAt)?.deletedAt ?? 0;
   const tickets = new Map(lives.map((life) => [life.key, life]));
@@ -63,7 +69,7 @@ export function judgeReasons(
   });
 }
 
-/** I10: no error that nothing explains, whatever the faults. */
+/** I10: checks for errors that no fault can explain. */
 export function judgeErrors(operations: readonly Operation[]): Violation[] {
   return operations
     .filter(({ error = '' }) => inexplicable.has(error))

@@ -4,15 +4,19 @@ import { formAt, type Life } from '../lives.js';
 import type { Change, Facts, Operation, Violation } from '../record.js';
 
 /**
- * I3: what was written under the guard of a hold, at one key of the application's as JSON `{ token, client, n }`.
+ * I3: checks the writes to one application key under the guard of a hold. Each value is the JSON
+ * `{ token, client, n }`.
  *
- * - Each write was made while the ticket of its token stood and might hold; and the tokens of those who
- *   hold alone never come after a larger one, nor others after a larger one of those.
- * - Each acknowledged write is there, at the revision that was told, and no others are but those of unknown outcome: their
- *   number lies between the acknowledged ones, and those with the unknown ones.
- * - `n` counts them: of those who hold alone each writes one more than the one before, or a write was lost.
+ * - Each write was applied while the ticket of its token existed and was admitted. An exclusive holder's
+ *   write never follows a write with a larger token. A shared holder's write never follows an exclusive
+ *   holder's write with a larger token.
+ * - Each acknowledged write is stored at the revision that was returned. The only other writes are those with
+ *   an unknown outcome, so the number of writes is at least the acknowledged count and at most that plus the
+ *   unknown count.
+ * - `n` counts the writes. Consecutive writes by exclusive holders increase it by one; otherwise a write was
+ *   lost.
  *
- * @param register the key
+ * @param register the application key
  */
 export function judgeRegister(evidence: LineEvidence, register: string): Violation[] {
   const { kind, operations, changes } = evidence;
@@ -22,7 +26,7 @@ export function judgeRegister(evidence: LineEvidence, register: string): Violati
   const ticketOf = new Map(tickets.map((ticket) => [ticket.createRevision, ticket]));
   const admitted = admissions(kind, tickets);
   const puts = changes.filter(({ key, type }) => key === register && type === 'put');
-  /** Of those who hold alone, and of all. */
+  /** The largest token so far among exclusive holders, and among all holders. */
   let [latestAlone, latest] = [0, 0];
   let last = { n: 0, isAlone: true };
   for (const { revision, value } of puts) {
@@ -47,7 +51,7 @@ export function judgeRegister(evidence: LineEvidence, register: string): Violati
   return violations;
 }
 
-/** A guarded write is one transaction: it compares what stood before it. */
+/** A guarded write is one transaction, so its comparisons see the state before its own revision. */
 function mayWrite(ticket: Life | undefined, admitted: ReadonlyMap<Life, number>, revision: number): boolean {
   if (!ticket) return false;
   return (admitted.get(ticket) ?? Infinity) < revision && revision <= ticket.deleteRevision;
@@ -70,7 +74,10 @@ function complainOfAnswers(
   complainOfCounts(writes, puts, complain);
 }
 
-/** Under each token by itself, or what was denied to one could pass for what is unknown of another. */
+/**
+ * Counts per token. Otherwise one holder's rejected write could pass for another's write with an unknown
+ * outcome.
+ */
 function complainOfCounts(
   writes: readonly Operation[],
   puts: readonly Change[],

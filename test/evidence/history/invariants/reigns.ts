@@ -4,7 +4,9 @@ import type { Life } from '../lives.js';
 import { election } from '../lock-kinds.js';
 import type { Note, Violation } from '../record.js';
 
-/** Who led with which value, from one revision on. Without a token: nobody. */
+/**
+ * The leader and its value from a given revision onward. An undefined token means that there is no leader.
+ */
 export interface Reign {
   readonly revision: number;
   readonly token: number | undefined;
@@ -12,10 +14,10 @@ export interface Reign {
 }
 
 /**
- * The one sequence of leaders and their values.
+ * Returns the sequence of leaders and their values.
  *
  * @param line the prefix of the candidates' tickets
- * @param isRaw their values are the candidates' own: an election with a `path`
+ * @param isRaw whether the tickets store the candidates' values directly, as in an election with a `path`
  */
 export function reignsIn(
   lives: readonly Life[],
@@ -26,7 +28,7 @@ export function reignsIn(
   const reigns: Reign[] = [{ revision: 0, token: undefined, value: '' }];
   const add = (reign: Reign): void => {
     const last = reigns.at(-1);
-    // The next one led from the same revision on.
+    // The next reign starts at the same revision, so it replaces the last one.
     if (last?.revision === reign.revision) reigns.pop();
     const before = reigns.at(-1);
     if (before?.token !== reign.token || before?.value !== reign.value) reigns.push(reign);
@@ -43,11 +45,13 @@ export function reignsIn(
 }
 
 /**
- * I7: what each observer was told, in order, is a part of that one sequence, in its order, nothing twice; and with a revision,
- * what was so then. One stream for each client and, if it has several, each `stream` in the facts.
+ * I7: checks that each observer's notifications are a subsequence of the reigns, in order and without
+ * duplicates. A notification with a revision must match the state at that revision. Each client is one
+ * stream, unless `stream` in the facts distinguishes several.
  *
- * @param notes `leader`, of one election
- * @param isWhole nothing is left out from the first on. Else history may have been compacted under its watch
+ * @param notes the `leader` notes of one election
+ * @param isWhole whether no reign may be skipped after the first notification. Pass false if history may have
+ *   been compacted during the watch
  */
 export function judgeObservers(
   notes: readonly Note[],

@@ -2,17 +2,24 @@ import { isPersistentKey } from '../../../../src/base/keys.js';
 import type { Life } from '../lives.js';
 import type { Violation } from '../record.js';
 
-/** What is still there when everybody has gone. */
+/** The state that remains after all clients have exited. */
 export interface Remains {
   readonly namespace: string;
   readonly lives: readonly Life[];
-  /** The leases that the store still has, if it was asked. */
+  /** The leases that etcd still has, if they were queried. */
   readonly leases?: readonly string[];
-  /** Keys that are meant to stay. @default settings: those without a lease that have a meaning of their own */
+  /**
+   * Selects the keys that may remain.
+   *
+   * @default settings, which are keys without a lease that are meaningful on their own
+   */
   readonly mayStay?: (key: string) => boolean;
 }
 
-/** I8: a while after the end of all clients nothing of theirs is left: no key but settings, nothing on a lease, no lease. */
+/**
+ * I8: checks that, some time after all clients have exited, they have left no lease, no leased key, and no
+ * other key except settings.
+ */
 export function judgeRemains({
   namespace,
   lives,
@@ -29,7 +36,7 @@ export function judgeRemains({
   ].map((what) => ({ rule: 'I8', what }));
 }
 
-/** How a job has ended is kept for a while, on a lease that is nobody's. */
+/** A job's result is kept for a while, on a lease that belongs to no session. */
 const result = /\/queue\/[^/]+\/result\//;
 
 function isLease(lease: string): boolean {

@@ -4,9 +4,10 @@ import { outOfOrder } from '../real-time.js';
 import type { Operation, Violation } from '../record.js';
 
 /**
- * I2: fencing tokens of one lock grow, no two holds have the same one, and a hold keeps the one it has.
+ * I2: checks that the fencing tokens of a lock increase, that no two holds share a token, and that a hold
+ * keeps its token.
  *
- * @param operations on this lock alone
+ * @param operations the operations on this lock only
  */
 export function judgeTokens(operations: readonly Operation[]): Violation[] {
   const violations: Violation[] = [];
@@ -34,8 +35,9 @@ export function judgeTokens(operations: readonly Operation[]): Violation[] {
 }
 
 /**
- * The revision as a witness: what had returned before something else began has the smaller revision. Over all calls of a run
- * that tell one. Only the ticket of a lock may be older than the call that gets it: another task of the process has left it.
+ * Uses revisions as a witness of order: a call that returned before another one started must have the smaller
+ * revision. Covers all calls of a run that return a revision. The only exception is the ticket of a lock,
+ * which may be older than the call that acquires it if another task of the process left it behind.
  */
 export function judgeWitness(operations: readonly Operation[]): Violation[] {
   const reentrant = new Set<number>();

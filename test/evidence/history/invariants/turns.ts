@@ -3,8 +3,8 @@ import type { Violation } from '../record.js';
 import { revisionBy } from '../witness.js';
 
 /**
- * I4: first come, first served. Who is told that it holds had been let pass by then: all older tickets, those that wait
- * included, had gone or leave room for it.
+ * I4: checks first come, first served. When a client receives a grant, its ticket is already admitted: all
+ * older tickets, including those of waiters, are deleted or leave enough capacity for it.
  */
 export function judgeTurns(evidence: LineEvidence): Violation[] {
   const { kind, operations } = evidence;

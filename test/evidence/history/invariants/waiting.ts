@@ -1,18 +1,26 @@
 import { admissions, describeGrant, grantsOf, type LineEvidence, ticketsOf } from '../line.js';
 import type { Violation } from '../record.js';
 
-/** When clients have to have been told something, after the last fault. */
+/** The time limits within which clients must be notified after the last fault. */
 export interface Bounds {
-  /** When every fault was undone. @default 0 */
+  /**
+   * The time at which all faults were cleared.
+   *
+   * @default 0
+   */
   readonly healedAt?: number;
   readonly boundMs: number;
-  /** When a client was killed, or began to end; Infinity if it was there to the end. @default everybody was */
+  /**
+   * Returns when a client was killed or started to shut down, or Infinity if it ran to the end.
+   *
+   * @default all clients ran to the end
+   */
   readonly endedAt?: (client: string) => number;
 }
 
 /**
- * I9: who waits is told soon after the rule let it pass, once nothing is wrong. What wakes it may not be the slow look that is
- * there in case a wake-up is lost: that would hide that one is.
+ * I9: checks that, once the faults have stopped, a waiter is notified soon after the rule admits it. The
+ * wake-up must not come from the periodic resync, because that fallback would hide a lost wake-up.
  */
 export function judgeWakeUps(
   evidence: LineEvidence,

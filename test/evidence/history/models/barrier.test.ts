@@ -12,13 +12,13 @@ function enter(client: string, invokedAt: number, returnedAt: number): Operation
 const verdict = (...operations: Operation[]): string =>
   linearize(barrierModel(3), barrierCalls(operations)).kind;
 
-it('as many as the round needs had come before the first passed', () => {
+it('accepts a round in which all parties entered before the first one passed', () => {
   expect(verdict(enter('a', 0, 9), enter('b', 1, 8), enter('c', 7, 8))).toBe('linearizable');
-  // One has died, and was counted.
+  // One party crashed, but was counted.
   expect(verdict(enter('a', 0, 9), enter('b', 1, 8), enter('c', 7, Infinity))).toBe('linearizable');
 });
 
-it('one passed too early, or one too many', () => {
+it('rejects a party that passes too early, and a round with too many parties', () => {
   expect(verdict(enter('a', 0, 6), enter('b', 1, 8), enter('c', 7, 8))).toBe('illegal');
   expect(verdict(enter('a', 0, 6), enter('b', 1, 8))).toBe('illegal');
   expect(verdict(enter('a', 0, 9), enter('b', 1, 9), enter('c', 2, 9), enter('d', 3, 9))).toBe('illegal');

@@ -1,7 +1,7 @@
 import type { Operation } from '../record.js';
 import type { Model, Timed } from '../wgl.js';
 
-/** One party, in two steps: it comes, and passes. */
+/** One of a party's two steps: it enters, and then it passes. */
 export interface BarrierCall {
   readonly kind: 'enter' | 'pass';
   readonly party: string;
@@ -12,7 +12,7 @@ export interface BarrierState {
   readonly passed: number;
 }
 
-/** A barrier for one round of so many: nobody passes before all have entered. */
+/** Models one round of a barrier with `size` parties. No party passes before all have entered. */
 export function barrierModel(size: number): Model<BarrierState, BarrierCall> {
   return {
     name: 'barrier',
@@ -29,7 +29,10 @@ export function barrierModel(size: number): Model<BarrierState, BarrierCall> {
   };
 }
 
-/** @param operations `enter`, those that passed one round, and those of unknown outcome that may have been counted */
+/**
+ * @param operations the `enter` calls that passed in one round, and those with an unknown outcome that may
+ *   have been counted
+ */
 export function barrierCalls(operations: readonly Operation[]): Timed<BarrierCall>[] {
   return operations.flatMap(({ id, call, outcome, client, invokedAt: from, returnedAt: to }) => {
     if (call !== 'enter' || outcome === 'no') return [];

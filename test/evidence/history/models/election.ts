@@ -1,7 +1,7 @@
 import type { Model } from '../wgl.js';
 
 export type ElectionCall =
-  /** Without a token its candidate was never told whether it leads: it may have, for a while. */
+  /** Without a token, the candidate never learned whether it was elected. It may have led for a while. */
   | {
       readonly kind: 'campaign';
       readonly key: string | undefined;
@@ -9,26 +9,31 @@ export type ElectionCall =
       readonly value: string;
     }
   | { readonly kind: 'proclaim'; readonly key: string; readonly value: string }
-  /** `expire`: its owner did not do it. */
+  /** `expire` means that the leader did not give up the key itself. */
   | { readonly kind: 'resign' | 'expire'; readonly key: string }
-  /** Without a token: nobody leads. */
+  /** An undefined token means that there is no leader. */
   | { readonly kind: 'leader'; readonly token: number | undefined; readonly value: string };
 
 export interface ElectionState {
   readonly leader:
     | {
-        /** undefined: one who was never told. It may go at any time. */
+        /**
+         * Undefined for a leader that never learned of its election. Such a leader may disappear at any time.
+         */
         readonly key: string | undefined;
-        /** undefined: nobody has seen it yet. */
+        /** Undefined until a client has observed the token. */
         readonly token: number | undefined;
         readonly value: string;
       }
     | undefined;
-  /** The last term that is known. */
+  /** The latest known term. */
   readonly term: number;
 }
 
-/** One leads at a time; each with a larger term, its fencing token, than all before it. */
+/**
+ * Models an election: there is one leader at a time, and each has a larger term (its fencing token) than all
+ * earlier leaders.
+ */
 export const electionModel: Model<ElectionState, ElectionCall> = {
   name: 'election',
   initial: { leader: undefined, term: 0 },

@@ -1,15 +1,15 @@
 import type { Model } from '../wgl.js';
 
 export type QueueCall =
-  /** Every id at most once. */
+  /** Each id is enqueued at most once. */
   | { readonly kind: 'enqueue'; readonly id: string }
   | { readonly kind: 'dequeue'; readonly id: string }
-  /** What it took is not known: with an unknown outcome only. */
+  /** A dequeue with an unknown outcome, so the item that it removed is not known. */
   | { readonly kind: 'take' }
-  /** There was nothing to take. */
+  /** A dequeue that found the queue empty. */
   | { readonly kind: 'empty' };
 
-/** First in, first out: to compare `queue-patterns` with, which is fast. */
+/** Models a FIFO queue. It is the reference for testing the faster `queue-patterns`. */
 export const fifoModel: Model<readonly string[], QueueCall> = {
   name: 'FIFO queue',
   initial: [],

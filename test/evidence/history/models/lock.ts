@@ -1,7 +1,10 @@
 import type { LockKind } from '../lock-kinds.js';
 import type { Model } from '../wgl.js';
 
-/** What happens to a lock. Nothing but what the library has told: no revisions besides the fencing tokens it gave out. */
+/**
+ * An event of a lock. It contains only what the library returned, so the only revisions are the fencing
+ * tokens.
+ */
 export type LockCall =
   | {
       readonly kind: 'acquire';
@@ -9,11 +12,11 @@ export type LockCall =
       readonly token: number;
       readonly weight: number;
     }
-  /** It takes less room from now on. */
+  /** The hold has a smaller weight from this point on. */
   | { readonly kind: 'downgrade'; readonly key: string; readonly weight: number }
-  /** `expire`: its owner did not do it. */
+  /** `expire` means that the holder did not release the key itself. */
   | { readonly kind: 'release' | 'expire'; readonly key: string }
-  /** Accepted, under the guard of the hold. */
+  /** A write that was accepted under the guard of the hold. */
   | { readonly kind: 'write'; readonly key: string; readonly token: number };
 
 interface Holder {
@@ -23,15 +26,15 @@ interface Holder {
 }
 
 export interface LockState {
-  /** By token. */
+  /** Sorted by token. */
   readonly holders: readonly Holder[];
-  /** The last that was given out. */
+  /** The latest token that was issued. */
   readonly token: number;
 }
 
 /**
- * A fenced lock: who comes fits in beside those who hold, and gets a larger token than all before it. An `acquire` that
- * yields what is held already (re-entrant) keeps its token.
+ * Models a fenced lock. A new holder must fit beside the current holders, and gets a larger token than all
+ * earlier ones. A re-entrant `acquire` keeps the token of the existing hold.
  */
 export function lockModel({ name, capacity }: LockKind): Model<LockState, LockCall> {
   return {

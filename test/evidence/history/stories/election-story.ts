@@ -4,13 +4,23 @@ import { type MadeUp, Stage } from './stage.js';
 export interface ElectionStory {
   readonly seed: number;
   readonly rounds: number;
-  /** Of the calls, the part whose outcome nobody is told. @default 0 */
+  /**
+   * The fraction of calls whose outcome is unknown.
+   *
+   * @default 0
+   */
   readonly unknown?: number;
-  /** Of the reigns, the part that ends with the leader's lease. @default 0 */
+  /**
+   * The fraction of reigns that end because the leader's lease expires.
+   *
+   * @default 0
+   */
   readonly losses?: number;
 }
 
-/** Three candidates of the election `it`, and two observers, who do not hear of everything. */
+/**
+ * Generates a history of the election `it`, with three candidates and two observers that miss some changes.
+ */
 export function electionStory({ seed, unknown = 0, losses = 0, ...story }: ElectionStory): MadeUp {
   const stage = new Stage(seed);
   const { random } = stage;
@@ -23,7 +33,7 @@ export function electionStory({ seed, unknown = 0, losses = 0, ...story }: Elect
     return isKnown;
   };
   const lastTold = new Map<string, string>();
-  /** What an observer hears: later, not of all, and nothing twice. */
+  /** Notifies the observers with a delay, skipping some changes and never repeating one. */
   const observe = (): void => {
     const [leader] = line;
     const facts = leader ? { token: leader.token, value: leader.value } : {};

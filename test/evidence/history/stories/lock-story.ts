@@ -5,15 +5,23 @@ import { type MadeUp, Stage } from './stage.js';
 export interface LockStory {
   readonly seed: number;
   readonly kind: LockKind;
-  /** Such as `conclave/lock/m/`. */
+  /** The prefix of the tickets, such as `conclave/lock/m/`. */
   readonly line: string;
   /** @default 8 */
   readonly clients?: number;
-  /** Acquires in all. */
+  /** The total number of acquires. */
   readonly rounds: number;
-  /** Of the calls, the part whose outcome nobody is told. @default 0 */
+  /**
+   * The fraction of calls whose outcome is unknown.
+   *
+   * @default 0
+   */
   readonly unknown?: number;
-  /** Of the holds, the part that ends with its lease. @default 0 */
+  /**
+   * The fraction of holds that end because their lease expires.
+   *
+   * @default 0
+   */
   readonly losses?: number;
 }
 
@@ -25,7 +33,7 @@ interface Ticket {
   isGranted: boolean;
 }
 
-/** Clients that take, write under, give back and lose a lock that is as it should be. */
+/** Generates a history in which clients acquire a correct lock, write under it, and release or lose it. */
 export function lockStory({
   clients = 8,
   unknown = 0,

@@ -4,15 +4,26 @@ import { type MadeUp, Stage } from './stage.js';
 export interface QueueStory {
   readonly seed: number;
   readonly jobs: number;
-  /** Of the calls, the part whose outcome nobody is told. @default 0 */
+  /**
+   * The fraction of calls whose outcome is unknown.
+   *
+   * @default 0
+   */
   readonly unknown?: number;
-  /** Of the deliveries, the part that ends with the worker's session. @default 0 */
+  /**
+   * The fraction of deliveries that end because the worker's session is lost.
+   *
+   * @default 0
+   */
   readonly losses?: number;
 }
 
 const queue = 'conclave/queue/q/';
 
-/** Two producers and three workers of the queue `q` of the namespace `conclave`, until every job is done. */
+/**
+ * Generates a history in which two producers and three workers use the queue `q` in the namespace `conclave`
+ * until all jobs are done.
+ */
 export function queueStory({ seed, jobs, unknown = 0, losses = 0 }: QueueStory): MadeUp {
   const stage = new Stage(seed);
   const { random } = stage;

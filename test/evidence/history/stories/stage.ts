@@ -1,13 +1,13 @@
 import { Random } from '../../../../src/testing/random.js';
 import type { Change, Entry, Facts, Return } from '../record.js';
 
-/** For tests of the checkers: what runs leave, without a run. The same seed makes up the same. */
+/** A synthetic history for testing the checkers without a run. The same seed generates the same history. */
 export interface MadeUp {
   readonly entries: Entry[];
   readonly changes: Change[];
 }
 
-/** Time and a store, enough for stories. */
+/** A minimal clock and key-value store for building synthetic histories. */
 export class Stage implements MadeUp {
   readonly entries: Entry[] = [];
   readonly changes: Change[] = [];
@@ -15,7 +15,7 @@ export class Stage implements MadeUp {
   now = 0;
   revision = 1;
   readonly #live = new Map<string, Pick<Change, 'createRevision' | 'version' | 'lease'>>();
-  /** Latest first. */
+  /** The scheduled actions, latest first. */
   readonly #agenda: { readonly at: number; readonly what: () => void }[] = [];
   #calls = 0;
 
@@ -23,7 +23,7 @@ export class Stage implements MadeUp {
     this.random = new Random(seed);
   }
 
-  /** After some milliseconds, more or less. */
+  /** Schedules an action after a random delay of about `ms` milliseconds. */
   later(ms: number, what: () => void): void {
     const at = this.now + this.random.between(0.1, 2 * ms);
     let place = this.#agenda.length;
@@ -54,7 +54,7 @@ export class Stage implements MadeUp {
     return revision;
   }
 
-  /** In one transaction; those that are not there are left out. */
+  /** Deletes keys in one transaction, skipping those that do not exist. */
   delete(...keys: readonly string[]): number {
     const revision = ++this.revision;
     for (const key of keys) {
