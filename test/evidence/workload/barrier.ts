@@ -5,7 +5,7 @@ import { patience } from './patience.js';
 const name = 'b';
 const size = 3;
 
-/** Rounds of a cyclic barrier: of more parties than a round has, the first ones pass. */
+/** Rounds of a cyclic barrier. If more parties arrive than a round needs, the earliest ones pass. */
 // guarantees.md: barrier-agreement
 export const barrier: Workload = {
   name: 'barrier',

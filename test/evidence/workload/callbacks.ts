@@ -49,7 +49,10 @@ export const leadCallbacks: Workload = {
   judge: (evidence) => judge(evidence, election),
 };
 
-/** `Mutex.run` in a session of its own, which is closed, or whose caller aborts, while it waits or holds. */
+/**
+ * Calls `Mutex.run` in a separate session. While it waits or holds, the session is closed or the caller
+ * aborts.
+ */
 // guarantees.md: one-holder
 export const runCallbacks: Workload = {
   name: 'run-callbacks',

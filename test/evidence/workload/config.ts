@@ -10,7 +10,7 @@ const name = 'c';
 const counter = 'n';
 const followed = new WeakMap<Conclave, LiveValue<string>>();
 
-/** Clients set a value, count in another one, and see that they are told of what is stored. */
+/** Clients set one value, increment another, and verify that they are notified of what is stored. */
 // guarantees.md: value-order
 export const config: Workload = {
   name: 'config',
@@ -77,12 +77,12 @@ function follow(desk: Desk): LiveValue<string> {
   return value;
 }
 
-/** Resolves when its client has been told of this revision. If it does not, the client gets no further. */
+/** Resolves when the client has been notified of this revision. A missed notification blocks the client. */
 async function sees(desk: Desk, value: LiveValue<string>, revision: bigint): Promise<void> {
   while (value.revision < revision && !desk.signal.aborted) await desk.pause(20);
 }
 
-/** What is wrong with what a reader was told: it is what was stored, in its order. */
+/** Checks that a reader received the stored values in order. Returns a description of the first violation. */
 function missedBy(
   told: readonly string[],
   written: readonly string[],
@@ -98,7 +98,7 @@ function missedBy(
   return undefined;
 }
 
-/** What was set is there once; what was refused is not. */
+/** Checks that each confirmed `set` is stored once, and that a rejected one is not stored. */
 function* judgeSets(operations: readonly Operation[], written: readonly string[]): Generator<string> {
   const sets = new Map(
     operations.filter(({ call }) => call === 'set').map((each) => [textOf(each.input, 'tag'), each.outcome]),
@@ -111,7 +111,9 @@ function* judgeSets(operations: readonly Operation[], written: readonly string[]
   }
 }
 
-/** Each count is one more than the last, and was counted once. */
+/**
+ * Checks that each stored count is one more than the previous one, and that each increment is applied once.
+ */
 function* judgeCounts(operations: readonly Operation[], counts: readonly number[]): Generator<string> {
   const counted = operations.filter(({ call }) => call === 'count');
   const done = counted.filter(({ outcome }) => outcome === 'ok').length;

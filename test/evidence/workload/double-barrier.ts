@@ -7,7 +7,10 @@ const name = 'd';
 // guarantees.md: round-closed
 export const doubleBarrier: Workload = roundsOf('double-barrier', 3);
 
-/** Rounds of a double barrier: in together, out together. Of more parties than a round has, some are refused. */
+/**
+ * Rounds of a double barrier, which the parties enter together and leave together. If more parties arrive
+ * than a round needs, some are rejected.
+ */
 export function roundsOf(workload: string, size: number): Workload {
   return {
     name: workload,

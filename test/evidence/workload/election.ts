@@ -18,7 +18,7 @@ import type { Desk, Workload } from './workload.js';
 const name = 'e';
 const onlookers = new WeakMap<Desk, Onlooker>();
 
-/** Candidates lead in turn, proclaim values, and see that those who look on are told of them. */
+/** Candidates lead in turn, proclaim values, and verify that observers are notified of them. */
 // guarantees.md: one-leader
 export const election: Workload = {
   name: 'election',
@@ -117,7 +117,9 @@ async function look(desk: Desk, place: Election): Promise<void> {
 }
 
 /**
- * Without looks at a member that may lag behind, and at one who was first in line and had still to let a more urgent one pass.
+ * Omits the `leader` reads that the model cannot explain: those that a lagging member may have served, and
+ * those that saw a candidate at the front of the wait queue that had yet to yield to one with a higher
+ * priority.
  */
 function withoutGuesses({ entries, operations }: Case): Operation[] {
   const isFresh = !mayHaveReadStale(entries);
@@ -130,15 +132,15 @@ function withoutGuesses({ entries, operations }: Case): Operation[] {
   );
 }
 
-/** An election is a lock that tells who holds it. */
+/** Maps an election call to a lock call. An election is a lock that publishes its holder. */
 function asOfLock(operation: Operation): Operation {
   if (operation.call === 'campaign') return { ...operation, call: 'acquire' };
   return operation.call === 'resign' ? { ...operation, call: 'release' } : operation;
 }
 
 /**
- * I7: who was said to lead did so at some time of the call. Where reads may be stale it may be of the past: a member may lag
- * behind without knowing it.
+ * I7: checks that the leader returned by a call led at some time during that call. If reads may be stale, an
+ * earlier leader is accepted, because a member can lag without knowing it.
  */
 function judgeLooks(read: Case, reigns: readonly Reign[]): Violation[] {
   const { operations, changes, entries } = read;

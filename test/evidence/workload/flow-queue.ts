@@ -9,7 +9,7 @@ const keepMs = 60_000;
 const limits = { attempts: 2, maxCrashes: 2 };
 const jobs = new Jobs('f', { keepMs, ...limits, backoff: { minMs: 40, maxMs: 200 } });
 
-/** Jobs that wait for others, some of which fail for good, and are brought back. */
+/** Jobs with dependencies. Some jobs are dead-lettered and then retried. */
 // guarantees.md: no-job-lost
 export const flowQueue: Workload = {
   name: 'flow-queue',
@@ -28,7 +28,7 @@ export const flowQueue: Workload = {
       const { dead, held } = await jobs.queue(desk).inspect();
       if (dead + held === 0) return;
       await jobs.revive(desk);
-      await desk.pause(500); // who looks after the queue lets jobs go
+      await desk.pause(500); // gives the queue's maintenance time to release held jobs
     }
   },
 
@@ -52,7 +52,10 @@ async function work(desk: Desk): Promise<void> {
   }
 }
 
-/** No job is let go before each that it waits for has ended, and well, if it has to. */
+/**
+ * Checks that no held job is released before all its dependencies have finished, successfully where that is
+ * required.
+ */
 function tooSoon({ changes, namespace }: Evidence): Violation[] {
   const all = storedJobs(changes, namespace, jobs.name);
   return all.flatMap(({ tag, places }) => {

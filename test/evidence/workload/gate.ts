@@ -29,7 +29,7 @@ export const gate: Workload = {
 
   finish: ({ conclave }) => conclave.gate(name).open(),
 
-  /** I6: what a call has told of the gate was so at some time of the call. */
+  /** I6: checks that the gate was in the state that a call reported at some time during that call. */
   judge({ entries, changes, namespace, lagMs = 0 }) {
     const states = statesOf(changes, `${namespace}/gate/${name}`);
     const blur = { readsStale: mayHaveReadStale(entries), lagMs };

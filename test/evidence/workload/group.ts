@@ -11,10 +11,13 @@ import type { Desk, Workload } from './workload.js';
 const name = 'g';
 const ids = ['a', 'b', 'c', 'd'];
 
-/** What each client has been told last. */
+/** The latest change that each client has received. */
 const lists = new WeakMap<Conclave, { last: GroupChange | undefined }>();
 
-/** Clients join a group, change their values, and leave; each watches, and sees that it is told of what it has written. */
+/**
+ * Clients join a group, update their values, and leave. Each watches the group, and verifies that it sees its
+ * own updates.
+ */
 export const group: Workload = {
   name: 'group',
   clients: 3,
@@ -67,14 +70,17 @@ export const group: Workload = {
   },
 };
 
-/** Resolves when its client has been told of it. If it is not, the client gets no further. */
+/**
+ * Updates the value, and resolves when the client's watch has reported it. A missed notification blocks the
+ * client.
+ */
 async function update(desk: Desk, member: Membership, value: string): Promise<void> {
   const { signal, random, conclave } = desk;
   const wait = { signal, timeoutMs: patience(random) };
   await desk.call('update', name, { value }, () => member.update(value, wait));
   const isTold = (): boolean =>
     lists.get(conclave)?.last?.members.some((each) => each.value === value) ?? false;
-  // Somebody else may have taken its id after a loss.
+  // After a loss, another client may have taken the member's id.
   while (member.isRegistered() && !signal.aborted && !isTold()) await desk.pause(20);
 }
 

@@ -1,4 +1,4 @@
-/** In the order in which the keys come first. */
+/** Groups items by key. The groups are ordered by the first occurrence of their key. */
 export function grouped<Item, Key>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> {
   const groups = new Map<Key, Item[]>();
   for (const item of items) {

@@ -10,7 +10,7 @@ import { byTag, type StoredJob, storedJobs } from './stored-jobs.js';
 import { isStruck } from './struck.js';
 import type { Evidence } from './workload.js';
 
-/** Which queue, and how it was made. */
+/** The name of a queue and the options that it was created with. */
 export interface JobsOptions {
   readonly queue: string;
   readonly keepMs: number;
@@ -19,15 +19,15 @@ export interface JobsOptions {
   readonly maxRunning?: number;
 }
 
-/** What the judges of a queue look at. */
+/** The input of the queue checkers. */
 export interface JobsEvidence extends Evidence, Required<JobsOptions> {
   readonly operations: readonly Operation[];
   readonly jobs: readonly StoredJob[];
-  /** When the queue was paused. */
+  /** The periods during which the queue was paused. */
   readonly pauses: readonly Life[];
 }
 
-/** I5, I8, I9 for a queue at whose end everything was done that could be. */
+/** Checks I5, I8 and I9 for a queue that was drained as far as possible at the end of the run. */
 export function judgeJobs(
   evidence: Evidence,
   { attempts = 3, maxCrashes = 3, maxRunning = Infinity, ...options }: JobsOptions,
@@ -55,19 +55,21 @@ export function judgeJobs(
   ];
 }
 
-/** As it is to be understood. */
+/** Normalizes an operation for the checkers. */
 function understood(operation: Operation, tags: ReadonlyMap<string, readonly StoredJob[]>): Operation {
   const { call, input, output, error } = operation;
-  // Tried again in the background until there is space.
+  // The request is retried in the background until etcd is no longer over quota.
   if (call === 'nack' && error === 'RESOURCE_EXHAUSTED') return { ...operation, outcome: 'unknown' };
   if (call !== 'enqueue') return operation;
-  // A client that gave no id may not have been told which one its job has got.
+  // A client that passed no id may never have learned the id of its job.
   const tag = textOf(input, 'id');
   const id = textOf(output, 'id') || (tags.get(tag)?.[0]?.id ?? tag);
   return { ...operation, input: { ...input, id, tag } };
 }
 
-/** At each revision a job is at one place, and where it runs one worker has it, at most. */
+/**
+ * Checks that a job is in exactly one place at each revision, and that a running job has at most one worker.
+ */
 function* places({ jobs }: JobsEvidence): Generator<string> {
   for (const { tag, body, places: all, claims } of jobs) {
     let free = body.createRevision;
@@ -85,7 +87,7 @@ function* places({ jobs }: JobsEvidence): Generator<string> {
   }
 }
 
-/** What was put was wanted, and what was confirmed is there, once. */
+/** Checks that every stored job was requested, and that every confirmed job is stored once. */
 function* enqueues({ jobs, operations, entries, keepMs, lagMs = 0 }: JobsEvidence): Generator<string> {
   const stored = byTag(jobs);
   const calls = grouped(
@@ -105,7 +107,7 @@ function* enqueues({ jobs, operations, entries, keepMs, lagMs = 0 }: JobsEvidenc
     if (created > lives.length) yield `${tag} was created ${created} times, and put ${lives.length} times`;
     if (lives.slice(1).every(({ isBack }) => isBack)) continue;
     if (its.some(({ input }) => input['idempotent'] === false)) yield `${tag} was put ${lives.length} times`;
-    // Leases that end early, and a store that is full, may forget sooner.
+    // If leases expire early or etcd is over quota, a finished job's id may be forgotten sooner.
     if (isStruck(entries, 'expire', 'sudden expire', 'noSpace')) continue;
     for (const [i, { body, isBack }] of lives.entries()) {
       const last = lives[i - 1];
@@ -117,7 +119,9 @@ function* enqueues({ jobs, operations, entries, keepMs, lagMs = 0 }: JobsEvidenc
   }
 }
 
-/** A delivery is what is stored, and counts the attempts before it. */
+/**
+ * Checks that each delivery matches the stored job, and that its attempt number counts the earlier attempts.
+ */
 function* deliveries({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<string> {
   const lives = grouped(jobs, ({ id }) => id);
   const failed = new Set(
@@ -133,7 +137,7 @@ function* deliveries({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<s
       numberOf(output, 'attempt'),
     ];
     const job = lives.get(id)?.find(({ claims }) => claims.some((claim) => claim.token === token));
-    if (!job) continue; // judgeDelivery says so
+    if (!job) continue; // judgeDelivery reports this
     const what = `${job.tag} (token ${token}, to ${client} at ${returnedAt})`;
     if (job.tag !== textOf(output, 'tag')) yield `${what} was delivered as ${textOf(output, 'tag')}`;
     const before = job.claims.filter((claim) => claim.token < token);
@@ -145,7 +149,7 @@ function* deliveries({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<s
   }
 }
 
-/** A job ends by its worker, or as a dead letter when it has failed too often. */
+/** Checks that a job is either finished by its worker, or dead-lettered after too many failures. */
 function* ends({ jobs, operations, entries, attempts, maxCrashes }: JobsEvidence): Generator<string> {
   const nacks = grouped(
     operations.filter(({ call }) => call === 'nack'),
@@ -165,7 +169,7 @@ function* ends({ jobs, operations, entries, attempts, maxCrashes }: JobsEvidence
     const crashes = claims.filter(({ end }) => end === 'lost').length;
     const isForGood = failures.some((claim) => how(claim) === 'fail');
     const isDead = remembered?.key.includes('/dead/') ?? false;
-    // It waited for others, and how these had ended was forgotten too soon.
+    // The job had dependencies whose results were forgotten too soon.
     if (isDead && claims.length === 0 && isStruck(entries, 'expire', 'sudden expire', 'noSpace')) continue;
     if (isDead && !isForGood && failures.length < attempts && crashes < maxCrashes)
       yield `${tag} is a dead letter after ${failures.length} failures and ${crashes} crashes`;
@@ -187,7 +191,10 @@ function* ends({ jobs, operations, entries, attempts, maxCrashes }: JobsEvidence
   }
 }
 
-/** What is cancelled was asked to be, and is not tried again; whoever has asked is told what was so. */
+/**
+ * Checks that a job is canceled only on request and is not retried afterwards, and that `cancel` returns a
+ * true result.
+ */
 function* cancels({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<string> {
   const calls = operations.filter(({ call }) => call === 'cancel');
   for (const { id, tag, cancelledAt = Infinity, places: all } of jobs) {
@@ -205,7 +212,9 @@ function* cancels({ jobs, operations, lagMs = 0 }: JobsEvidence): Generator<stri
   }
 }
 
-/** No more run than may, and none is taken while the queue is paused. */
+/**
+ * Checks that at most `maxRunning` jobs run at a time, and that no job is claimed while the queue is paused.
+ */
 function* running({ jobs, pauses, maxRunning }: JobsEvidence): Generator<string> {
   const claims = jobs.flatMap(({ tag, claims: its }) => its.map(({ life }) => ({ tag, life })));
   for (const { tag, life } of claims) {
@@ -216,19 +225,22 @@ function* running({ jobs, pauses, maxRunning }: JobsEvidence): Generator<string>
   }
 }
 
-/** A wait for a job goes on, whatever becomes of the session and of the store. */
+/** Checks that a wait for a job survives the loss of the session and outages of etcd. */
 function* waits({ operations }: JobsEvidence): Generator<string> {
   for (const { call, client, error = '', returnedAt } of operations)
     if (call === 'receive' && /^(?:SESSION_LOST|UNAVAILABLE|OUTCOME_UNKNOWN)$/.test(error))
       yield `${client} waited for a job, and was told ${error} at ${returnedAt}`;
 }
 
-/** Whoever waits for an end, or reads the events, is told how each job has ended, once. */
+/**
+ * Checks that `waitFor` and the event stream report correctly how each job finished, and that each event
+ * occurs once.
+ */
 function* toldOf({ jobs, operations, entries, queue }: JobsEvidence): Generator<string> {
   for (const { call, outcome, input, output, returnedAt } of operations) {
     if (call !== 'waitFor' || outcome !== 'ok') continue;
     const { id: its, state } = { ...input, ...output };
-    // What was cancelled, and done all the same, may leave no trace when the store has no space.
+    // A job that was canceled but completed anyway may leave no record if etcd is over quota.
     const isSo = ({ ended, remembered }: StoredJob): boolean =>
       ended === state || (ended === 'cancelled' && !remembered && state === 'completed');
     if (!jobs.some((job) => job.id === its && isSo(job)))
@@ -250,7 +262,7 @@ function* toldOf({ jobs, operations, entries, queue }: JobsEvidence): Generator<
   }
 }
 
-/** I8: at the end there are no jobs but those whose time is far away by a clock that has jumped. */
+/** I8: checks that no job remains at the end, except delayed jobs that a clock jump has postponed. */
 function* leftOver({ jobs, entries }: JobsEvidence): Generator<string> {
   for (const { tag, body, places: all } of jobs) {
     const last = all.at(-1);

@@ -4,10 +4,10 @@ import type { Entry, Operation } from '../history/record.js';
 import type { JobsEvidence } from './jobs-judge.js';
 import { judgeOrder } from './jobs-order.js';
 
-/** A machine that has been up for half a day. */
+/** The start time on a machine that has been up for about half a day. */
 const begin = 50_000_000;
 
-/** A job that is put right away, to be ready after a second, and is after so long. */
+/** Builds the history of a job that is enqueued with a delay of one second and becomes ready after `ms`. */
 function delayedFor(ms: number, clockDrift?: number): JobsEvidence {
   const first: Entry = { kind: 'note', at: begin, client: 'c', what: '', on: '', facts: {} };
   const at = begin + 10_000;
@@ -56,21 +56,21 @@ function delayedFor(ms: number, clockDrift?: number): JobsEvidence {
   };
 }
 
-it('sees a job that does not wait for its time, however long the machine has been up', () => {
+it('detects a delayed job that is ready too early, regardless of the uptime of the machine', () => {
   expect(judgeOrder(delayedFor(900, 0)).map(({ rule }) => rule)).toEqual(['I5 delay']);
   expect(judgeOrder(delayedFor(1_000, 0))).toEqual([]);
 });
 
-it('lets clocks differ by what they may since the beginning', () => {
+it('allows for the clock drift since the start of the run', () => {
   expect(judgeOrder(delayedFor(0)).length).toBe(0);
   expect(judgeOrder(delayedFor(0, 0.05)).length).toBe(1);
 });
 
-it('sees a job that is left waiting after its time', () => {
+it('detects a delayed job that is still not ready long after its due time', () => {
   expect(judgeOrder(delayedFor(20_000, 0)).map(({ rule }) => rule)).toEqual(['I9']);
 });
 
-it('sees a worker that waits while a job does, and does not take the dead for one', () => {
+it('detects a worker that waits while a job is ready, but ignores a crashed worker', () => {
   const { jobs, ...rest } = delayedFor(1_000);
   const [job] = jobs;
   const place = { kind: 'ready' as const, life: { ...job!.body, createdAt: begin + 20_000 } };

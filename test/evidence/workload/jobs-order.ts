@@ -9,17 +9,19 @@ import { byTag, type Place, type StoredJob } from './stored-jobs.js';
 import { grouped } from './grouped.js';
 import { healedAt, isStruck, mayHaveReadStale } from './struck.js';
 
-/** A job that waits, and somebody who waits for one, find each other within this, once nothing is wrong. */
+/** Once the faults have stopped, a ready job must reach a waiting worker within this time. */
 const wakeUpMs = 2_000;
-/** What was wrong may go on for so long: sessions that are lost, requests that wait for their answers. */
+/**
+ * The time for which faults may have aftereffects, such as lost sessions and requests that await a response.
+ */
 const recoveryMs = 10_000;
 
-/** In a simulation clocks go at most a quarter faster than each other, from its beginning on. */
+/** In a simulation, one clock runs at most 25% faster than another, counted from the start of the run. */
 const usualDrift = 0.25;
-/** Clocks are read in whole milliseconds, and corrected a little all the time. */
+/** Clocks are read in whole milliseconds, and are continually adjusted by small amounts. */
 const roundingMs = 2;
 
-/** I5, I9: when jobs are taken. */
+/** I5 and I9: checks the order and timing of claims. */
 export function judgeOrder(evidence: JobsEvidence): Violation[] {
   const isFresh = !mayHaveReadStale(evidence.entries);
   return [
@@ -37,8 +39,8 @@ function rule(name: string): (what: string) => Violation {
 }
 
 /**
- * If one enqueue had resolved before another of the same priority began, its job is taken first, the first time: each lane is
- * a FIFO queue.
+ * Checks that each lane is a FIFO queue. If one enqueue resolved before another with the same priority
+ * started, its job gets its first claim earlier.
  */
 function overtaken({ jobs, operations }: JobsEvidence): string[] {
   const created = new Map<string, Operation>();
@@ -54,7 +56,7 @@ function overtaken({ jobs, operations }: JobsEvidence): string[] {
     const calls = lane.flatMap((job): Timed<QueueCall>[] => {
       const put = created.get(job.id);
       const isDelayed = job.places[0]?.kind === 'delayed' || job.places[0]?.kind === 'held';
-      // Of an id that was given again it is not known which of its jobs this call has put.
+      // If an id was reused, it is not known which of its jobs this call enqueued.
       if (!put || isDelayed || ids.get(job.id)?.length !== 1) return [];
       const { client, invokedAt: from, returnedAt: to } = put;
       const enqueue: Timed<QueueCall> = { client, from, to, call: { kind: 'enqueue', id: job.tag } };
@@ -66,7 +68,7 @@ function overtaken({ jobs, operations }: JobsEvidence): string[] {
   });
 }
 
-/** What is put together is there together, and taken in its order. */
+/** Checks that the jobs of a batch are stored atomically and claimed in order. */
 function shuffled({ jobs, operations }: JobsEvidence): string[] {
   const tags = byTag(jobs);
   const together = operations.filter(({ input }) => input['batch'] !== undefined);
@@ -79,7 +81,7 @@ function shuffled({ jobs, operations }: JobsEvidence): string[] {
   });
 }
 
-/** Whoever does not wait, and is told that there is nothing, has overlooked nothing. */
+/** Checks that a non-waiting `receive` that found no job did not miss a ready job. */
 function notEmpty({ jobs, operations, pauses, lagMs = 0 }: JobsEvidence): string[] {
   return operations.flatMap(({ client, output, invokedAt, returnedAt }) => {
     const overlaps = ({ createdAt, deletedAt }: Life): boolean =>
@@ -94,7 +96,10 @@ function notEmpty({ jobs, operations, pauses, lagMs = 0 }: JobsEvidence): string
   });
 }
 
-/** Whoever asks when a more urgent one is there does not get another while that waits. */
+/**
+ * Checks that a worker does not receive a job while a higher-priority job that was ready before its call is
+ * still waiting.
+ */
 function lessUrgent({ jobs, operations }: JobsEvidence): string[] {
   const takers = new Map<number, { readonly job: StoredJob; readonly at: number }>();
   const found: string[] = [];
@@ -105,7 +110,7 @@ function lessUrgent({ jobs, operations }: JobsEvidence): string[] {
     if (operation.call !== 'receive') continue;
     const before = previous.get(operation.client);
     previous.set(operation.client, operation);
-    // What was being taken for somebody who has gone since may be for this one.
+    // A claim that was in flight for an earlier, abandoned call may be delivered to this call.
     if (before && before.output['id'] === undefined) continue;
     const token = numberOf(operation.output, 'token');
     const taken = takers.get(token);
@@ -125,7 +130,10 @@ function lessUrgent({ jobs, operations }: JobsEvidence): string[] {
   return found;
 }
 
-/** By the clocks of those who put and take, as long as these only differ in how fast they go. */
+/**
+ * Checks that no delayed job is ready too early by the producers' and workers' clocks, provided that those
+ * differ only in rate.
+ */
 function tooEarly({ jobs, operations, entries, clockDrift = usualDrift }: JobsEvidence): string[] {
   if (isStruck(entries, 'jumpWall')) return [];
   const begin = entries[0]?.at ?? 0;
@@ -147,7 +155,7 @@ function tooEarly({ jobs, operations, entries, clockDrift = usualDrift }: JobsEv
       const delayMs = why ? numberOf(why.input, 'delayMs') : 0;
       if (!why || !(delayMs > 0)) return [];
       const due = why.invokedAt + delayMs;
-      // It may be late when it is put.
+      // The delay may already have elapsed when the job is stored.
       const passedAt = kind === 'delayed' ? life.deletedAt : life.createdAt;
       if (passedAt >= due - roundingMs - (due - begin) * clockDrift) return [];
       return [`${tag} was to wait ${delayMs} ms from ${why.invokedAt}, and did until ${passedAt}`];
@@ -155,7 +163,7 @@ function tooEarly({ jobs, operations, entries, clockDrift = usualDrift }: JobsEv
   );
 }
 
-/** Of a group one job runs at a time, or stands ready to. */
+/** Checks that at most one job of a group is running or ready at a time. */
 function groupsAtOnce({ jobs }: JobsEvidence): string[] {
   const found: string[] = [];
   const its = jobs.filter(({ content }) => content['group'] !== undefined);
@@ -173,7 +181,10 @@ function groupsAtOnce({ jobs }: JobsEvidence): string[] {
   return found;
 }
 
-/** Once nothing is wrong, nobody waits while a job does. Who has died, or lost its session, waits no more. */
+/**
+ * Checks that no worker waits while a job is ready, once the faults have stopped. A worker that crashed or
+ * lost its session does not count as waiting.
+ */
 function notWoken({ jobs, operations, entries, pauses, maxRunning }: JobsEvidence): string[] {
   const calm = healedAt(entries) + recoveryMs;
   const claims = maxRunning < Infinity ? jobs.flatMap((job) => job.claims.map(({ life }) => life)) : [];
@@ -200,13 +211,13 @@ function notWoken({ jobs, operations, entries, pauses, maxRunning }: JobsEvidenc
   );
 }
 
-/** Once nothing is wrong, a job that waits for its time is ready soon after it. */
+/** Checks that a delayed job is ready soon after its due time, once the faults have stopped. */
 function tooLate({ jobs, entries, clockDrift = usualDrift, lagMs = 0 }: JobsEvidence): string[] {
   if (isStruck(entries, 'jumpWall')) return [];
   const begin = entries[0]?.at ?? 0;
   const calm = healedAt(entries) + recoveryMs;
   return jobs.flatMap(({ tag, content, places, body }) => {
-    // Not later than it was put: what it was to wait ends then, or sooner.
+    // `enqueuedAt` is no later than the write, so the job is really due at the computed time or sooner.
     const wallAhead = numberOf(content, 'enqueuedAt') - body.createdAt;
     return places.flatMap(({ kind, life }) => {
       if (kind !== 'delayed') return [];
@@ -217,7 +228,7 @@ function tooLate({ jobs, entries, clockDrift = usualDrift, lagMs = 0 }: JobsEvid
   });
 }
 
-/** By the wall clock of whoever has put it. */
+/** Returns the due time in a delayed job's key, by the wall clock of the client that wrote it. */
 function dueIn(key: string): number {
   return parseInt(/\/delayed\/([0-9a-f]+)\//.exec(key)?.[1] ?? '', 16);
 }

@@ -9,11 +9,14 @@ import {
 import type { EnqueueOptions } from '../../../src/queue/queue-options.js';
 import type { Desk } from './workload.js';
 
-/** What clients do with one queue. The value of a job is its tag, unique unless it is put again by the same id. */
+/**
+ * The operations that clients perform on one queue. A job's value is its tag, which is unique unless the job
+ * is enqueued again with the same id.
+ */
 export class Jobs {
   readonly name: string;
   readonly #options: QueueOptions;
-  /** One object for a queue in a process. */
+  /** One queue object per process. */
   readonly #queues = new WeakMap<Conclave, Queue>();
 
   constructor(name: string, options: QueueOptions) {
@@ -27,7 +30,10 @@ export class Jobs {
     return queue;
   }
 
-  /** Puts a job; half of them by an id, and those again if that is in doubt, or just so. */
+  /**
+   * Enqueues a job, half of the time with an id. A job with an id is enqueued again if the outcome is
+   * unknown, and sometimes even after a success.
+   */
   async put(desk: Desk, options: Pick<EnqueueOptions, 'priority' | 'delayMs' | 'group'> = {}): Promise<void> {
     const { name, random } = desk;
     const tag = `${name}:${random.uint32().toString(36)}`;
@@ -53,7 +59,12 @@ export class Jobs {
     }
   }
 
-  /** Puts jobs together, half of the time by ids, and all of one group or of none. @returns their ids */
+  /**
+   * Enqueues a batch of jobs, half of the time with ids. Either all jobs are in one group, or none has a
+   * group.
+   *
+   * @returns the ids of the jobs
+   */
   async putAll(desk: Desk, count: number): Promise<readonly string[]> {
     const { name, random } = desk;
     const batch = `${name}:${random.uint32().toString(36)}`;
@@ -75,7 +86,7 @@ export class Jobs {
     return (await Promise.all(calls)).flatMap((put) => put?.id ?? []);
   }
 
-  /** Puts jobs of which each waits for some of those before it. */
+  /** Enqueues a flow in which each job depends on a random subset of the earlier jobs. */
   async putFlow(desk: Desk, count: number): Promise<void> {
     const { name, random } = desk;
     const flow = `${name}:${random.uint32().toString(36)}`;
@@ -99,7 +110,11 @@ export class Jobs {
     await Promise.all(calls);
   }
 
-  /** One of these, or of those that run. @returns its id */
+  /**
+   * Cancels one of the given jobs or of the running jobs.
+   *
+   * @returns the id of that job
+   */
   async cancelOne(desk: Desk, ids: readonly string[]): Promise<string | undefined> {
     const { running } = await this.queue(desk).inspect();
     const all = [...ids, ...running.map(({ id }) => id)];
@@ -111,7 +126,7 @@ export class Jobs {
     return id;
   }
 
-  /** Puts the first dead letter back. To the judges that is one more enqueue. */
+  /** Retries the first dead-letter job. The checkers treat this as another enqueue. */
   async revive(desk: Desk): Promise<void> {
     const { deadLetters } = this.queue(desk);
     for await (const { id, value } of deadLetters.list()) {
@@ -123,13 +138,13 @@ export class Jobs {
     }
   }
 
-  /** Waits for the end of a job, not for long. */
+  /** Waits briefly for a job to finish. */
   async awaitEnd(desk: Desk, id: string): Promise<void> {
     const waiting = (): Promise<JobEnd> => this.queue(desk).waitFor(id, { timeoutMs: 2_000 });
     await desk.call('waitFor', this.name, { id }, waiting, ({ state }) => ({ state }));
   }
 
-  /** Writes down how jobs end, as the events of the queue tell it. */
+  /** Records the events of the queue, which report how jobs finish. */
   async follow(desk: Desk): Promise<void> {
     const { signal } = desk;
     try {
@@ -150,7 +165,7 @@ export class Jobs {
     );
   }
 
-  /** @returns undefined if there is none in that time */
+  /** @returns undefined if no job arrives within the timeout */
   async take(
     desk: Desk,
     timeoutMs: number,
@@ -166,7 +181,7 @@ export class Jobs {
           .receive({ signal, timeoutMs })
           .catch((error: unknown) => {
             if (!isConclaveError(error, 'WAIT_TIMEOUT')) throw error;
-            isEmpty = timeoutMs === 0 && !error.message.includes(';'); // else something was in its way
+            isEmpty = timeoutMs === 0 && !error.message.includes(';'); // ';' introduces a wait reason
             return undefined;
           }),
       (taken) =>
@@ -187,7 +202,10 @@ export class Jobs {
     await desk.call('ack', this.name, factsOf(delivery), () => delivery.ack(result));
   }
 
-  /** @param how `retry`: it has failed; `fail`: for good; `return`: it has not failed */
+  /**
+   * @param how `retry` fails this attempt, `fail` fails the job permanently, and `return` releases it without
+   *   a failure
+   */
   async nack(
     desk: Desk,
     delivery: Delivery,
@@ -202,7 +220,7 @@ export class Jobs {
     });
   }
 
-  /** Does all that there is, and waits for what is delayed, or in the hands of workers that are gone. */
+  /** Processes all remaining jobs, and waits for delayed jobs and for the jobs of lost workers. */
   async drain(desk: Desk): Promise<void> {
     for (let rounds = 0, inVain = 0; inVain < 75; rounds++) {
       const delivery = await this.take(desk, rounds % 2 === 0 ? 0 : 2_000);

@@ -18,17 +18,25 @@ import type { Evidence } from './workload.js';
 /** One lock or election of a workload. */
 export interface JudgedLine {
   readonly kind: LockKind;
-  /** The prefix of its tickets, below the namespace: `lock/m/`. */
+  /** The prefix of the tickets, relative to the namespace, such as `lock/m/`. */
   readonly folder: string;
-  /** Those about it: `acquire`, `release`, `write`. */
+  /** The operations on this lock: `acquire`, `release` and `write`. */
   readonly operations: readonly Operation[];
-  /** Who holds it has to hold others, too, before it is told. @default false */
+  /**
+   * Whether this lock is part of a multi-lock, which is granted only once all its parts are held.
+   *
+   * @default false
+   */
   readonly isPart?: boolean;
-  /** Whose the places in it are: one for all tasks of a process, or one for each. @default nobody asks */
+  /**
+   * Whether the tasks of a process share one position in the wait queue, or each has its own.
+   *
+   * @default positions are not checked
+   */
   readonly places?: 'shared' | 'own';
 }
 
-/** What a judge reads of a run, read once. */
+/** The evidence of a run, with derived data that is computed once for all checkers. */
 export interface Case extends Evidence {
   readonly operations: readonly Operation[];
   readonly lives: readonly Life[];
@@ -42,7 +50,9 @@ export function caseOf(recorded: Evidence): Case {
   return { ...evidence, operations, lives: livesOf(evidence.changes), witness };
 }
 
-/** What must be true of every lock and election, whatever its kind: I1 to I4, I8, I10, and that a simple model explains it. */
+/**
+ * Checks the properties that all kinds of locks and elections share: I1 to I4, I8, I10, and linearizability.
+ */
 export function judgeLines(read: Case, lines: readonly JudgedLine[]): Violation[] {
   const { entries, lives, operations, namespace, ttlMs } = read;
   return [
@@ -64,7 +74,10 @@ export function judgeLines(read: Case, lines: readonly JudgedLine[]): Violation[
   ];
 }
 
-/** When all is well a client is told of a loss by a renewal, at the latest. Whoever says nothing more may have ended. */
+/**
+ * Without faults, a client learns of a loss from its next renewal at the latest. A client may have exited
+ * after its last entry.
+ */
 function lossBounds({ entries, ttlMs, lagMs = 0 }: Case): Bounds {
   const lastOf = new Map<string, number>();
   for (const entry of entries) if (entry.kind !== 'return') lastOf.set(entry.client, entry.at);
@@ -84,7 +97,7 @@ function judgeLine(read: Case, line: JudgedLine): Violation[] {
   const evidence: LineEvidence = { ...read, kind, line: `${namespace}/${folder}`, operations };
   return [
     ...judgeLock(evidence),
-    // In real time nobody knows who stood in line already, and who was on the way there.
+    // In real time, it is not known whether a task was already in the wait queue or still joining it.
     ...(places && lagMs === 0
       ? judgesOfPlaces[places]({ ...evidence, entries, sessions: `${namespace}/session/` })
       : []),
@@ -94,7 +107,7 @@ function judgeLine(read: Case, line: JudgedLine): Violation[] {
   ];
 }
 
-/** Somebody else wrote what was guarded by a hold that excludes him. */
+/** Reports writes by another client to a key that a hold should have protected from it. */
 function judgeInterference(entries: readonly Entry[]): Violation[] {
   return notesOf(entries)
     .filter(({ what }) => what === 'interference')

@@ -8,13 +8,13 @@ import { nemesis, type Workload } from './workload.js';
 
 const namespace = 'conclave';
 
-/** The rules that were broken. */
+/** Returns the violated invariants. */
 function broken(workload: Workload, { entries, changes }: Stage): string[] {
   return workload.judge({ entries, changes, namespace, ttlMs: 2_000 }).map(({ rule }) => rule);
 }
 
-describe('the judge of lines', () => {
-  /** Told so long after it might pass. */
+describe('the wait queue checker', () => {
+  /** Builds a history in which the grant arrives `afterMs` after the ticket is admitted. */
   function woken(afterMs: number): Stage {
     const stage = new Stage(1);
     const key = `${namespace}/lock/m/a`;
@@ -31,12 +31,12 @@ describe('the judge of lines', () => {
     return stage;
   }
 
-  it('objects to a wake-up that was lost, though a later look made up for it', () => {
+  it('detects a lost wake-up, even if the periodic resync recovered from it', () => {
     expect(broken(mutex, woken(1_000))).toEqual([]);
     expect(broken(mutex, woken(14_000))).toEqual(['I9']);
   });
 
-  it('begins its bounds when all was well for the last time', () => {
+  it('measures its time limits from the last time the faults were cleared', () => {
     const stage = woken(14_000);
     stage.note(nemesis, 'a member killed', 'run', {});
     stage.note(nemesis, 'healed', 'run', {});
@@ -44,8 +44,8 @@ describe('the judge of lines', () => {
   });
 });
 
-describe('the judge of elections', () => {
-  /** Somebody is told of the first leader when the second one has led. */
+describe('the election checker', () => {
+  /** Builds a history in which a read returns the first leader after the second one has led. */
   function lookedBack(): Stage {
     const stage = new Stage(1);
     const lead = (client: string): number => {
@@ -70,19 +70,19 @@ describe('the judge of elections', () => {
     return stage;
   }
 
-  it('objects to a leader of the past', () => {
+  it('detects a read that returns a former leader', () => {
     expect(broken(election, lookedBack())).toEqual(['linearizable election', 'I7']);
   });
 
-  it('allows for it where a member may have shown the past', () => {
+  it('accepts a former leader if a member may have served stale reads', () => {
     const stage = lookedBack();
     stage.note(nemesis, 'lagMember', 'run', { readsStale: true });
     expect(broken(election, stage)).toEqual([]);
   });
 });
 
-describe('the judge of shards', () => {
-  it('objects to a write of who was overtaken, and to work that begins twice under one ticket', () => {
+describe('the shard checker', () => {
+  it('detects a write by a former owner, and work that starts twice under one ticket', () => {
     const stage = new Stage(1);
     const key = `${namespace}/lock/g%2Fshards%2F3/a-1`;
     const token = stage.put(key, {}, 'a');
@@ -95,11 +95,11 @@ describe('the judge of shards', () => {
   });
 });
 
-describe('the judge of barriers', () => {
+describe('the barrier checker', () => {
   const start = `${namespace}/cyclic-barrier/b/`;
   const parties = ['a', 'b', 'c'];
 
-  /** A round of three. */
+  /** Builds the history of a round with three parties. */
   function round({ hasDied = '', comesLate = '' } = {}): Stage {
     const stage = new Stage(1);
     const enters = parties.map((each) => {
@@ -111,7 +111,7 @@ describe('the judge of barriers', () => {
     let youngest = 0;
     for (const each of parties) {
       stage.now++;
-      if (each === 'c' && hasDied !== '') stage.delete(`${start}in/${hasDied}-1`); // its lease has ended
+      if (each === 'c' && hasDied !== '') stage.delete(`${start}in/${hasDied}-1`); // its lease expired
       youngest = stage.put(`${start}in/${each}-1`, {}, each);
     }
     const all = parties.map((each) => ({ ticket: `${each}-1`, holder: each }));
@@ -127,20 +127,20 @@ describe('the judge of barriers', () => {
     return stage;
   }
 
-  it('objects to a party that had gone when the last one came', () => {
+  it('detects a party that was gone when the last one arrived', () => {
     expect(broken(barrier, round())).toEqual([]);
     expect(broken(barrier, round({ hasDied: 'a' }))).toEqual(['I6']);
   });
 
-  it('objects to a party whose client had not come when the others passed', () => {
+  it('detects a party whose client had not entered when the others passed', () => {
     expect(broken(barrier, round({ comesLate: 'b' }))).toEqual(['linearizable barrier']);
   });
 
-  it('objects to being told of a broken round that was over before one came', () => {
+  it('detects a BROKEN_BARRIER error for a round that ended before the party entered', () => {
     const stage = new Stage(1);
     stage.put(`${start}in/c-1`, {}, 'c');
     const round = stage.put(`${start}in/a-1`, {}, 'a');
-    stage.delete(`${start}in/a-1`); // its lease has ended
+    stage.delete(`${start}in/a-1`); // its lease expired
     const by = { ticket: 'a-1', holder: 'a' };
     stage.put(`${start}out/${round.toString(16)}`, { kind: 'broken', by });
     stage.now++;

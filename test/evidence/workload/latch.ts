@@ -12,7 +12,7 @@ const name = 'l';
 const count = 4;
 const ids = ['a', 'b', 'c', 'd', 'e'];
 
-/** Some arrive at a latch, again and again, others wait for it, and now and then somebody resets it. */
+/** Clients repeatedly arrive at a latch, wait for it, and occasionally reset it. */
 export const latch: Workload = {
   name: 'latch',
   needsNoSession: true,
@@ -37,7 +37,7 @@ export const latch: Workload = {
       await desk
         .call('wait', name, {}, () => latch.wait(wait))
         .catch((error: unknown) => {
-          // Nobody has to arrive: that it waited in vain is an answer, too.
+          // No client is required to arrive, so a timeout is also a valid result.
           if (!isConclaveError(error, 'WAIT_TIMEOUT')) throw error;
         });
     } else {
@@ -53,7 +53,10 @@ export const latch: Workload = {
 
   finish: ({ conclave }) => conclave.latch(name, { count }).reset(),
 
-  /** I6: what a call has told of the latch was so at some time of the call, and each id has counted once. */
+  /**
+   * I6: checks that the latch was in the state that a call reported at some time during that call, and that
+   * each id counted once.
+   */
   judge({ entries, changes, namespace, lagMs = 0 }) {
     const folder = `${namespace}/latch/${name}/`;
     const states = statesOf(changes, folder);

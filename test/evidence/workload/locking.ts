@@ -3,7 +3,7 @@ import { numberOf, parseFacts } from '../history/facts.js';
 import type { Facts } from '../history/record.js';
 import type { Desk } from './workload.js';
 
-/** What all who take locks come across, some time or other: see `Workload.sometimes`. */
+/** The events that every lock workload must reach at some point. See `Workload.sometimes`. */
 export const troubles: readonly string[] = [
   'lost',
   'session.recovered',
@@ -25,24 +25,24 @@ export interface Wait {
   readonly timeoutMs?: number;
 }
 
-/** As histories tell of a hold. */
+/** Returns the fields that identify a hold in a history. */
 export function told({ key, fencingToken }: Hold): { readonly key: string; readonly token: number } {
   return { key, token: Number(fencingToken) };
 }
 
-/** A whole number, both ends included. */
+/** Returns a random integer from `low` to `high`, inclusive. */
 export function whole({ random }: Desk, low: number, high: number): number {
   return Math.floor(random.between(low, high + 1));
 }
 
-/** Whether to wait for ever, not at all, or for a while. */
+/** Chooses randomly whether to wait forever, not at all, or for a limited time. */
 export function patienceOf({ random, signal }: Desk): Wait {
   const chance = random.next();
   if (chance < 0.7) return { signal };
   return { signal, timeoutMs: chance < 0.8 ? 0 : Math.floor(random.between(0, 500)) };
 }
 
-/** Takes something, and writes it down as `acquire`. */
+/** Acquires a hold, and records the call as `acquire`. */
 export async function acquire<H extends Hold>(
   desk: Desk,
   on: string,
@@ -53,12 +53,12 @@ export async function acquire<H extends Hold>(
   return desk.claim(on, hold);
 }
 
-/** What was tried could not be had: surely nothing came of it. */
+/** Turns an unsuccessful try into an error that is recorded as having no effect. */
 function refused(): never {
   throw new WaitTimeoutError('it is not free', 0);
 }
 
-/** Never rejects: what becomes of it is written down. */
+/** Releases a hold, and records the outcome. Never rejects. */
 export async function giveBack(
   desk: Desk,
   on: string,
@@ -69,8 +69,8 @@ export async function giveBack(
 }
 
 /**
- * A count that is kept under the guard of a hold, outside of the namespace. Nobody else may write it as long as that stands:
- * who finds out that somebody has (`interference`) shares a lock that was to be his alone.
+ * A counter outside the namespace, guarded by a hold. No other client may write it while the hold is valid. A
+ * client that detects such a write records `interference`, which means that its exclusive lock was shared.
  */
 export class Register {
   readonly #desk: Desk;
@@ -78,7 +78,7 @@ export class Register {
   readonly #hold: Hold;
   readonly #key: string;
   #n: number;
-  /** Of the last write. */
+  /** The revision of the last write. */
   #revision: bigint;
 
   private constructor(desk: Desk, on: string, hold: Hold, key: string, n: number, revision: bigint) {
@@ -90,7 +90,11 @@ export class Register {
     this.#revision = revision;
   }
 
-  /** Reads it. @throws what `Hold.commit` does */
+  /**
+   * Reads the counter.
+   *
+   * @throws the same errors as `Hold.commit`
+   */
   static async open(desk: Desk, on: string, hold: Hold, register: string): Promise<Register> {
     const pair = await read(desk, on, hold, register);
     const n = pair ? numberOf(parseFacts(new TextDecoder().decode(pair.value)), 'n') : 0;
@@ -98,9 +102,9 @@ export class Register {
   }
 
   /**
-   * Counts one more. A late copy of the request does nothing: the register is no longer as it was.
+   * Increments the counter. A duplicate request has no effect, because the mod revision has changed by then.
    *
-   * @throws what `Hold.commit` does
+   * @throws the same errors as `Hold.commit`
    */
   async write(): Promise<void> {
     const held = told(this.#hold);
@@ -120,7 +124,11 @@ export class Register {
     this.#revision = revision;
   }
 
-  /** Looks whether it is still the same. @throws what `Hold.commit` does */
+  /**
+   * Checks that the counter is unchanged.
+   *
+   * @throws the same errors as `Hold.commit`
+   */
   async look(): Promise<void> {
     const pair = await read(this.#desk, this.#on, this.#hold, this.#key);
     if ((pair?.modRevision ?? 0n) !== this.#revision) this.#interfered();
@@ -138,7 +146,11 @@ function read(desk: Desk, on: string, hold: Hold, register: string): Promise<Key
   });
 }
 
-/** Some writes, with time in between. @throws what `Hold.commit` does */
+/**
+ * Increments a counter up to twice, with pauses.
+ *
+ * @throws the same errors as `Hold.commit`
+ */
 export async function count(desk: Desk, on: string, hold: Hold, register: string): Promise<void> {
   let writes = whole(desk, 0, 2);
   if (writes === 0) return desk.pause(desk.random.between(0, 200));
@@ -149,7 +161,11 @@ export async function count(desk: Desk, on: string, hold: Hold, register: string
   }
 }
 
-/** Looks twice, with time in between. @throws what `Hold.commit` does */
+/**
+ * Reads a counter twice with a pause in between, and checks that it is unchanged.
+ *
+ * @throws the same errors as `Hold.commit`
+ */
 export async function watchOver(desk: Desk, on: string, hold: Hold, register: string): Promise<void> {
   const counter = await Register.open(desk, on, hold, register);
   await desk.pause(desk.random.between(0, 500));

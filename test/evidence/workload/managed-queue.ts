@@ -7,10 +7,13 @@ const keepMs = 1_000;
 const limits = { attempts: 2, maxCrashes: 2, maxRunning: 2 };
 const jobs = new Jobs('m', { keepMs, ...limits, backoff: { minMs: 40, maxMs: 200 } });
 
-/** Whoever reads the events of the queue, or has decided not to. */
+/** The clients that have already decided whether to read the events of the queue. */
 const followers = new WeakSet<Conclave>();
 
-/** Jobs that are put together, cancelled, and brought back from the dead, in a queue that runs few at a time, and is paused. */
+/**
+ * Jobs are enqueued in batches, canceled, and retried from the dead-letter queue. The queue limits the number
+ * of running jobs, and is sometimes paused.
+ */
 // guarantees.md: no-job-lost
 export const managedQueue: Workload = {
   name: 'managed-queue',

@@ -9,7 +9,10 @@ import type { Desk, Workload } from './workload.js';
 
 const names = ['a', 'b', 'c'] as const;
 
-/** Some mutexes at once, in any order, beside others who want some of the same, or one. */
+/**
+ * Clients acquire overlapping sets of mutexes atomically, named in any order, and compete with clients that
+ * acquire a single mutex.
+ */
 // guarantees.md: multi-lock-atomic
 export const multiLock: Workload = {
   name: 'multi-lock',
@@ -40,7 +43,7 @@ export const multiLock: Workload = {
   },
 };
 
-/** In any order: that of the names makes no difference. */
+/** Draws a set of names in either order, because the order must not matter. */
 function drawNames({ random }: Desk): string[] {
   const some = names.filter(() => random.next() < 0.6);
   if (random.next() < 0.5) some.reverse();
@@ -59,13 +62,18 @@ function registerOf(name: string): string {
   return `app/${name}`;
 }
 
-/** A hold is one in each of its lines; what is written under it belongs to one of them. */
+/**
+ * A multi-lock hold counts as a hold in each of its wait queues, but each write belongs to only one of them.
+ */
 function isAbout({ call, on, input }: Operation, name: string): boolean {
   if (call === 'write') return input['register'] === registerOf(name);
   return on.split('+').includes(name);
 }
 
-/** Its tickets have one name in all lines. */
+/**
+ * Moves the keys of an operation to the given wait queue. A multi-lock's tickets have the same name in all of
+ * them.
+ */
 function inLine(operation: Operation, prefix: string): Operation {
   const move = (facts: Facts): Facts => {
     const key = textOf(facts, 'key');

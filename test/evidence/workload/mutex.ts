@@ -6,13 +6,13 @@ import { caseOf, type JudgedLine, judgeLines } from './judge-lines.js';
 import { acquire, count, giveBack, patienceOf, troubles } from './locking.js';
 import type { Desk, Workload } from './workload.js';
 
-/** Most want the first. */
+/** Most rounds use the first mutex. */
 const names = ['m', 'delayed'] as const;
 type Name = (typeof names)[number];
 const delayMs = 300;
 const optionsOf: Readonly<Record<Name, LockOptions>> = { m: {}, delayed: { lockDelayMs: delayMs } };
 
-/** Counters under mutexes: read and written only under their fence. */
+/** Counters protected by mutexes. Every read and write is guarded by the hold. */
 // guarantees.md: one-holder
 // guarantees.md: guarded-writes
 export const mutex: Workload = {
@@ -21,7 +21,7 @@ export const mutex: Workload = {
   async turn(desk) {
     const { random } = desk;
     const name = random.next() < 0.8 ? 'm' : 'delayed';
-    // Two of one process queue locally.
+    // Two tasks of one process queue locally.
     const tasks = random.next() < 0.2 ? 2 : 1;
     const ends = await Promise.allSettled(Array.from({ length: tasks }, () => round(desk, name)));
     for (const end of ends) if (end.status === 'rejected') throw end.reason;

@@ -1,7 +1,7 @@
 import { isConclaveError, type Leadership, type Observation } from '../../../src/index.js';
 import type { Desk } from './workload.js';
 
-/** Observes an election for as long as its client is there. Each thing it is told is a note (`leader`). */
+/** Observes an election for the lifetime of its client, and records each observation as a `leader` note. */
 export class Onlooker {
   readonly #desk: Desk;
   readonly #name: string;
@@ -16,8 +16,8 @@ export class Onlooker {
   }
 
   /**
-   * Resolves when it was told that this one leads, with the value last proclaimed; or when that one does not lead any more, or is told
-   * to stop, or the client is. If it does not, the client gets no further: something was not told.
+   * Resolves when this leadership has been observed with its latest value, or when its signal aborts or the
+   * client stops. A missed notification blocks the client.
    */
   async sees(leadership: Leadership): Promise<void> {
     const { key, signal } = leadership;

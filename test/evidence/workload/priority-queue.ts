@@ -4,7 +4,9 @@ import type { Evidence, Workload } from './workload.js';
 
 const jobs = new Jobs('p', { keepMs: 0 });
 
-/** Jobs of several priorities: the most urgent first, and of each priority in order. */
+/**
+ * Jobs with several priorities. Higher priorities run first, and jobs with the same priority run in order.
+ */
 // guarantees.md: queue-fifo
 export const priorityQueue: Workload = {
   name: 'priority-queue',

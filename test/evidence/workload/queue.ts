@@ -5,7 +5,7 @@ import type { Evidence, Workload } from './workload.js';
 const keepMs = 1_000;
 const jobs = new Jobs('q', { keepMs });
 
-/** Jobs in the order in which they were put; some in groups, of which one runs at a time. */
+/** Jobs run in the order in which they were enqueued. Some belong to groups, which run one job at a time. */
 // guarantees.md: no-job-lost
 export const queue: Workload = {
   name: 'queue',

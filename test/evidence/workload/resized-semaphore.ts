@@ -62,12 +62,15 @@ function factsOf({ revision, limit, holders, waiters }: SemaphoreState): Facts {
   return { revision: Number(revision), limit: limit ?? 0, tokens, holders: holders.length };
 }
 
-/** 0 before the first resize. */
+/** Returns the limit at a revision, or 0 before the first resize. */
 function limitAt(resizes: readonly Change[], revision: number): number {
   return Number(resizes.findLast((each) => each.revision <= revision)?.value ?? 0);
 }
 
-/** By token: the first revision at which a ticket and all older ones fit the limit. A smaller limit does not undo that. */
+/**
+ * Returns, by token, the first revision at which a ticket and all older ones fit the limit. Lowering the
+ * limit does not undo an admission.
+ */
 function admissions(tickets: readonly Life[], resizes: readonly Change[]): Map<number, number> {
   const revisions = [
     ...tickets.flatMap(({ createRevision, deleteRevision }) => [createRevision, deleteRevision]),
@@ -85,7 +88,10 @@ function admissions(tickets: readonly Life[], resizes: readonly Change[]): Map<n
   return admittedAt;
 }
 
-/** An acknowledged resize is applied once, one that failed with UNAVAILABLE never, any other at most once. */
+/**
+ * Checks that a confirmed resize is applied once, one that failed with UNAVAILABLE never, and any other at
+ * most once.
+ */
 function judgeResizes(operations: readonly Operation[], resizes: readonly Change[]): Violation[] {
   return limits.flatMap((limit) => {
     const calls = operations.filter(({ call, input }) => call === 'resize' && input['limit'] === limit);

@@ -6,7 +6,7 @@ const keepMs = 1_000;
 const limits = { attempts: 3, maxCrashes: 2 };
 const jobs = new Jobs('r', { keepMs, ...limits, backoff: { minMs: 40, maxMs: 200 } });
 
-/** Jobs that wait for their time, fail, are tried again, and become dead letters. */
+/** Jobs are delayed, fail, are retried, and are dead-lettered. */
 // guarantees.md: no-job-lost
 export const retryQueue: Workload = {
   name: 'retry-queue',
@@ -33,7 +33,7 @@ export const retryQueue: Workload = {
   async finish(desk) {
     await jobs.drain(desk);
     if (desk.random.next() < 0.9) return;
-    // When nothing has been wrong for long, what is due is ready in time.
+    // Long after the last fault, a delayed job must become ready on time.
     await desk.pause(12_000);
     await jobs.put(desk, { delayMs: 300 });
     await jobs.drain(desk);

@@ -6,7 +6,7 @@ import { judgeByModel } from '../history/wgl.js';
 import { grouped } from './grouped.js';
 import type { Evidence } from './workload.js';
 
-/** Which barrier. */
+/** Identifies the barrier to check. */
 export interface RoundsOptions {
   readonly kind: 'cyclic' | 'double';
   readonly name: string;
@@ -18,15 +18,15 @@ interface Party {
   readonly holder: string;
 }
 
-/** A ticket, from its coming. */
+/** The lifetime of a party's ticket. */
 interface Stay {
   readonly createRevision: number;
   readonly at: number;
-  /** Where it has gone from, and how; undefined as long as it stands. */
+  /** When and how the ticket was deleted. Undefined while it exists. */
   end?: { readonly revision: number; readonly how: 'decided' | 'left' | 'died' };
 }
 
-/** What was written about a round. */
+/** The stored outcome of a round. */
 interface Outcome {
   readonly kind: 'tripped' | 'broken';
   readonly parties: readonly Party[];
@@ -35,7 +35,10 @@ interface Outcome {
   readonly revision: number;
 }
 
-/** I6, and that all who have to do with a round are told the same. The holder of a client's tickets is its name. */
+/**
+ * Checks I6, and that all parties of a round receive the same outcome. The holder in a client's tickets is
+ * the client's name.
+ */
 export function judgeRounds(evidence: Evidence, options: RoundsOptions): Violation[] {
   const { entries, changes, namespace, lagMs = 0 } = evidence;
   const { kind, name } = options;
@@ -55,13 +58,16 @@ export function judgeRounds(evidence: Evidence, options: RoundsOptions): Violati
   ];
 }
 
-/** The barrier as the store has it, one revision after the other. */
+/** Replays the barrier's state in etcd, revision by revision. */
 class RoundsInStore {
   readonly complaints: string[] = [];
-  /** By the create revision of the last ticket that they are about; as long as somebody is there they only grow. */
+  /**
+   * The outcomes, by the create revision of the last ticket that they cover. These revisions only increase
+   * while any party is present.
+   */
   readonly outcomes = new Map<number, Outcome>();
   readonly leaves = new Map<number, Outcome>();
-  /** By the name of the ticket. */
+  /** The ticket lifetimes, by ticket name. */
   readonly stays = new Map<string, Stay>();
   readonly #options: RoundsOptions;
   readonly #passed = new Set<string>();
@@ -117,7 +123,8 @@ class RoundsInStore {
       const stay = this.stays.get(ticket);
       if (!stay) this.#complain(`${whose} is in round ${round}, and never came`);
       if (stay?.end?.how === 'left') this.#complain(`${whose} is in round ${round}, and had left`);
-      // It is about the last of its parties: all were there when that one came.
+      // A round is identified by its last party's ticket, so all parties must have been present when that one
+      // arrived.
       else if (stay?.end && stay.end.revision <= round)
         this.#complain(`${whose} is in round ${round}, and had gone by revision ${stay.end.revision}`);
       this.#passed.add(ticket);
@@ -139,7 +146,7 @@ class RoundsInStore {
   }
 }
 
-/** What somebody was told is what was written, and about him. */
+/** Checks that each party's result matches the stored outcome and refers to that party. */
 function* disagreements(
   operations: readonly Operation[],
   store: RoundsInStore,
@@ -173,7 +180,9 @@ function* disagreements(
   }
 }
 
-/** By what clients say: nobody passes before each of its round has come. */
+/**
+ * Checks, using the clients' own records, that no party passes before all parties of its round have entered.
+ */
 function earlyPasses(operations: readonly Operation[], store: RoundsInStore, size: number): Violation[] {
   const enters = grouped(
     operations.filter(({ call }) => call === 'enter'),
@@ -185,7 +194,8 @@ function earlyPasses(operations: readonly Operation[], store: RoundsInStore, siz
       const at = store.stays.get(ticket)?.at ?? -Infinity;
       const its = enters.get(holder) ?? [];
       const passed = its.find(({ output }) => output['generation'] === round && output['index'] === index);
-      // Else whoever has put the ticket was never told, or had given up before it came.
+      // If no call passed, the client that created the ticket never got the result, or gave up before it
+      // arrived.
       const come = passed ?? its.find(({ invokedAt }) => invokedAt <= at);
       if (!come) return [];
       return [{ ...come, id: ticket, ...(!passed && { outcome: 'unknown', returnedAt: Infinity }) }];
@@ -194,7 +204,7 @@ function earlyPasses(operations: readonly Operation[], store: RoundsInStore, siz
   });
 }
 
-/** Nobody is done with leaving before all of its round have begun to. */
+/** Checks that no party finishes leaving before all parties of its round have started to leave. */
 function* earlyLeaves(operations: readonly Operation[], store: RoundsInStore): Generator<string> {
   const leaves = operations.filter(({ call }) => call === 'leave');
   for (const { client, input, outcome, returnedAt } of leaves) {
@@ -214,7 +224,7 @@ function read({ value, at, revision }: Change): Outcome {
   return { kind: kind === 'tripped' ? kind : 'broken', parties, by, at, revision };
 }
 
-/** What happens below a prefix, whole revision by whole revision. */
+/** Returns the changes under a prefix, grouped by revision. */
 function transactions(
   changes: readonly Change[],
   start: string,

@@ -7,7 +7,10 @@ import type { Desk, Workload } from './workload.js';
 const name = 'rw';
 const register = 'app/rw';
 
-/** Readers watch over what writers count; at times one becomes the other. */
+/**
+ * Writers increment a counter, and readers verify that it does not change. Holds are sometimes upgraded or
+ * downgraded.
+ */
 // guarantees.md: exclusive-writer
 export const rwLock: Workload = {
   name: 'rw-lock',
@@ -45,7 +48,7 @@ async function read(desk: Desk, hold: ReadHold): Promise<void> {
     if (desk.random.next() > 0.4) return;
     await write(desk, await acquire(desk, name, { mode: 'write' }, () => hold.tryUpgrade()));
   } catch (error) {
-    // It is not alone, and goes on reading.
+    // The upgrade failed because this reader is not alone, so it continues to read.
     if (!isConclaveError(error, 'WAIT_TIMEOUT')) throw error;
     await desk.pause(desk.random.between(0, 200));
   } finally {

@@ -2,17 +2,20 @@ import { isConclaveError, type Hold, HoldLostError } from '../../../src/index.js
 import type { Entry, Facts, Return } from '../history/record.js';
 import type { Desk } from './workload.js';
 
-/** Where what a client says goes, and whose clock it is told by. */
+/** The destination of a client's entries, and the clock for their timestamps. */
 export interface Paper {
   readonly now: () => number;
   readonly write: (entry: Entry) => void;
 }
 
-/** The part of a desk that writes down. */
+/** The part of a `Desk` that records the history. */
 export class Scribe implements Pick<Desk, 'name' | 'call' | 'note' | 'claim'> {
   readonly name: string;
   readonly #paper: Paper;
-  /** Of one ticket there may be several holds, one after the other or at a time. */
+  /**
+   * The tickets whose end was already recorded. One ticket may have several holds, sequentially or
+   * concurrently.
+   */
   readonly #lost = new Set<string>();
   #calls = 0;
 
@@ -53,7 +56,7 @@ export class Scribe implements Pick<Desk, 'name' | 'call' | 'note' | 'claim'> {
     return hold;
   }
 
-  /** What it was exchanged for may be what is lost. */
+  /** Records a loss. The lost ticket may be the one that the hold was exchanged for. */
   #tellLoss(on: string, hold: Hold, reason: unknown): void {
     const isLost = reason instanceof HoldLostError;
     const { key, fencingToken } = isLost ? reason : hold;
@@ -65,10 +68,10 @@ export class Scribe implements Pick<Desk, 'name' | 'call' | 'note' | 'claim'> {
   }
 }
 
-/** After these the call may have taken effect, or do so at any later time. */
+/** After these errors, the call may have taken effect, or may do so at any later time. */
 const unknown: ReadonlySet<string> = new Set(['OUTCOME_UNKNOWN', 'SESSION_LOST', 'CLOSED']);
 
-/** What an error says of the call that it ended. */
+/** Returns the outcome of a call that failed with this error. */
 function outcomeOf(error: unknown): Return['outcome'] {
   if (!isConclaveError(error)) return 'unknown';
   return unknown.has(error.code) ? 'unknown' : 'no';

@@ -4,13 +4,13 @@ import { acquire, count, giveBack, patienceOf, troubles, whole } from './locking
 import type { Violation } from '../history/record.js';
 import type { Desk, Evidence, Workload } from './workload.js';
 
-/** Which semaphores, and how many permits each has. */
+/** The number of permits of each semaphore, by name. */
 export type Limits = Readonly<Record<'s' | 't', number>>;
 
 // guarantees.md: permit-limit
 export const semaphore: Workload = { name: 'semaphore', clients: 3, ...permitsOf({ s: 3, t: 2 }) };
 
-/** Those who hold everything count together, the others each for himself. */
+/** Clients that hold all permits increment a shared counter. Other clients each increment their own. */
 export function permitsOf(limits: Limits): Pick<Workload, 'turn' | 'sometimes' | 'judge'> {
   return {
     turn: (desk) => turn(desk, limits),

@@ -10,10 +10,10 @@ import type { Desk, Workload } from './workload.js';
 
 const name = 'g';
 const count = 7;
-/** By its number, under the fence of who owns it. */
+/** The prefix of one key per shard number, which the shard's owner writes under its guard. */
 const written = 'app/shard/';
 
-/** Clients take part in work that is divided among them, for a while each, and write in the name of their shards. */
+/** Clients join sharded work for a while, and write a key for each shard that they own. */
 export const shards: Workload = {
   name: 'shards',
   clients: 3,
@@ -25,7 +25,7 @@ export const shards: Workload = {
     await desk.pause(random.between(0, 1_000));
   },
 
-  /** All fall to one who is alone. */
+  /** The only remaining member must get all shards. */
   finish: (desk) => takePart(desk, { until: count }),
 
   judge(evidence) {
@@ -40,7 +40,10 @@ export const shards: Workload = {
   },
 };
 
-/** Until it has had so many shards at a time, and a while longer. If it never gets them, the client gets no further. */
+/**
+ * Participates until the client owns `until` shards at the same time, and then a while longer. If it never
+ * gets them, the client blocks.
+ */
 async function takePart(desk: Desk, { until }: { readonly until: number }): Promise<void> {
   const { random, signal, conclave } = desk;
   const stop = new AbortController();
@@ -71,7 +74,10 @@ async function takePart(desk: Desk, { until }: { readonly until: number }): Prom
   await ended;
 }
 
-/** I1: only the owner of a shard works on it, and it is given back when that has ended, unless its session was lost. */
+/**
+ * I1: checks that only the owner of a shard works on it, and that the shard is not released before that work
+ * ends, unless the session was lost.
+ */
 function judgeWork(entries: readonly Entry[], changes: readonly Change[], lagMs: number): string[] {
   const lives = livesOf(changes);
   const tickets = new Map(lives.map((life) => [life.key, life]));
@@ -105,7 +111,7 @@ function isSession({ key }: Life): boolean {
   return /\/session\/[0-9a-f]+$/.test(key);
 }
 
-/** I3: who was overtaken writes nothing in the name of a shard. */
+/** I3: checks that a former owner does not write for a shard after a newer owner has. */
 function judgeWrites(changes: readonly Change[]): string[] {
   const tokens = new Map<string, number>();
   return changes.flatMap(({ type, key, value, revision }) => {

@@ -5,39 +5,42 @@ import { type Life, livesOf } from '../history/lives.js';
 import type { Change, Facts } from '../history/record.js';
 import { grouped } from './grouped.js';
 
-/** Where a job waits or runs, from its coming there to its going. */
+/** A place where a job waits or runs, and the period that the job spends there. */
 export interface Place {
   readonly kind: 'held' | 'ready' | 'group' | 'delayed' | 'active';
   readonly life: Life;
 }
 
-/** A job in the hands of a worker. */
+/** A worker's claim on a job. */
 export interface StoredClaim {
   readonly token: number;
   readonly life: Life;
-  /** `lost`: the claim went alone. `moved`: the job was given back, or is to be tried again. */
+  /**
+   * `lost` means that only the claim was deleted. `moved` means that the job was returned or scheduled for a
+   * retry.
+   */
   readonly end: 'done' | 'dead' | 'moved' | 'lost' | 'open';
 }
 
-/** A job from its enqueue to its end, as the store has it. */
+/** A job as etcd recorded it, from its enqueue until it finished. */
 export interface StoredJob {
   readonly id: string;
-  /** As the client has called it, whatever its id. */
+  /** The client's name for the job, which is independent of its id. */
   readonly tag: string;
   readonly body: Life;
   readonly content: Facts;
   /** Oldest first. */
   readonly places: readonly Place[];
   readonly claims: readonly StoredClaim[];
-  /** Its dead letter, or how it has ended, if that was kept. */
+  /** The job's dead-letter entry or result, if one was kept. */
   readonly remembered: Life | undefined;
-  /** It was cancelled while it waited: its id may be put again at once. */
+  /** Whether the job was canceled while waiting, so that its id can be reused immediately. */
   readonly hasFreeId: boolean;
-  /** undefined if it has not ended. */
+  /** Undefined if the job has not finished. */
   readonly ended: 'completed' | 'cancelled' | 'dead' | undefined;
-  /** It was a dead letter before. */
+  /** Whether the job was retried from the dead-letter queue. */
   readonly isBack: boolean;
-  /** From this revision on it is not to be tried again. */
+  /** The revision from which the job must not be retried. */
   readonly cancelledAt: number | undefined;
 }
 
@@ -49,7 +52,7 @@ interface Parts {
   readonly cancels: Life[];
 }
 
-/** All jobs that a queue ever had, in the order in which they were put. */
+/** Returns all jobs that a queue ever had, in the order in which they were enqueued. */
 export function storedJobs(changes: readonly Change[], namespace: string, queue: string): StoredJob[] {
   const layout = new QueueLayout(namespace, queue);
   const parts = new Map<string, Parts>();
@@ -89,8 +92,8 @@ function jobOf(id: string, body: Life, { places, claims, ends, cancels }: Parts)
   const remembered = ends.find(({ createRevision }) => createRevision === body.deleteRevision);
   const isDead = remembered?.key.includes('/dead/');
   const mark = cancels.find(isIts);
-  // Where nothing is kept, the mark counts.
-  // In a full store nothing can be kept: only who cancels it deletes a job that waits.
+  // If no result was kept, the cancellation marker decides. No result can be kept while etcd is over quota,
+  // but only a cancellation deletes a waiting job.
   const hasEnded = body.deleteRevision < Infinity;
   const wasWaiting = hasEnded && !remembered && its.at(-1)?.kind !== 'active';
   const hasFreeId = wasWaiting || (remembered?.key.includes('/cancelled/') ?? false);
@@ -119,7 +122,7 @@ function jobOf(id: string, body: Life, { places, claims, ends, cancels }: Parts)
   };
 }
 
-/** By their names, which may be given again after the end of a job. */
+/** Groups jobs by tag. A tag may be reused after its job has finished. */
 export function byTag(jobs: readonly StoredJob[]): Map<string, StoredJob[]> {
   return grouped(jobs, ({ tag }) => tag);
 }

@@ -1,7 +1,10 @@
 import { mutex } from './mutex.js';
 import type { Workload } from './workload.js';
 
-/** The mutex, in processes with a keep-alive thread. Their event loops are blocked for less than they may be, and for longer. */
+/**
+ * The mutex workload in processes with a keep-alive thread. Their event loops stall for both less and more
+ * than `maxStallMs`.
+ */
 // guarantees.md: stall-reports-loss
 export const threadedMutex: Workload = {
   ...mutex,

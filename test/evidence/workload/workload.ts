@@ -2,21 +2,27 @@ import type { Conclave, Hold } from '../../../src/index.js';
 import type { Random } from '../../../src/testing/random.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
 
-/** What a client of a run works with. The same workload runs in virtual time and in a process on a real cluster. */
+/**
+ * The environment of one client in a run. The same workload runs in virtual time and in a process on a real
+ * cluster.
+ */
 export interface Desk {
-  /** Of the client; for histories. */
+  /** The client's name in histories. */
   readonly name: string;
   readonly conclave: Conclave;
   readonly random: Random;
-  /** Aborts when the client is to come to an end: take nothing more, give back what is held. */
+  /** Aborts when the client must stop. It should then acquire nothing more and release its holds. */
   readonly signal: AbortSignal;
-  /** Lets `ms` milliseconds of the client's own time pass; ends early, without an error, when `signal` aborts. */
+  /**
+   * Waits for `ms` milliseconds on the client's clock. Resolves early, without an error, when `signal`
+   * aborts.
+   */
   pause(ms: number): Promise<void>;
   /**
-   * Writes down a call and what becomes of it. An error of the library is written down and thrown on; `outcomeOf` tells
-   * which errors leave the outcome unknown.
+   * Runs a call, and records it with its result. An error is recorded and rethrown; `outcomeOf` decides which
+   * errors leave the outcome unknown.
    *
-   * @param output what is worth knowing of the result
+   * @param output extracts the facts to record from the result
    */
   call<T>(
     call: string,
@@ -26,54 +32,83 @@ export interface Desk {
     output?: (result: T) => Facts,
   ): Promise<T>;
   /**
-   * To be called with everything that was granted: its loss is written down (`lost`, with key, token and reason), and a
-   * simulation looks whether it stands whenever the hold says so. @returns it
+   * Registers a hold, and must be called for every grant. A loss is recorded as `lost`, with key, token and
+   * reason. A simulation also checks that the ticket exists whenever the hold reports being held.
+   *
+   * @returns the same hold
    */
   claim<H extends Hold>(on: string, hold: H): H;
-  /** Writes down what the client was told without asking. */
+  /** Records a notification that the client received outside a call. */
   note(what: string, on: string, facts?: Facts): void;
 }
 
 /**
- * Whoever strikes the faults is a client of this name in the history: `note.what` is the fault, and `healed` that from now on
- * nothing is wrong.
+ * The client name under which faults appear in the history. `note.what` is the fault, or `healed` when all
+ * faults have been cleared.
  */
 export const nemesis = 'nemesis';
 
-/** All that a run has left. */
+/** Everything that a run recorded. */
 export interface Evidence {
   /** Sorted by time. */
   readonly entries: readonly Entry[];
-  /** Sorted by revision; nothing is missing. */
+  /** Sorted by revision, without gaps. */
   readonly changes: readonly Change[];
   /** The namespace of the clients. */
   readonly namespace: string;
-  /** Of the sessions of all clients. */
+  /** The session TTL of all clients. */
   readonly ttlMs: number;
-  /** How much later than it happened a change may have been seen, at most. @default 0 */
+  /**
+   * The maximum delay between a change and its observation.
+   *
+   * @default 0
+   */
   readonly lagMs?: number;
-  /** How much faster than another a wall clock goes, at most, since the first entry. @default a quarter */
+  /**
+   * The maximum fraction by which one wall clock runs faster than another, counted from the first entry.
+   *
+   * @default 0.25
+   */
   readonly clockDrift?: number;
 }
 
-/** What clients do over and over, and what must be true of it. */
+/** The operations that clients repeat, and the invariants that must hold for them. */
 export interface Workload {
   readonly name: string;
-  /** How many clients take part, at least, for it to make sense. @default 2 */
+  /**
+   * The minimum number of clients for a meaningful run.
+   *
+   * @default 2
+   */
   readonly clients?: number;
   /**
-   * Its requests belong to no session: a member that never answers is left after the time limit of the store, not after one
-   * that follows from the TTL. @default false
+   * Whether the workload's requests belong to no session. An unresponsive member is then abandoned after the
+   * request timeout of the etcd client, instead of a timeout derived from the TTL.
+   *
+   * @default false
    */
   readonly needsNoSession?: boolean;
-  /** In a simulation its clients have `keepAlive: 'thread'` with this limit, and stalls are among the faults. @default no thread */
+  /**
+   * If set, simulated clients use `keepAlive: 'thread'` with this limit, and the faults include stalls.
+   *
+   * @default no thread
+   */
   readonly maxStallMs?: number;
-  /** One round of one client. Errors of the library may leave it: whoever plays it goes on with the next round. */
+  /**
+   * Runs one round of one client. It may throw errors of the library; the runner then continues with the next
+   * round.
+   */
   turn(desk: Desk): Promise<void>;
-  /** What one client does when all have ended their rounds, and nothing is wrong any more: nobody is to be left waiting. */
+  /**
+   * Runs on one client after all clients have finished their rounds and the faults are cleared, so that
+   * nothing is left waiting.
+   */
   finish?(desk: Desk): Promise<void>;
-  /** Once everybody has ended and every fault is undone. */
+  /** Checks the evidence after all clients have stopped and all faults are cleared. */
   judge(evidence: Evidence): readonly Violation[];
-  /** What a batch of runs has to come across, or it tests less than it seems: see `Desk.note` and the error codes. */
+  /**
+   * The events that a batch of runs must reach; otherwise it tests less than it seems to. See `Desk.note` and
+   * the error codes.
+   */
   readonly sometimes?: readonly string[];
 }
