@@ -13,7 +13,7 @@ export interface Tally {
   readonly faults: number;
 }
 
-/** One workload, seed after seed. The first that fails ends it. */
+/** Runs successive seeds of one workload, and stops at the first failure. */
 export class Batch {
   readonly workload: Workload;
   readonly sometimes: Sometimes = new Sometimes();

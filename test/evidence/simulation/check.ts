@@ -1,13 +1,13 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 
-/** One thing that was tried, for the sum of all. */
+/** The result of one check in the summary of a run. */
 export interface Check {
   readonly name: string;
   readonly state: 'passed' | 'failed' | 'skipped';
-  /** What was counted or measured. */
+  /** The counts or measurements. */
   readonly figures?: string;
-  /** Why it was skipped. */
+  /** The reason why the check was skipped. */
   readonly reason?: string;
 }
 
@@ -35,18 +35,18 @@ export function countsOf(checks: readonly Check[]): string {
   return counts.join(', ') || 'no checks';
 }
 
-/** The one line that sums up a part of the run. */
+/** Returns the summary line for one part of the run. */
 export function summaryOf(name: string, checks: readonly Check[], seconds: number): string {
   const mark = checks.some(({ state }) => state === 'failed') ? marks.failed : marks.passed;
   return `${mark} ${name}: ${countsOf(checks)} (${Math.round(seconds)} s)`;
 }
 
-/** @param isSo what is demanded */
+/** @param isSo whether the check passed */
 export function check(name: string, isSo: boolean, figures?: string): Check {
   return tell({ name, state: isSo ? 'passed' : 'failed', ...(figures !== undefined && { figures }) });
 }
 
-/** In the form of a report of vitest: one reader sums up all suites. */
+/** Writes the checks in the format of a Vitest report, so that one tool can summarize all suites. */
 export function writeReport(path: string, checks: readonly Check[]): void {
   const assertionResults = checks.map(({ name, state, reason }) => ({
     fullName: name,

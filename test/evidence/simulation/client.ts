@@ -14,49 +14,57 @@ export interface ClientParts {
   readonly random: Random;
   readonly ttlMs: number;
   readonly clockRate: number;
-  /** Its machine never sleeps: its timers are on time, unless it is stopped. */
+  /** Whether the machine never sleeps, so that timers fire on time unless the process is paused. */
   readonly isAwake: boolean;
-  /** It asks its holds in the middle of a computation. Otherwise all news of its keep-alive thread waits for the end. */
+  /**
+   * Whether the client checks its holds during a stall. Otherwise messages from its keep-alive thread wait
+   * until the stall ends.
+   */
   readonly looksInStalls: boolean;
-  /** The end: nothing new is begun. */
+  /** Aborts at the end of the run. The client then starts no new work. */
   readonly stopping: AbortSignal;
-  /** For what is written down: never the same twice. */
+  /** Returns the time for recorded entries, never the same value twice. */
   readonly now: () => number;
   readonly write: (entry: Entry) => void;
   readonly report: (rule: string, what: string) => void;
 }
 
-/** How the ticket of a hold went. */
+/** How the ticket of a hold was deleted. */
 interface Departure {
   readonly revision: number;
-  /** With its session, and while its process ran: it knew. */
+  /**
+   * Whether the ticket was deleted with its session while the process was running, so the process must have
+   * known.
+   */
   readonly wasExpected: boolean;
 }
 
-/** These give back what they are about, or are the end of what it was for. */
+/** The calls that release their hold, or that mark the end of the work under it. */
 const enders: ReadonlySet<string> = new Set(['release', 'resign', 'downgrade', 'ack', 'nack', 'end']);
 
-/** How long an early revoke excuses two holders: until the watch that tells of it has been read. */
+/**
+ * How long an early revoke excuses two holders: the time that the client needs to receive the watch event.
+ */
 const excuseMs = 1_500;
 
-/** One process that does its rounds, in a world. */
+/** A process that runs the rounds of a workload in a World. */
 export class SimulatedClient {
   readonly peer: Peer;
-  /** How many rounds have come to a good end. */
+  /** The number of rounds that completed successfully. */
   rounds = 0;
-  /** Resolves when it has ended; never, if it crashes. */
+  /** Resolves when the client has stopped. Never resolves if it crashes. */
   readonly ended: Promise<void>;
   readonly #parts: ClientParts;
   readonly #conclave: Conclave;
   readonly #claims = new Map<string, Hold>();
-  /** Deleted, and not asked yet. */
+  /** The holds whose tickets were deleted and that have not been checked yet. */
   readonly #gone = new Map<Hold, Departure>();
-  /** To be given back: what becomes of them is told by the answer. */
+  /** The holds that are being released. The result of that call reports a loss. */
   readonly #ending = new WeakSet<Hold>();
   #robbedAt = -Infinity;
-  /** Since when only its keep-alive thread runs. */
+  /** The current stall, during which only the keep-alive thread runs. */
   #stall: { readonly since: number; readonly timer: unknown } | undefined;
-  /** Of the leader when the latest call began. */
+  /** The Raft term when the latest call started. */
   #termBefore = 0n;
   #scribe: Scribe | undefined;
 
@@ -78,20 +86,23 @@ export class SimulatedClient {
     this.ended = this.#work();
   }
 
-  /** Its leases end before their time: what it believes may be wrong for a moment. */
+  /** Records that the client's leases end early, so its view of its holds may briefly be wrong. */
   robbed(): void {
     this.#robbedAt = this.#parts.world.now();
   }
 
   /**
-   * S1: what says that it is held stands in the store. Who stood still is asked as soon as it goes on.
-   * S4: who holds has been told before its lease can end.
+   * Checks two invariants after a change in etcd.
+   *
+   * - S1: a hold that reports being held has its ticket in etcd. A paused client is checked as soon as it
+   *   resumes.
+   * - S4: a holder is notified of a loss before its lease can expire.
    */
   look({ key, type, revision }: Change, together: readonly Change[]): void {
     const hold = this.#claims.get(key);
     if (hold && type === 'delete') {
       this.#claims.delete(key);
-      // Else a reader that has become a writer.
+      // A ticket that is replaced in the same transaction belongs to a reader that upgraded to a writer.
       const isNext = (each: Change): boolean => each.type === 'put' && each.revision === revision;
       if (!together.some((each) => isNext(each) && ownerOf(each.key) === ownerOf(key)))
         this.#gone.set(hold, { revision, wasExpected: this.#isOnTime && hasEnded(together) });
@@ -99,14 +110,15 @@ export class SimulatedClient {
     this.lookAgain();
   }
 
-  /** S1 and S4, of all that has gone. */
+  /** Checks S1 and S4 for all holds whose tickets were deleted. */
   lookAgain(): void {
     if (this.#gone.size > 0 && this.#canLook) this.#askWhoIsGone();
   }
 
   /**
-   * Of a new leader. In this world the answers to what the delivery of a job sets going come in between its promises; on a
-   * network they come after.
+   * Returns whether the client may have just learned of a new etcd leader. In a World, the responses to
+   * requests that a job's delivery triggers arrive between the promises of that delivery. On a real network
+   * they arrive afterwards.
    */
   #mayHaveJustHeard(hold: Hold): boolean {
     return 'attempt' in hold && this.#termBefore !== this.#parts.world.engine.raftTerm;
@@ -124,7 +136,10 @@ export class SimulatedClient {
     return this.#parts.isAwake && this.peer.activity === 'running';
   }
 
-  /** It may have gone before it was told of; then it must not say that it is held. */
+  /**
+   * The ticket may have been deleted before the grant arrived. In that case the hold must not report being
+   * held.
+   */
   #expectToStand(hold: Hold): void {
     const { engine, revision } = this.#parts.world;
     const isThere = engine.execute('get', get(hold.key, { countOnly: true })).count > 0;
@@ -135,7 +150,7 @@ export class SimulatedClient {
 
   #askWhoIsGone(): void {
     const { world, ttlMs, report, name } = this.#parts;
-    // Asked later instead.
+    // Defer the check until the early revoke is no longer an excuse.
     if (world.now() < this.#robbedAt + ttlMs + excuseMs) return;
     for (const [hold, { revision, wasExpected }] of this.#gone) {
       const what = `${hold.key} (token ${hold.fencingToken}), gone by revision ${revision}`;
@@ -146,10 +161,10 @@ export class SimulatedClient {
     this.#gone.clear();
   }
 
-  /** Whatever was answered to it, and when. */
+  /** Checks S3, which must hold regardless of which responses the client received and when. */
   judgeLease(): void {
     const { world, clockRate, report } = this.#parts;
-    if (this.peer.thread && !this.#canLook) return; // the judge would read the news of the thread for it
+    if (this.peer.thread && !this.#canLook) return; // the check would process the thread's messages on the client's behalf
     const wrong = overtrust(world, this.peer, this.#conclave, clockRate);
     if (wrong !== undefined) report('S3', wrong);
   }
@@ -157,14 +172,14 @@ export class SimulatedClient {
   judgeStall(): void {
     const { world, workload, report } = this.#parts;
     if (!this.#isStalled) return void (this.#stall = undefined);
-    // If another timer is the first, the event loop has turned between two stalls.
+    // If a different timer is first, the event loop ran between two stalls.
     const [timer] = this.peer.runtime.pendingTimers;
     if (!this.#stall || this.#stall.timer !== timer) this.#stall = { since: world.now(), timer };
     const wrong = overstay(this.peer, this.#stall.since, workload.maxStallMs ?? 0);
     if (wrong !== undefined) report('T2', wrong);
   }
 
-  /** What remains to be done by one of all when they have ended. */
+  /** Runs the workload's final step, which one client performs after all clients have stopped. */
   async finish(): Promise<void> {
     const { signal } = new AbortController();
     await this.#parts.workload.finish?.(this.#desk(signal));
@@ -193,7 +208,7 @@ export class SimulatedClient {
     const scribe = (this.#scribe ??= new Scribe(name, {
       now,
       write: (entry) => {
-        if (this.peer.activity !== 'crashed') write(entry); // the end of the run is no news to the dead
+        if (this.peer.activity !== 'crashed') write(entry); // a crashed process cannot observe the end of the run
       },
     }));
     return {
@@ -234,12 +249,12 @@ export class SimulatedClient {
   }
 }
 
-/** A session, and all that it had. */
+/** Returns whether the changes delete a session, and with it all its keys. */
 function hasEnded(together: readonly Change[]): boolean {
   return together.some(({ type, key }) => type === 'delete' && /^conclave\/session\/[0-9a-f]+$/.test(key));
 }
 
-/** The line and the session of a ticket. */
+/** Returns the part of a ticket's key that identifies its wait queue and session. */
 function ownerOf(ticket: string): string {
   return ticket.slice(0, ticket.lastIndexOf('-'));
 }

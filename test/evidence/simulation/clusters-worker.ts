@@ -1,22 +1,26 @@
-/** A process of `npm run simulate`: what real clusters go through. Says what came of it. */
+/** A child process of `npm run simulate` that runs the scenarios on real clusters and reports the results. */
 import { scenarios } from '../chaos/scenarios/list.js';
 import { runScenarios, type ScenarioResult } from '../chaos/scenarios/run-scenarios.js';
 import type { Check } from './check.js';
 
-/** The soak: goes on beside all others. */
+/** The number of the soak scenario, which runs concurrently with all others. */
 const soak = 29;
 
-// Whoever wanted to know is gone. What was started is ended when this ends.
+// The parent is gone. Exiting also stops everything that this process started.
 process.once('disconnect', () => process.exit(1));
 const [, , isLong, ...only] = process.argv;
 const results =
   isLong === 'true'
     ? await playLong(only.map(Number))
     : await runScenarios({ tier: 'P', size: 'tenth', seed: 1 });
-// Whatever hangs does not keep it alive.
+// Exit explicitly, so that nothing that hangs keeps the process alive.
 process.send?.(results.map(checkOf), () => process.exit());
 
-/** In full; the soak beside the others. @param chosen none: all */
+/**
+ * Runs the scenarios at full length, with the soak scenario in parallel.
+ *
+ * @param chosen the numbers of the scenarios, or an empty list for all
+ */
 async function playLong(chosen: readonly number[]): Promise<ScenarioResult[]> {
   const play = async (tier: 'P' | 'L', isMeant: (number: number) => boolean): Promise<ScenarioResult[]> => {
     const only = scenarios

@@ -2,21 +2,23 @@ import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { type Check, output, tell } from './check.js';
 
-/** Far more than they take: each scenario has a limit of its own. */
+/** Far more than the scenarios need, because each has its own timeout. */
 const limitMinutes = { long: 150, short: 40 };
 
 const worker = fileURLToPath(new URL('clusters-worker.js', import.meta.url));
 
 /**
- * What real clusters go through, in a process of its own: their connections are not to wait for the simulation.
+ * Runs the scenarios on real clusters. Uses a separate process, so that the simulation does not block their
+ * connections.
  *
- * @param isLong all scenarios in full, or those of every change in a tenth of their repetitions
- * @param only the numbers of some @default all
+ * @param isLong whether to run all scenarios in full. Otherwise only the scenarios that run for every change
+ *   are included, with a tenth of their repetitions
+ * @param only the numbers of the scenarios to run @default all
  */
 export function playScenarios(isLong: boolean, only: readonly number[] = []): Promise<readonly Check[]> {
   return new Promise((resolve, reject) => {
     const child = fork(worker, [String(isLong), ...only.map(String)], { silent: !output.isVerbose });
-    // Printed only after a failure: it has the seed and all violations.
+    // The log has the seed and all violations. It is printed only after a failure.
     const log: Buffer[] = [];
     for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk: Buffer) => log.push(chunk));
     let checks: readonly Check[] | undefined;

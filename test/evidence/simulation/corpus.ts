@@ -4,15 +4,19 @@ import type { Plan } from './plan.js';
 import { run } from './run.js';
 import { workloadNamed } from './workloads.js';
 
-/** A plan that once failed, and what was wrong. */
+/** A plan that once failed, with a description of the bug. */
 export interface Old {
-  /** What was wrong, and was mended. */
+  /** Where the bug was found and fixed. */
   readonly bugOf: 'library' | 'checker';
   readonly what: string;
   readonly plan: Plan;
 }
 
-/** Plays all that ever failed: it must not fail again. @param path of corpus.json */
+/**
+ * Replays every plan that once failed, and checks that it passes.
+ *
+ * @param path the path of corpus.json
+ */
 export async function playCorpus(path: string): Promise<Check[]> {
   const corpus = JSON.parse(readFileSync(path, 'utf8')) as readonly Old[];
   const checks: Check[] = [];

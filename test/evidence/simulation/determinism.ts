@@ -5,7 +5,10 @@ import { type Check, check } from './check.js';
 import { draw, micro } from './plan.js';
 import { run } from './run.js';
 
-/** Another way than that of the World to wait until no promise is left to settle: a message to oneself. */
+/**
+ * An alternative to the World's way of draining pending promises: waits for a message that it sends to
+ * itself.
+ */
 function messages(): { readonly drain: Drain; close(): void } {
   const { port1, port2 } = new MessageChannel();
   const waiting: (() => void)[] = [];
@@ -20,7 +23,9 @@ function messages(): { readonly drain: Drain; close(): void } {
   };
 }
 
-/** Plays each seed twice, and once more with another way of draining: all have the same trace hash. */
+/**
+ * Runs each seed twice, and a third time with a different way of draining. All three trace hashes must match.
+ */
 export async function playTwice(workloads: readonly Workload[], seeds: number): Promise<Check> {
   const other = messages();
   const differing: string[] = [];

@@ -2,16 +2,18 @@ import type { World } from '../../../src/testing/index.js';
 import { prefix } from '../../../src/index.js';
 import { type Change, changeOf } from '../history/record.js';
 
-/** Told of each change, with those that came together with it: whole transactions. */
+/**
+ * Receives each change, together with the changes that arrived with it. These always form whole transactions.
+ */
 export type OnChange = (change: Change, together: readonly Change[]) => void;
 
-/** Everything that happens in the store of a world, as it happens. Seen by a watch that no fault hits. */
+/** Records every change in a World's etcd as it happens, through a watch that faults do not affect. */
 export class Dump {
   readonly changes: Change[] = [];
   readonly #now: () => number;
   readonly #onChange: OnChange;
 
-  /** @param now never the same twice */
+  /** @param now returns the time, never the same value twice */
   constructor(world: World, now: () => number, onChange: OnChange) {
     this.#now = now;
     this.#onChange = onChange;
@@ -24,7 +26,7 @@ export class Dump {
   }
 
   #add(changes: readonly Change[]): void {
-    const told = changes.filter(({ key }) => !key.startsWith('\0')); // of a compaction
+    const told = changes.filter(({ key }) => !key.startsWith('\0')); // skips the key that the compaction fault writes
     this.changes.push(...told);
     for (const change of told) this.#onChange(change, told);
   }

@@ -10,7 +10,7 @@ export interface Run {
   readonly part: string;
   readonly checks: readonly Check[];
   readonly commit: string;
-  /** Repeats the run. */
+  /** The command that repeats the run. */
   readonly command: string;
 }
 

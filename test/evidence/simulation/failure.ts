@@ -2,21 +2,21 @@ import type { Fault } from './faults.js';
 import type { Plan, Size } from './plan.js';
 import type { Outcome } from './run.js';
 
-/** A seed that has failed, with what is needed to see it again. */
+/** A failing seed, with the information needed to reproduce it. */
 export interface Failure {
   readonly seed: number;
   readonly size: Size['name'];
-  /** With the fewest faults that show it. */
+  /** The plan, reduced to the fewest faults that reproduce the failure. */
   readonly plan: Plan;
-  /** For people, in a line. */
+  /** A one-line description. */
   readonly summary: string;
-  /** For people. */
+  /** The full description. */
   readonly text: string;
 }
 
 const linesShown = 60;
 
-/** What happened, and how to see it again. */
+/** Describes a failure and how to reproduce it. */
 export function describeFailure(plan: Plan, size: Size['name'], outcome: Outcome): string {
   const { workload, seed, faults, ...rest } = plan;
   return [

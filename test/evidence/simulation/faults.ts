@@ -3,21 +3,24 @@ import type { Method } from '../../../src/store/transport.js';
 import type { Random } from '../../../src/testing/random.js';
 
 interface Timed {
-  /** Virtual milliseconds from the beginning. */
+  /** Virtual milliseconds since the start of the run. */
   readonly at: number;
 }
 
 interface By {
-  /** The seat of the client. */
+  /** The seat of the affected client. */
   readonly by: number;
 }
 
 interface Lasting {
-  /** After which it is undone. */
+  /** The time after which the fault is cleared. */
   readonly forMs: number;
 }
 
-/** What happens to whoever comes by a probe point, in the middle of something, or to what it asks of the store next. */
+/**
+ * A fault that hits a client when it passes a probe in the middle of an operation, or hits its next request
+ * to etcd.
+ */
 export type Sudden =
   | 'crash'
   | 'pause'
@@ -29,7 +32,7 @@ export type Sudden =
   | 'delayRequest'
   | 'repeat';
 
-/** Something that goes wrong, as data. */
+/** A fault, described as data. */
 export type Fault = Timed &
   (
     | (By & Lasting & { readonly do: 'pause' | 'suspend' | 'stall' })
@@ -38,12 +41,12 @@ export type Fault = Timed &
           readonly do: 'partition';
           readonly blocks: 'both' | 'requests' | 'replies';
           readonly refuses: boolean;
-          /** The way to one member only. */
+          /** If set, only the connection to this member is cut. */
           readonly member: number | undefined;
         })
     | (By & Lasting & { readonly do: 'slow' | 'lagWatches'; readonly upToMs: number })
     | (By & Lasting & { readonly do: 'staleTerms' })
-    /** Another client takes its seat after `forMs`. */
+    /** A new client takes the seat after `forMs`. */
     | (By & Lasting & { readonly do: 'crash' })
     | (By & { readonly do: 'jumpWall'; readonly ms: number })
     | (By & { readonly do: 'breakStreams'; readonly kind: 'watch' | 'keepAlive' })
@@ -115,7 +118,10 @@ const suddens: readonly Sudden[] = [
 ];
 const methods: readonly Method[] = ['txn', 'txn', 'txn', 'txn', 'get', 'leaseGrant', 'leaseRevoke'];
 
-/** Some kinds only: runs that suffer from everything at once find less (swarm testing, Groce et al., 2012). */
+/**
+ * Draws a subset of the fault kinds. Runs that mix all kinds find fewer bugs (swarm testing, Groce et al.,
+ * 2012).
+ */
 export function drawKinds(random: Random): readonly Kind[] {
   const share = random.between(0.1, 0.7);
   const some = kinds.filter(() => random.next() < share);
@@ -135,7 +141,7 @@ export function drawFault(random: Random, { kinds, probes, clients, lengthMs }: 
   const chance = (share: number): boolean => random.next() < share;
   const at = below(lengthMs);
   const by = below(clients);
-  /** Mostly short, at times longer than a lease. */
+  /** Usually short, but sometimes longer than a lease's TTL. */
   const forMs = chance(0.6) ? below(1_500) : below(8_000);
   const what = pick(kinds);
   const member = below(3);

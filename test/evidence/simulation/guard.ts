@@ -1,4 +1,4 @@
-/** @returns what throws instead of giving the real one */
+/** Returns a replacement for a nondeterministic function that throws when called. */
 function forbidden(name: string): () => never {
   return () => {
     throw new Error(`${name} was used in a simulation: it would make runs of one seed differ`);
@@ -6,10 +6,10 @@ function forbidden(name: string): () => never {
 }
 
 /**
- * From now on, in this process, real time and chance throw. The library takes them from its Runtime; what it does not, a
- * seed would not repeat.
+ * Makes real time and randomness throw in this process. The library must get both from its Runtime; otherwise
+ * a seed would not be reproducible.
  *
- * Not guarded: what modules have taken for themselves before, and what Node does inside.
+ * This does not cover references that modules captured earlier, or Node's internals.
  */
 export function forbidRealTimeAndChance(): void {
   const timers = ['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask'] as const;
@@ -18,7 +18,7 @@ export function forbidRealTimeAndChance(): void {
   replace(globalThis, 'FinalizationRegistry', forbidden('FinalizationRegistry'));
   replace(Math, 'random', forbidden('Math.random'));
   replace(AbortSignal, 'timeout', forbidden('AbortSignal.timeout'));
-  // p-retry looks at it, for a limit that it is never given. That the library does not is a rule of the linter.
+  // p-retry reads this clock for a time limit that is never set. A lint rule keeps the library from using it.
   replace(performance, 'now', () => 0);
   replace(process, 'hrtime', forbidden('process.hrtime'));
   replace(crypto, 'randomUUID', forbidden('crypto.randomUUID'));

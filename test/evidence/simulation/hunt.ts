@@ -4,13 +4,21 @@ import { eachMutant, search } from './search.js';
 
 export interface HuntOptions {
   readonly mutants: readonly SimulatedMutant[];
-  /** How far to look: of large runs, a twentieth of it. */
+  /** The last seed to try. Full-size runs try a twentieth as many seeds. */
   readonly lastSeed: number;
-  /** Of the checkout, with its final "/": the seeds are written into its files. @default they are only told */
+  /**
+   * The root of the checkout, with a trailing "/". The seeds that are found are written to its mutant files.
+   *
+   * @default the seeds are only printed
+   */
   readonly root?: string | undefined;
 }
 
-/** Looks for the first seed that shows each mutant, and says which it is. @returns how many are not shown by any */
+/**
+ * Finds and prints the first seed that kills each mutant.
+ *
+ * @returns the number of mutants that no seed kills
+ */
 export async function hunt({ mutants, lastSeed, root }: HuntOptions): Promise<number> {
   let hidden = 0;
   await eachMutant(mutants, async (mutant) => {

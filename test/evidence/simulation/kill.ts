@@ -5,10 +5,13 @@ import { run } from './run.js';
 import { eachMutant, search } from './search.js';
 import { workloadNamed } from './workloads.js';
 
-/** Only against a hang: beside real clusters a mutant gets what they leave of the processors. */
+/** Only guards against a hang. A mutant gets little CPU time while real clusters run beside it. */
 const limitMs = 300_000;
 
-/** Plays with a broken library the seed that first showed it: it breaks the same rule again. With the library as it is nothing shows. */
+/**
+ * Runs each mutant with its recorded seed, which must violate the recorded invariant. The same seeds must
+ * pass with the unmodified library.
+ */
 export async function killMutants(mutants: readonly SimulatedMutant[]): Promise<Check[]> {
   const checks: Check[] = [];
   await eachMutant(mutants, async (mutant) => {
@@ -35,7 +38,7 @@ function countByRule(mutants: readonly SimulatedMutant[]): string {
     .join(', ');
 }
 
-/** @returns what a seed shows though nothing is broken */
+/** Runs the mutants' seeds with the unmodified library, and describes the first violation, if any. */
 async function playInnocent(mutants: readonly SimulatedMutant[]): Promise<string | undefined> {
   const seeds = new Map(
     mutants.map(({ simulation: each }) => [`${each.workload} ${each.size} ${each.seed}`, each]),

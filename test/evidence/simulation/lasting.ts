@@ -5,16 +5,17 @@ import type { Plan } from './plan.js';
 import { run } from './run.js';
 
 const ttlMs = 2_000;
-/** That of the store, by default. */
+/** The default request timeout of the etcd client. */
 const requestLimitMs = 5_000;
 const members = [0, 1, 2];
 const directions = ['both', 'requests', 'replies'] as const;
 
 /**
- * One client and one member never hear of each other again, or in one direction only; the way to the others is open. All
- * are served within three times the TTL; without a session, within three times the time limit of a request.
+ * Permanently cuts the connection between one client and one member, in one or both directions. The other
+ * members stay reachable. All clients must be served within three times the TTL, or within three times the
+ * request timeout if the workload has no session.
  *
- * @param stride only every so-manieth of them; with a multiple of 2 or 3 some directions, or clients, would never come
+ * @param stride runs only every nth case. A multiple of 2 or 3 would always skip some directions or clients
  */
 export async function playLasting(workload: Workload, stride: number): Promise<Check> {
   const { clients = 2, needsNoSession = false } = workload;
@@ -38,7 +39,7 @@ export async function playLasting(workload: Workload, stride: number): Promise<C
       faults: [],
       lasting: [fault],
       calmLimitMs,
-      // What is lost because of it is lost after a TTL, at the earliest.
+      // Losses caused by the cut occur after one TTL at the earliest.
       quietMs: 2 * calmLimitMs,
     };
     const { violations } = await run(plan, workload, { trace: false });

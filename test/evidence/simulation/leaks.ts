@@ -54,5 +54,5 @@ async function play(world: World, workload: Workload, desks: readonly Desk[]): P
     }
   };
   await world.run(Promise.all(desks.map(work)), { limitMs: 3_600_000 });
-  await world.advance(12_000); // what was under way for them all has ended, too
+  await world.advance(12_000); // lets shared background work finish too
 }

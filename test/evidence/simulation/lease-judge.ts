@@ -2,19 +2,19 @@ import type { Conclave } from '../../../src/index.js';
 import type { Session } from '../../../src/session/session.js';
 import type { Peer, World } from '../../../src/testing/index.js';
 
-/** Of rounding, and of a request on its way. */
+/** The tolerance for rounding and for a request in flight. */
 const slackMs = 5;
 
-/** What is not shown to users: what this process believes of its lease. */
+/** Private state of the client that shows what it believes about its lease. */
 interface Insight {
   readonly connection: { readonly openSession: Session | undefined };
 }
 
 /**
- * S3: a process trusts its lease no longer than the store will keep it, if no further renewal is answered.
+ * S3: checks that a process trusts its lease no longer than etcd will keep it if no further renewal succeeds.
  *
- * @param clockRate of the process
- * @returns what is wrong, if anything is
+ * @param clockRate the rate of the process's clock
+ * @returns a description of the violation, if there is one
  */
 export function overtrust(
   world: World,
@@ -26,7 +26,7 @@ export function overtrust(
   if (session === undefined || (peer.thread?.runtime ?? peer).activity !== 'running') return undefined;
   const leftMs = world.engine.leaseLeftMs(session.leaseId);
   const trustedMs = session.remainingMs / clockRate;
-  // Of a lease that is gone others are the judges; what is in doubt is not trusted.
+  // Other checkers cover a lease that no longer exists. A session in doubt does not trust its lease.
   if (leftMs === undefined || trustedMs <= leftMs + slackMs || !session.isValid()) return undefined;
   return `${peer.name} trusts its lease for ${trustedMs} ms, and the store keeps it for ${leftMs} ms`;
 }

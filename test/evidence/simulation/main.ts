@@ -62,7 +62,7 @@ if (values.hunt !== undefined) await huntFor(values.hunt);
 else if (seed !== undefined) await playOne(seed);
 else await playAll(values.only ?? partsAskedFor());
 
-/** @returns undefined: all */
+/** Returns the parts that the options select, or undefined for all parts. */
 function partsAskedFor(): readonly string[] | undefined {
   const parts = [
     ...(scenarios ? ['scenarios'] : []),

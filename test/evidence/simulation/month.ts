@@ -3,7 +3,7 @@ import { World } from '../../../src/testing/index.js';
 import { type Check, check } from './check.js';
 
 const [minute, hour] = [60_000, 3_600_000];
-/** By how much the clocks of two processes may differ. */
+/** The maximum offset of a process's clock, in either direction. */
 const skewMs = 3 * minute;
 const schedules = [
   { name: 'hourly', when: { cron: '7 * * * *' }, everyMs: hour },
@@ -14,7 +14,7 @@ interface Order {
   readonly isShaky: boolean;
 }
 
-/** A process of the service that is played. */
+/** One process of the simulated service. */
 interface Service {
   readonly client: Conclave;
   readonly queue: Queue;
@@ -22,12 +22,15 @@ interface Service {
 }
 
 /**
- * A service runs its jobs on a queue: one process, replaced by another each day, with a clock of its own. The history is compacted
- * every five minutes, and etcd is away twice.
+ * Simulates a service that runs its jobs on a queue. Each day, its single process is replaced by a new one
+ * with a different clock. History is compacted every five minutes, and etcd is unavailable twice.
  */
 export async function playMonth(days: number): Promise<readonly Check[]> {
   const world = await World.open({ seed: days, trace: false });
-  /** When each job was put, by the clock of who has put it: more than once if it was put again. */
+  /**
+   * The times at which each job was enqueued, by the producer's clock. Several times mean that it was
+   * enqueued again.
+   */
   const putAt = new Map<string, Set<number>>();
   const done = new Set<string>();
   const orders = new Set<string>();
@@ -35,11 +38,11 @@ export async function playMonth(days: number): Promise<readonly Check[]> {
   const start = async (day: number): Promise<Service> => {
     const client = await world.client({ name: `day-${day}`, sessionTtlMs: minute });
     world.jumpWall(client, ((day * 7) % 5) * (skewMs / 2) - skewMs);
-    // Nothing but the schedule itself remembers what has fired.
+    // Keep no results, so that only the schedule itself records which occurrences have fired.
     const queue = client.queue('jobs', { keepMs: 0 });
     const stop = new AbortController();
     const all = schedules.map(({ name, when }) => ({ name, when, value: {}, catchUp: 'all' as const }));
-    await queue.scheduleAll('service', all); // without a fault it takes no time
+    await queue.scheduleAll('service', all); // takes no virtual time without faults
     const handle = ({
       id,
       value,
@@ -56,7 +59,7 @@ export async function playMonth(days: number): Promise<readonly Check[]> {
 
   let service = await start(0);
   let compacted = 0n;
-  /** What there is in etcd, and what was asked of it, after each day. */
+  /** The number of keys in etcd and the number of requests, for each day. */
   const kept: number[] = [];
   const asked: number[] = [];
   for (let day = 1; day <= days; day++) {

@@ -1,5 +1,6 @@
 /**
- * A process in which the library is broken (mutate.ts): plays seeds until one shows it, and says which and how.
+ * The task of this child process, in which the library is mutated (see mutate.ts): run seeds until one kills
+ * the mutant, and report the seed and the violation.
  */
 import type { Violation } from '../history/record.js';
 import { drawFor } from './plan.js';
@@ -11,11 +12,15 @@ export interface Search {
   readonly size: 'micro' | 'full';
   readonly firstSeed: number;
   readonly lastSeed: number;
-  /** What it has to break. @default any that is not rot */
+  /**
+   * The invariant that must be violated.
+   *
+   * @default any violation that does not indicate a stale mutant
+   */
   readonly rule?: string;
 }
 
-/** Nothing, if no seed shows it. */
+/** The result of a search. It is empty if no seed kills the mutant. */
 export interface Found {
   readonly seed?: number;
   readonly rule?: string;
@@ -23,7 +28,7 @@ export interface Found {
 }
 
 process.once('message', (search: Search) => void find(search));
-// Whoever wanted to know is gone.
+// The parent is gone.
 process.once('disconnect', () => process.exit(1));
 
 async function find({ workload: name, size, firstSeed, lastSeed, rule }: Search): Promise<void> {
@@ -36,10 +41,13 @@ async function find({ workload: name, size, firstSeed, lastSeed, rule }: Search)
     if (violation) found = { seed, ...violation };
   }
   process.send?.(found);
-  process.exit(0); // what is broken may go on for ever
+  process.exit(0); // the mutated library may keep running forever
 }
 
-/** What was planted does not fit what is around it: that is another bug than the one it stands for. */
+/**
+ * Detects a stale mutant. It does not fit the surrounding code, so it causes a different bug than the
+ * intended one.
+ */
 function isRot({ rule, what }: Violation): boolean {
   return rule === 'error' && /^(?:Type|Reference|Syntax)Error\b|infinite timer loop/.test(what);
 }

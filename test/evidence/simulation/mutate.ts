@@ -1,4 +1,4 @@
-/** Preloaded into a process (`node --import`): breaks the library as the environment says, while it is being loaded. */
+/** Preloaded with `node --import`. Mutates the library while it loads, as specified by `CONCLAVE_MUTANT`. */
 import { register } from 'node:module';
 
 const modules = process.env['CONCLAVE_MUTANT'];

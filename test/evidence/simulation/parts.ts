@@ -17,24 +17,32 @@ import { playSeeds } from './seeds.js';
 export type Part = () => Promise<readonly Check[]>;
 
 export interface PartsOptions {
-  /** Of the checkout, with its final "/". */
+  /** The root of the checkout, with a trailing "/". */
   readonly root: string;
   readonly workloads: readonly Workload[];
   readonly isLong: boolean;
-  /** Of seeds, of each processor. */
+  /** The CPU time that each process spends on seeds. */
   readonly seconds: number;
-  /** Small runs of each workload, at least. */
+  /** The minimum number of micro runs per workload. */
   readonly atLeast: number;
-  /** Of seeds, on the wall: where others need the processors, or more seeds. */
+  /** The wall-clock limit for seeds. It applies when the CPUs are busy or more seeds are needed. */
   readonly maxSeconds: number;
   readonly firstSeed: number;
-  /** The numbers of the scenarios to play on real clusters. @default all */
+  /**
+   * The numbers of the scenarios to run on real clusters.
+   *
+   * @default all
+   */
   readonly scenarios?: readonly number[] | undefined;
-  /** What stands in the titles of the connections to play. @default all */
+  /**
+   * Selects the connection tests whose titles contain this string.
+   *
+   * @default all
+   */
   readonly connection?: string | undefined;
 }
 
-/** Where one fault, or two, are placed: all points that a lock and an election pass without a compaction. */
+/** The probes at which faults are placed: all that a lock and an election pass without a compaction. */
 const places: readonly Probe[] = [
   'session.granted',
   'ticket.take',

@@ -10,7 +10,10 @@ import { run } from './run.js';
 const suddens: readonly Sudden[] = ['crash', 'pause', 'partition', 'expire'];
 const pauseMs = 4_000;
 
-/** Every place of one fault: what happens to which of two clients when it first passes which point. */
+/**
+ * Returns every placement of one fault: each kind of fault, for each of two clients, on its first pass of
+ * each probe.
+ */
 function places(probes: readonly Probe[]): Fault[] {
   return probes.flatMap((probe) =>
     suddens.flatMap((sudden) =>
@@ -20,9 +23,11 @@ function places(probes: readonly Probe[]): Fault[] {
 }
 
 /**
- * Two faults at every pair of places, with two clients. How often both were struck is told, and each place has to be reached.
+ * Injects two faults at every pair of placements, with two clients. Reports how often both faults fired, and
+ * fails if a probe was never reached.
  *
- * @param stride only every so-manieth pair; odd, or one of the two clients would never be hit second
+ * @param stride runs only every nth pair. It must be odd, or the second fault would never hit one of the two
+ *   clients
  */
 export async function playPlacements(
   workload: Workload,

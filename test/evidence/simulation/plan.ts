@@ -3,28 +3,47 @@ import type { Workload } from '../workload/workload.js';
 import { drawFault, drawKinds, type Fault, type Kind } from './faults.js';
 import { probesOf } from './probes.js';
 
-/** What a run is: all that is left to chance follows from it. Deleting faults leaves the rest as it was. */
+/**
+ * Defines a run. All randomness derives from the plan, and removing faults leaves the rest of it unchanged.
+ */
 export interface Plan {
   readonly workload: string;
   readonly seed: number;
   readonly ttlMs: number;
-  /** One for each client: how fast its clocks go. */
+  /** The rate of each client's clocks. */
   readonly clockRates: readonly number[];
-  /** How long faults are struck, virtual milliseconds. */
+  /** The length of the fault phase, in virtual milliseconds. */
   readonly lengthMs: number;
   /** Sorted by time. */
   readonly faults: readonly Fault[];
-  /** Struck when all others are undone, and never undone: everybody has to get along with them. @default none */
+  /**
+   * Permanent faults, which are injected after all others are cleared. The clients must tolerate them.
+   *
+   * @default none
+   */
   readonly lasting?: readonly Fault[];
-  /** How long everybody may take for a round then. @default 60000 */
+  /**
+   * The time that each client may take for a round after the fault phase.
+   *
+   * @default 60000
+   */
   readonly calmLimitMs?: number;
-  /** How long all go on, at least, when nothing is wrong any more: what was left behind shows late. @default 0 */
+  /**
+   * The minimum time for which the clients continue after the fault phase, because some damage shows only
+   * later.
+   *
+   * @default 0
+   */
   readonly quietMs?: number;
-  /** None of its faults may cost anybody a hold. @default false */
+  /**
+   * Whether the faults are so mild that no client may lose a hold.
+   *
+   * @default false
+   */
   readonly isHarmless?: boolean;
 }
 
-/** How long, how many, how rough. */
+/** The ranges for a plan's number of clients, length and number of faults. */
 export interface Size {
   readonly name: 'micro' | 'full';
   readonly clients: readonly [low: number, high: number];
@@ -37,13 +56,13 @@ export const full: Size = { name: 'full', clients: [3, 5], lengthMs: [10_000, 30
 
 export interface PlanOptions {
   readonly workload: string;
-  /** It needs so many. */
+  /** The minimum number of clients that the workload needs. */
   readonly clients: number;
   readonly seed: number;
   readonly size: Size;
 }
 
-/** The plan that a seed stands for. */
+/** Generates the plan for a seed. */
 export function draw({ workload, clients: needed, seed, size }: PlanOptions): Plan {
   const random = new Random(seed ^ sumOf(`${workload} ${size.name}`));
   const whole = ([low, high]: readonly [number, number]): number => Math.floor(random.between(low, high + 1));
@@ -58,7 +77,7 @@ export function draw({ workload, clients: needed, seed, size }: PlanOptions): Pl
   const ttlMs = random.next() < 0.5 ? 2_000 : 3_000;
   const clockRates = Array.from({ length: clients }, () => (hasOddClocks ? random.between(0.9, 1.1) : 1));
   const aimed = hasOddClocks && size.name === 'full' ? [cutOff(clockRates, whole([0, lengthMs]))] : [];
-  // Else nothing would last longer than a lease in a small run.
+  // Some plans wait for their faults to end. Otherwise no fault in a micro run would outlast a lease.
   const isPatient = random.next() < 0.2;
   const ends = [...faults, ...aimed].map((fault) => ('forMs' in fault ? fault.at + fault.forMs : 0));
   return {
@@ -72,25 +91,28 @@ export function draw({ workload, clients: needed, seed, size }: PlanOptions): Pl
   };
 }
 
-/** Who has the slowest clock is cut off with what it holds, until that is another's: by chance this hardly ever happens. */
+/**
+ * Partitions the client with the slowest clock right after a grant, until another client can take over its
+ * hold. Random faults almost never produce this case.
+ */
 function cutOff(clockRates: readonly number[], at: number): Fault {
   const by = clockRates.indexOf(Math.min(...clockRates));
   return { at, by, do: 'ambush', probe: 'hold.granted', sudden: 'partition', forMs: 6_000 };
 }
 
-/** Mostly none; at times longer than a lease, or than it takes to recover from anything. */
+/** Draws `quietMs`: usually 0, but sometimes longer than a lease's TTL, or longer than any recovery takes. */
 function drawQuiet(random: Random): number {
   const chance = random.next();
   return chance < 0.94 ? 0 : chance < 0.99 ? 4_000 : 15_000;
 }
 
-/** The plan of a workload that a seed stands for. */
+/** Generates the plan for a workload and a seed. */
 export function drawFor({ name, clients = 2, maxStallMs }: Workload, size: Size['name'], seed: number): Plan {
   const plan = draw({ workload: name, clients, seed, size: size === 'full' ? full : micro });
   return maxStallMs === undefined ? plan : withStalls(plan, maxStallMs);
 }
 
-/** Blocks event loops, mostly of those who have just got something, and kills threads. */
+/** Adds faults that block event loops, usually right after a grant, and that kill keep-alive threads. */
 function withStalls(plan: Plan, maxStallMs: number): Plan {
   const random = new Random(plan.seed ^ sumOf('stalls'));
   const below = (end: number): number => Math.floor(random.between(0, end));
@@ -120,7 +142,7 @@ function withStalls(plan: Plan, maxStallMs: number): Plan {
   };
 }
 
-/** So that one seed is another plan for each workload and size. */
+/** Hashes a string, so that the same seed yields a different plan for each workload and size. */
 function sumOf(text: string): number {
   return Buffer.from(text).reduce((sum, byte) => Math.imul(sum ^ byte, 0x01000193), 0x811c9dc5);
 }

@@ -5,7 +5,7 @@ import { probesOf } from './probes.js';
 
 const src = new URL('../../../src/', import.meta.url);
 
-it('the probes are the points that the library passes', () => {
+it('the list of probes matches the probes in the source code', () => {
   const files = readdirSync(src, { recursive: true, encoding: 'utf8' }).filter((file) =>
     file.endsWith('.ts'),
   );
@@ -19,7 +19,7 @@ it('the probes are the points that the library passes', () => {
   expect(new Set(passed)).toEqual(new Set(probes));
 });
 
-it('faults are aimed at those that a workload may pass', () => {
+it('faults target only the probes that a workload can reach', () => {
   expect(probesOf('mutex').filter((probe) => /^(queue|barrier)/.test(probe))).toEqual([]);
   expect(probesOf('retry-queue')).toContain('queue.claim');
   expect(probesOf('double-barrier')).toContain('barrier.propose');

@@ -10,15 +10,15 @@ import type { Plan } from './plan.js';
 import { judgeHarmless } from './stall-judge.js';
 import { type Scene, strike } from './strike.js';
 
-/** What came of a run. */
+/** The result of a run. */
 export interface Outcome {
-  /** None, if all is well. */
+  /** Empty if the run passed. */
   readonly violations: readonly Violation[];
   readonly traceHash: string;
   readonly timeline: readonly string[];
   readonly entries: readonly Entry[];
   readonly changes: readonly Change[];
-  /** Virtual. */
+  /** The duration of the run in virtual time. */
   readonly ms: number;
 }
 
@@ -26,23 +26,26 @@ export interface RunOptions {
   readonly drain?: WorldOptions['drain'];
   /** @default true */
   readonly trace?: boolean;
-  /** Sees the world before anything happens in it. */
+  /** Called with the World before the run starts. */
   readonly onWorld?: (world: World) => void;
 }
 
 const namespace = 'conclave';
-/** Between two things that happen at one time. A power of two keeps sums exact. */
+/** The gap between two entries recorded at the same virtual time. A power of two keeps sums exact. */
 const shortestMs = 2 ** -20;
-/** Undoings are at most so late. */
+/** The time step. Faults are cleared at most this late. */
 const sliceMs = 50;
-/** From the last fault on, everybody comes to a good end of a round within this: leases run out, penalties end. */
+/**
+ * After the last fault, every client must complete a round within this time. It lets leases and penalties
+ * expire.
+ */
 const defaultCalmLimitMs = 60_000;
-/** Whoever is told to stop has stopped within this. */
+/** A client that is asked to stop must stop within this time. */
 const endLimitMs = 60_000;
-/** What is left is done within this, though clocks that have jumped say that its time has not come. */
+/** The remaining work must finish within this time, even if clock jumps have postponed it. */
 const finishLimitMs = 200_000;
 
-/** Plays a plan in a world of its own. The same one goes the same way, on the same version of Node. */
+/** Runs a plan in a new World. The same plan produces the same run on the same version of Node. */
 export async function run(plan: Plan, workload: Workload, options: RunOptions = {}): Promise<Outcome> {
   const { drain, onWorld, trace = true } = options;
   const world = await World.open({ seed: plan.seed, trace, ...(drain && { drain }) });
@@ -63,11 +66,14 @@ class Run {
   readonly #all: SimulatedClient[] = [];
   readonly #dump: Dump;
   readonly #scene: Scene;
-  /** A leader of the past misleads who hears of no newer one; so does a sleep with the wall clock set back meanwhile. */
+  /**
+   * Whether S3 is checked. A stale etcd leader misleads a client that learns of no newer one, and so does a
+   * suspend during which the wall clock is set back.
+   */
   readonly #isTrustJudged: boolean;
   readonly #isAwake: boolean;
   #lastMoment = 0;
-  /** Not in order. */
+  /** The scheduled actions, unsorted. */
   #agenda: { readonly at: number; readonly act: () => void }[] = [];
 
   constructor(world: World, plan: Plan, workload: Workload) {
@@ -95,8 +101,8 @@ class Run {
     this.#isAwake = !kinds.has('suspend');
     this.#isTrustJudged = !kinds.has('staleTerms') && !(!this.#isAwake && kinds.has('jumpWall'));
     world.allowKeys('app/');
-    world.allowKeys(`${namespace}/delay/`); // of a holder that was lost, until the next one
-    world.allowKeys(`${namespace}/shards/`); // plans outlast those who have planned
+    world.allowKeys(`${namespace}/delay/`); // a lost holder's marker stays until the next holder
+    world.allowKeys(`${namespace}/shards/`); // shard plans outlive their authors
   }
 
   async play(): Promise<Outcome> {
@@ -111,7 +117,7 @@ class Run {
       const { changes } = this.#dump;
       const { ttlMs } = this.#plan;
       this.#violations.push(
-        ...judgeReplay(changes, { isWhole: false }), // what a compaction takes is left out
+        ...judgeReplay(changes, { isWhole: false }), // the compaction fault's key is omitted
         ...judgeHarmless(this.#plan, entries),
         ...this.#workload.judge({ entries, changes, namespace, ttlMs }),
       );
@@ -130,12 +136,12 @@ class Run {
     };
   }
 
-  /** The faults, each at its time. */
+  /** Injects each fault at its time. */
   async #suffer(): Promise<void> {
     const { faults, clockRates, lengthMs } = this.#plan;
     clockRates.forEach((_, seat) => this.#sit(seat));
     for (const fault of faults) {
-      // Before anybody has done anything, or what all do first would never be hit.
+      // Faults at time 0 are injected before any client runs. Otherwise the first steps would never be hit.
       if (fault.at > 0) await this.#passUntil(fault.at);
       this.#note(fault.do, { ...fault });
       strike(fault, this.#scene);
@@ -143,12 +149,12 @@ class Run {
     await this.#passUntil(lengthMs);
   }
 
-  /** Nothing is wrong any more: all make headway. */
+  /** Clears the faults, and checks that all clients make progress. */
   async #calm(): Promise<void> {
     const world = this.#world;
     const { lasting = [], quietMs = 0 } = this.#plan;
     world.mend();
-    for (const { act } of this.#agenda.splice(0)) act(); // new clients among others
+    for (const { act } of this.#agenda.splice(0)) act(); // this also replaces crashed clients
     world.mend();
     for (const fault of lasting) strike(fault, this.#scene);
     this.#agenda = [];
@@ -158,7 +164,7 @@ class Run {
     while (world.now() < end && this.#violations.length === 0);
   }
 
-  /** Each ends a round, or is late. */
+  /** Waits until each client completes a round, and reports those that take too long. */
   async #makeHeadway(): Promise<void> {
     const world = this.#world;
     const { calmLimitMs = defaultCalmLimitMs } = this.#plan;
@@ -186,7 +192,7 @@ class Run {
     await world[Symbol.asyncDispose]();
   }
 
-  /** What the dead have sent may still be on its way. */
+  /** Waits for the requests in flight, including those of crashed clients. */
   async #allArrives(): Promise<void> {
     const world = this.#world;
     const isUnderWay = ({ peer }: SimulatedClient): boolean =>
@@ -195,7 +201,7 @@ class Run {
     while (this.#all.some(isUnderWay) && world.now() < limit) await world.advance(sliceMs);
   }
 
-  /** What somebody had who could not give it back goes with the lease. */
+  /** Waits for the leases to expire, which deletes the keys that clients could not release. */
   async #leasesEnd(): Promise<void> {
     const world = this.#world;
     const limit = world.now() + 2 * this.#plan.ttlMs;
@@ -230,7 +236,10 @@ class Run {
     return client;
   }
 
-  /** The time, and a little more where something has been written down at this time already: what came first is seen. */
+  /**
+   * Returns the virtual time, increased slightly if that time was already used, so that entries keep their
+   * order.
+   */
   #moment(): number {
     this.#lastMoment = Math.max(this.#world.now(), this.#lastMoment + shortestMs);
     return this.#lastMoment;
@@ -253,7 +262,7 @@ class Run {
       const due = this.#agenda.filter(({ at }) => at <= world.now());
       this.#agenda = this.#agenda.filter((each) => !due.includes(each));
       for (const { act } of due) act();
-      // Who goes on now, before any of its timers.
+      // Check the clients that just resumed, before any of their timers fire.
       for (const client of this.#all) client.lookAgain();
     } while (world.now() < end);
   }

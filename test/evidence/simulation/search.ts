@@ -8,7 +8,7 @@ import { applyEdit, editsOf, type SimulatedMutant } from '../mutants/mutant.js';
 
 const worker = fileURLToPath(new URL('mutant-worker.js', import.meta.url));
 const preload = new URL('mutate.js', import.meta.url).href;
-/** This file runs compiled, below `.evidence` in the checkout. */
+/** This file runs in compiled form, under `.evidence` in the checkout. */
 const compiled = new URL('../../../', import.meta.url);
 const checkout = new URL('../', compiled);
 
@@ -16,11 +16,14 @@ export interface SearchOptions {
   readonly firstSeed: number;
   readonly lastSeed: number;
   readonly limitMs: number;
-  /** @default any that does not come of a mutant that has rotted */
+  /** @default any violation that does not indicate a stale mutant */
   readonly rule?: string;
 }
 
-/** Plays seeds in a process whose library is broken, until one shows it. Nothing is found if that takes too long. */
+/**
+ * Runs seeds in a process with the mutated library until one kills the mutant. Returns an empty result on
+ * timeout.
+ */
 export function search(mutant: SimulatedMutant, { limitMs, ...seeds }: SearchOptions): Promise<Found> {
   return new Promise((resolve, reject) => {
     const env = { ...process.env, CONCLAVE_MUTANT: JSON.stringify(compile(mutant)) };
@@ -58,7 +61,7 @@ function compile(mutant: SimulatedMutant): MutatedModules {
   );
 }
 
-/** Two at a time. */
+/** Calls `work` for each mutant, two at a time. */
 export async function eachMutant(
   mutants: readonly SimulatedMutant[],
   work: (mutant: SimulatedMutant) => Promise<void>,

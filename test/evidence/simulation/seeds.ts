@@ -6,22 +6,22 @@ import type { Job, Report } from './worker.js';
 
 export interface SeedsOptions {
   readonly workloads: readonly Workload[];
-  /** One for each core. */
+  /** The number of processes, one per core. */
   readonly processes: number;
   readonly firstSeed: number;
-  /** Of a processor, each process. */
+  /** The CPU time of each process. */
   readonly seconds: number;
-  /** Small runs of each workload, at least. */
+  /** The minimum number of micro runs per workload. */
   readonly atLeast: number;
-  /** How often each interesting state of a workload has to be reached. */
+  /** The number of times that each interesting state of a workload must be reached. */
   readonly timesReached: number;
-  /** Where one is not reached: no longer than this, on the wall. */
+  /** The wall-clock limit, which applies if `seconds` or `atLeast` is not reached in time. */
   readonly maxSeconds: number;
 }
 
 const worker = fileURLToPath(new URL('worker.js', import.meta.url));
 
-/** Plays seeds of all workloads on all cores for a while, and says what came of it. */
+/** Runs seeds of all workloads on all cores for a while, and reports the results. */
 export async function playSeeds(options: SeedsOptions): Promise<Check[]> {
   const { workloads, processes, firstSeed, atLeast, timesReached } = options;
   if (output.isVerbose)
@@ -57,7 +57,7 @@ export async function playSeeds(options: SeedsOptions): Promise<Check[]> {
   });
 }
 
-/** Rejects if the process ends before it has said of each workload what came of it. */
+/** Runs seeds in one child process. Rejects if the process exits before it has reported on every workload. */
 function work(options: SeedsOptions, first: number): Promise<Report[]> {
   const { workloads, processes, seconds, atLeast, maxSeconds } = options;
   return new Promise((resolve, reject) => {
@@ -65,7 +65,7 @@ function work(options: SeedsOptions, first: number): Promise<Report[]> {
     const reports: Report[] = [];
     child.on('message', (report: Report) => reports.push(report));
     child.on('error', reject);
-    // What is broken may go on for ever, within one moment of the world. Shrinking takes its time.
+    // A bug can loop forever without advancing virtual time. The extra time allows for shrinking.
     const limit = setTimeout(() => child.kill('SIGKILL'), (maxSeconds + 300) * 1_000);
     child.on('exit', (code, signal) => {
       clearTimeout(limit);

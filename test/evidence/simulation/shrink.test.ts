@@ -4,7 +4,7 @@ import { shrink } from './shrink.js';
 
 const plan = draw({ workload: 'mutex', clients: 2, seed: 7, size: full });
 
-it('leaves exactly the faults without which a plan would not fail', async () => {
+it('keeps exactly the faults that the failure needs', async () => {
   const { faults } = plan;
   const guilty = [faults[1]!, faults.at(-2)!, faults[5]!];
   let tried = 0;
@@ -17,6 +17,6 @@ it('leaves exactly the faults without which a plan would not fail', async () => 
   expect(tried).toBeLessThan(faults.length * 6);
 });
 
-it('needs no fault for what fails without any', async () => {
+it('removes all faults if the plan fails without them', async () => {
   expect((await shrink(plan, async () => true)).faults).toEqual([]);
 });

@@ -1,10 +1,10 @@
 import type { Plan } from './plan.js';
 
 /**
- * The smallest schedule of faults with which a plan still fails: none of them can be left out (ddmin; Zeller and
+ * Reduces a failing plan to a minimal list of faults, from which no fault can be removed (ddmin; Zeller and
  * Hildebrandt, "Simplifying and isolating failure-inducing input", 2002).
  *
- * @param fails plays a plan
+ * @param fails runs a plan, and returns whether it fails
  */
 export async function shrink(plan: Plan, fails: (plan: Plan) => Promise<boolean>): Promise<Plan> {
   let { faults } = plan;
@@ -21,7 +21,7 @@ export async function shrink(plan: Plan, fails: (plan: Plan) => Promise<boolean>
   return { ...plan, faults };
 }
 
-/** All but `size` neighbours, for each group of neighbours. */
+/** Splits the list into chunks of `size` elements, and yields the list without each chunk in turn. */
 function* complements<T>(list: readonly T[], size: number): Generator<readonly T[]> {
   for (let start = 0; start < list.length; start += size)
     yield [...list.slice(0, start), ...list.slice(start + size)];

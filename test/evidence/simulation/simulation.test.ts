@@ -11,7 +11,7 @@ import { workloads } from './workloads.js';
 const planOf = (seed: number, size = micro): Plan => draw({ workload: 'mutex', clients: 2, seed, size });
 
 describe('a plan', () => {
-  it('follows from its seed, its workload and its size', () => {
+  it('is determined by its seed, workload and size', () => {
     expect(planOf(5)).toEqual(planOf(5));
     expect(planOf(6)).not.toEqual(planOf(5));
     expect(planOf(5, full).faults.length).toBeGreaterThan(planOf(5).faults.length);
@@ -19,7 +19,7 @@ describe('a plan', () => {
     expect(other.faults).not.toEqual(planOf(5).faults);
   });
 
-  it('has faults that outlast a lease, and times when nothing is wrong, small ones too', () => {
+  it('can have faults and quiet periods that outlast a lease, even at micro size', () => {
     const plans = Array.from({ length: 500 }, (_, i) => planOf(1 + i));
     const stops = new Set(['pause', 'suspend', 'partition']);
     const outlasts = ({ faults, ttlMs, lengthMs }: Plan): boolean =>
@@ -34,7 +34,7 @@ describe('a plan', () => {
     expect(plans.filter(({ quietMs = 0, ttlMs }) => quietMs > ttlMs).length).toBeGreaterThan(20);
   });
 
-  it('survives being written down as JSON', () => {
+  it('survives a round trip through JSON', () => {
     for (let seed = 1; seed <= 200; seed++) {
       const plan = planOf(seed);
       expect(JSON.parse(JSON.stringify(plan))).toEqual(plan);
@@ -43,7 +43,7 @@ describe('a plan', () => {
 });
 
 describe('a run', () => {
-  it('goes the same way each time, whatever was run in between', async () => {
+  it('is reproducible, regardless of other runs in between', async () => {
     const first = await run(planOf(11), mutex);
     await run(planOf(12), mutex);
     const again = await run(planOf(11), mutex);
@@ -52,7 +52,7 @@ describe('a run', () => {
     expect(again.changes).toEqual(first.changes);
   });
 
-  it('writes down what clients called and what the store went through', async () => {
+  it("records the clients' calls and the changes in etcd", async () => {
     const { entries, changes, violations } = await run(planOf(3), mutex);
     expect(violations).toEqual([]);
     expect(entries.filter(({ kind }) => kind === 'return').length).toBeGreaterThan(3);
@@ -61,7 +61,7 @@ describe('a run', () => {
     expect(new Set(times).size).toBe(times.length);
   });
 
-  it('ambushes what all do first, and whoever takes the seat of one who has crashed', async () => {
+  it("injects faults into a client's first step, and into the client that replaces it after a crash", async () => {
     const ambush = { do: 'ambush', by: 0, forMs: 100, sudden: 'crash' } as const;
     const faults = (['session.granted', 'ticket.taken'] as const).map((probe): Fault => ({
       ...ambush,
@@ -73,7 +73,7 @@ describe('a run', () => {
     expect(struck.map(({ facts }) => facts['probe'])).toEqual(['session.granted', 'ticket.taken']);
   });
 
-  it('goes on for a while when nothing is wrong any more, and everybody with it', async () => {
+  it('continues for quietMs after the faults stop, and requires progress from every client', async () => {
     let rounds = 0;
     const lazy: Workload = {
       ...mutex,
@@ -89,7 +89,7 @@ describe('a run', () => {
   });
 
   it.each(workloads.map((workload) => [workload.name, workload] as const))(
-    'of %s goes on to a good end without any fault',
+    'of %s passes without faults',
     async (name, workload) => {
       const { clients = 2 } = workload;
       const plan = { ...draw({ workload: name, clients, seed: 1, size: micro }), faults: [] };
@@ -101,7 +101,7 @@ describe('a run', () => {
 });
 
 describe('a failing seed', () => {
-  /** Claims that a client that stands still does wrong by it. */
+  /** A workload whose checker reports every pause as a violation. */
   const unfair: Workload = {
     ...mutex,
     judge: ({ entries }) => {
@@ -110,7 +110,7 @@ describe('a failing seed', () => {
     },
   };
 
-  it('is told with the fewest faults that show it, and how to see it again', async () => {
+  it('is reported with a minimal list of faults and the command that reproduces it', async () => {
     const batch = new Batch(unfair);
     for (let seed = 1; !batch.failure; seed++) await batch.play(seed, 'micro');
     const { seed, plan, text } = batch.failure;
@@ -119,7 +119,7 @@ describe('a failing seed', () => {
     expect(text).toContain('unfair: somebody stood still');
   });
 
-  it('of a client that throws something of its own is told', async () => {
+  it('is reported when a client throws an error that does not come from the library', async () => {
     const broken: Workload = {
       ...mutex,
       turn: async () => {

@@ -3,9 +3,9 @@ import type { Entry } from '../history/record.js';
 import { probes } from './probes.js';
 
 /**
- * How often something has happened, over all runs of a batch: a probe point was passed, a call came to an end (`acquire:
- * ok`, `write: FENCED_OUT`), a client was told something (`lost: revoked`), a fault was struck. What never happened has
- * not been tested.
+ * Counts events over all runs of a batch: probes that were passed, call results (`acquire: ok`,
+ * `write: HOLD_LOST`), notifications (`lost`) and injected faults. An event that never occurred has not been
+ * tested.
  */
 export class Sometimes {
   readonly counts: Map<string, number> = new Map();

@@ -2,20 +2,23 @@ import type { Peer } from '../../../src/testing/index.js';
 import type { Entry, Violation } from '../history/record.js';
 import type { Plan } from './plan.js';
 
-/** For a heartbeat, and a clock that is a tenth too slow. */
+/** The tolerance for one heartbeat and for a clock that runs 10% too slow. */
 const slack = 1.25;
 
-/** T1: nothing is lost by stalls below `maxStallMs`, and by what costs nobody a lock otherwise. */
+/**
+ * T1: checks that no hold is lost through stalls shorter than `maxStallMs`, combined with otherwise harmless
+ * faults.
+ */
 export function judgeHarmless({ isHarmless }: Plan, entries: readonly Entry[]): readonly Violation[] {
   const losses = isHarmless ? entries.filter((entry) => entry.kind === 'note' && entry.what === 'lost') : [];
   return losses.map((loss) => ({ rule: 'T1', what: `lost without need: ${JSON.stringify(loss)}` }));
 }
 
 /**
- * T2: no lease is renewed for a process that hangs.
+ * T2: checks that no lease is renewed for a process that hangs.
  *
- * @param since the world's time from which only its keep-alive thread has run
- * @returns what is wrong, if anything is
+ * @param since the virtual time since which only the process's keep-alive thread has run
+ * @returns a description of the violation, if there is one
  */
 export function overstay({ name, transport }: Peer, since: number, maxStallMs: number): string | undefined {
   const { at = since } = transport.sent.findLast(({ method }) => method === 'keepAlive') ?? {};

@@ -4,22 +4,24 @@ import type { Peer, World } from '../../../src/testing/index.js';
 import type { Facts } from '../history/record.js';
 import type { Fault, Sudden } from './faults.js';
 
-/** What a fault is struck on. */
+/** The run into which faults are injected. */
 export interface Scene {
   readonly world: World;
-  /** Whoever sits there now. */
+  /** Returns the client that currently occupies a seat. */
   readonly peerAt: (seat: number) => Peer;
-  /** It has crashed: somebody else takes its seat after so long. */
+  /** Replaces a crashed client with a new one after a delay. */
   readonly replace: (seat: number, afterMs: number) => void;
-  /** Its leases are about to end before their time, or it cannot know how much time has passed. */
+  /**
+   * Records that a client's leases are about to end early, or that it cannot know how much time has passed.
+   */
   readonly robbed: (peer: Peer) => void;
-  /** Writes down what was done to the run. */
+  /** Records an injected fault in the history. */
   readonly tell: (what: string, facts: Facts) => void;
-  /** Has something done after so long. */
+  /** Schedules an action after a delay. */
   readonly later: (afterMs: number, undo: () => void) => void;
 }
 
-/** Lets something go wrong. */
+/** Injects a fault. */
 export function strike(fault: Fault, scene: Scene): void {
   const { world, later } = scene;
   if (!('by' in fault)) return strikeStore(fault, scene);
@@ -92,7 +94,7 @@ function strikeStore(fault: Exclude<Fault, { readonly by: number }>, { world, la
   }
 }
 
-/** The store refuses to compact the same revision twice: something is written first. */
+/** Writes a key first, because etcd rejects a second compaction at the same revision. */
 function compact(world: World): void {
   const { noSpace } = world.engine;
   world.engine.noSpace = false;
@@ -103,7 +105,7 @@ function compact(world: World): void {
 
 function stop(how: 'pause' | 'suspend' | 'stall', peer: Peer, forMs: number, scene: Scene): void {
   const { world, later } = scene;
-  // A process may be stopped in the middle of a stall.
+  // A process can be paused during a stall.
   const { activity } = how === 'stall' ? peer : (peer.thread?.runtime ?? peer);
   if (activity !== 'running') return;
   const since = world.now() - longestTtlMs;
@@ -116,16 +118,16 @@ function stop(how: 'pause' | 'suspend' | 'stall', peer: Peer, forMs: number, sce
 }
 
 const longestTtlMs = 3_000;
-/** When its wall clock was last set back. */
+/** The time at which each client's wall clock was last set back. */
 const backAt = new WeakMap<Peer, number>();
 
-/** A machine that sleeps while its wall clock is set back cannot know that it has slept. */
+/** A machine whose wall clock is set back while it sleeps cannot detect that it slept. */
 function jumpedBack(peer: Peer, { world, robbed }: Scene): void {
   backAt.set(peer, world.now());
   robbed(peer);
 }
 
-/** However recently they were renewed. */
+/** Ends a client's leases, regardless of how recently they were renewed. */
 function endLeases(peer: Peer, isStalledLeader: boolean, { world, robbed }: Scene): void {
   const { leases } = world.engine.execute('leaseList', {});
   const its = leases.filter((lease) => peer.transport.leases.has(lease));
@@ -141,7 +143,7 @@ function befall({ method, nth, isSilent, lateMs, ...fault }: Mishap, peer: Peer,
   const aim = { method, nth, isSilent };
   if (fault.do === 'loseRequest') world.dropRequest(peer, aim);
   else if (fault.do === 'delayReply') world.delayReply(peer, { ...aim, ms: lateMs });
-  // A renewal is no request of its own: it cannot be repeated, nor overtaken.
+  // A renewal is not a separate request, so it cannot be duplicated or reordered.
   else if (fault.do === 'loseReply' || method === 'keepAlive') world.dropReply(peer, aim);
   else {
     const late = { ...aim, method: method satisfies Method, ms: lateMs };
@@ -150,7 +152,10 @@ function befall({ method, nth, isSilent, lateMs, ...fault }: Mishap, peer: Peer,
   }
 }
 
-/** Once, the next time that whoever sits there comes by: if one has crashed, his successor. */
+/**
+ * Injects a fault once, when the client in the seat next passes the probe. After a crash, that is the
+ * replacement client.
+ */
 function ambush(fault: Extract<Fault, { readonly do: 'ambush' }>, scene: Scene): void {
   const { by, probe, sudden } = fault;
   const trap = scene.world.onProbe(probe, (peer) => {

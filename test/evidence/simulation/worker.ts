@@ -1,24 +1,24 @@
-/** A process of `npm run simulate`: its share of the seeds, until its time is over. */
+/** A child process of `npm run simulate` that runs its share of the seeds until its time is up. */
 import { Batch, type Tally } from './batch.js';
 import type { Failure } from './failure.js';
 import { forbidRealTimeAndChance } from './guard.js';
 import { workloadNamed } from './workloads.js';
 
-/** What it is told: the only message it gets. */
+/** The task of the process, which is the only message that it receives. */
 export interface Job {
   readonly workloads: readonly string[];
-  /** The first seed; every `step`-th from there on is its own. */
+  /** The first seed. The process runs every `step`-th seed from there. */
   readonly first: number;
   readonly step: number;
-  /** Goes on until it has had so much of a processor, */
+  /** The minimum CPU time to use. */
   readonly seconds: number;
-  /** and until each workload has had so many small runs, */
+  /** The minimum number of micro runs per workload. */
   readonly atLeast: number;
-  /** but no longer than this, on the wall. */
+  /** The wall-clock limit, which overrides both minimums. */
   readonly maxSeconds: number;
 }
 
-/** What it says of a workload when it has ended. */
+/** The final report for one workload. */
 export interface Report {
   readonly workload: string;
   readonly tally: Tally;
@@ -26,11 +26,11 @@ export interface Report {
   readonly sometimes: readonly (readonly [string, number])[];
 }
 
-/** Small runs of a workload in a row, and then one full one. */
+/** The number of consecutive micro runs of a workload before each full run. */
 const slice = 100;
 
 process.once('message', (job: Job) => void work(job));
-// Whoever wanted to know is gone.
+// The parent is gone.
 process.once('disconnect', () => process.exit(1));
 
 async function work({ workloads, first, step, seconds, atLeast, maxSeconds }: Job): Promise<void> {

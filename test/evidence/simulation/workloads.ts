@@ -21,7 +21,7 @@ import { shards } from '../workload/shards.js';
 import { threadedMutex } from '../workload/threaded-mutex.js';
 import type { Workload } from '../workload/workload.js';
 
-/** All that are simulated. */
+/** All simulated workloads. */
 export const workloads: readonly Workload[] = [
   mutex,
   rwLock,
@@ -47,7 +47,7 @@ export const workloads: readonly Workload[] = [
   recipeQueues,
 ];
 
-/** @throws RangeError if there is none of this name */
+/** @throws RangeError if no workload has this name */
 export function workloadNamed(name: string): Workload {
   const found = workloads.find((each) => each.name === name);
   if (found) return found;
