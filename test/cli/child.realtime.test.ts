@@ -10,14 +10,15 @@ import { World } from '../../src/testing/index.js';
 
 const ttlMs = 5_000;
 const context = {
-  signals: { interruption: () => new AbortController().signal, handTo() {}, exitAtOnce() {} },
+  signals: { interruption: () => new AbortController().signal, forwardTo() {}, exitOnNextSignal() {} },
 } as unknown as Context;
 
 /**
- * Runs a real command under a lock, and cuts the holder off until the lock has expired. Timers are fake from then on.
+ * Runs a real command under a lock, then partitions the holder until the lock expires. Timers are fake from
+ * then on.
  *
  * @param onTerm the shell code that the command runs on SIGTERM
- * @returns the exit status of conclave, and the signals that it has sent
+ * @returns the exit status of conclave and the signals that it sent
  */
 async function expireUnder(onTerm: string): Promise<{ status: Promise<number>; sent: () => unknown[] }> {
   const folder = mkdtempSync(join(tmpdir(), 'conclave-'));
@@ -46,7 +47,7 @@ async function expireUnder(onTerm: string): Promise<{ status: Promise<number>; s
   return { status, sent: () => kill.mock.calls.map(([, signal]) => signal).filter((signal) => signal !== 0) };
 }
 
-it('a command whose lock has run out gets SIGTERM, and SIGKILL a fifth of the TTL later', async () => {
+it('a command whose lock has expired gets SIGTERM, then SIGKILL a fifth of the TTL later', async () => {
   const { status, sent } = await expireUnder('');
   vi.advanceTimersByTime(ttlMs / 5 - 1);
   expect(sent()).toEqual(['SIGTERM']);
@@ -56,7 +57,7 @@ it('a command whose lock has run out gets SIGTERM, and SIGKILL a fifth of the TT
 });
 
 // guarantees.md: network-partition
-it('a command that exits on SIGTERM is not killed, and 76 replaces its status', async () => {
+it('a command that exits on SIGTERM is not killed, and conclave exits with 76 instead of its status', async () => {
   const { status, sent } = await expireUnder('exit 0');
   expect(await status).toBe(76);
   vi.advanceTimersByTime(ttlMs);
