@@ -4,7 +4,7 @@ import { World } from '../../src/testing/world.js';
 import { outcome } from '../lock/observe.js';
 
 // guarantees.md: one-ack
-it('an ack is never confirmed to a worker whose session had ended before, though its first request is lost', async () => {
+it('an ack is never confirmed to a worker whose session has already expired, even if its first request is lost', async () => {
   await using world = await World.open();
   const [slow, other] = [await world.client(), await world.client()];
   await other.queue('q').enqueue('x');
@@ -21,7 +21,7 @@ it('an ack is never confirmed to a worker whose session had ended before, though
   expect(await acking).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
 });
 
-/** A session that the store ends while the answer to an ack is on its way. */
+/** Expires the session while an ack is in flight, and returns the outcome of the ack. */
 async function endWhileAcking(isInTime: boolean): Promise<unknown> {
   await using world = await World.open();
   const [slow, other] = [await world.client(), await world.client()];
@@ -40,10 +40,10 @@ async function endWhileAcking(isInTime: boolean): Promise<unknown> {
 }
 
 // guarantees.md: one-ack
-it('an ack that the store got in time is confirmed, though the end of the session is heard of first', async () => {
+it('an ack that reached etcd in time is confirmed, even if the session loss is detected first', async () => {
   expect(await endWhileAcking(true)).toBeUndefined();
 });
 
-it('an ack that came too late is refused, though the end of the session is heard of first', async () => {
+it('an ack that reached etcd too late is rejected, even if the session loss is detected first', async () => {
   expect(await endWhileAcking(false)).toMatchObject({ code: 'HOLD_LOST' });
 });

@@ -9,13 +9,13 @@ const grants = (world: World, client: Parameters<World['calls']>[0]): number =>
   world.calls(client).filter(({ method }) => method === 'leaseGrant').length;
 
 describe('a cancel', () => {
-  it('whose session is lost before it arrives is done under the next one, which lives on', async () => {
+  it('whose session is lost before it arrives succeeds in the next session, which stays alive', async () => {
     await using world = await World.open();
     const worker = await world.client({ sessionTtlMs: 60_000 });
     const client = await world.client({ sessionTtlMs: 12_000 });
     await client.queue('q').enqueue('x', { id: 'one' });
     const delivery = await worker.queue('q').receive();
-    world.lagWatches(client, 5_000); // it does not hear of the end of its session
+    world.lagWatches(client, 5_000); // so that the client does not notice that its session has expired
     await world.expireSession(client);
     const before = grants(world, client);
 
@@ -28,7 +28,7 @@ describe('a cancel', () => {
     expect(delivery.isCancelled).toBe(true);
   });
 
-  it('of a job that waits costs no session if somebody has revoked the lease of the results', async () => {
+  it('of a waiting job keeps the session if the result lease was revoked', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -44,7 +44,7 @@ describe('a cancel', () => {
     expect(await queue.waitFor('two')).toEqual({ state: 'cancelled' });
   });
 
-  it('that lands between the look of whoever gives the job of a lost worker to others and the change is not lost', async () => {
+  it('is not lost if it arrives between the read and the write that recover the job of a lost worker', async () => {
     await using world = await World.open();
     const worker = await world.client({ sessionTtlMs: 12_000 });
     const other = await world.client({ sessionTtlMs: 12_000 });
@@ -75,12 +75,12 @@ describe('a cancel', () => {
 });
 
 describe('an enqueue', () => {
-  it('of which only the receipt tells that it was done does not claim that nothing was put', async () => {
+  it('that is confirmed only by its receipt does not report that nothing was enqueued', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     await client.queue('q').enqueue('the first of its lane');
     world.dropReply(client, { method: 'txn', where: isEnqueue });
-    // What it had put cannot be read then.
+    // Prevent the client from reading back what it enqueued.
     for (let i = 0; i < 60; i++) {
       world.dropRequest(client, {
         method: 'txn',
@@ -94,13 +94,13 @@ describe('an enqueue', () => {
     expect((await world.store.get('conclave/queue/q/job/one')).kvs).toHaveLength(1);
   });
 
-  it('puts the value as it was when it was called, and fails none that goes with it', async () => {
+  it('stores the value as it was at the time of the call, so a later mutation does not fail its batch', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const value: { n: unknown } = { n: 1 };
     const enqueued = Promise.all([queue.enqueue(value), queue.enqueue('other')]);
     await Promise.resolve();
-    value.n = 10n; // JSON cannot carry it
+    value.n = 10n; // not serializable as JSON
 
     expect(await enqueued).toMatchObject([{ created: true }, { created: true }]);
     expect((await queue.receive()).value).toEqual({ n: 1 });
@@ -111,7 +111,7 @@ describe('work', () => {
   it.each([
     ['has no text', Object.create(null) as unknown],
     ['has a text that is none', { toString: () => Symbol('text') }],
-  ])('counts a failure with something that %s', async (_, thrown) => {
+  ])('records a failure if the thrown value %s', async (_, thrown) => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { attempts: 1 });
     await queue.enqueue('x', { id: 'one' });
@@ -127,7 +127,7 @@ describe('work', () => {
     expect(await world.run(working)).toBeUndefined();
   });
 
-  it('ends with all its workers when onError throws', async () => {
+  it('stops all its workers when onError throws', async () => {
     await using world = await World.open();
     const [worker, other] = [await world.client(), await world.client()];
     const ran: unknown[] = [];
@@ -135,7 +135,7 @@ describe('work', () => {
       worker.queue('q').work(
         async ({ value, key }) => {
           ran.push(value);
-          if (ran.length === 1) await world.store.remove(key); // the ack will find it lost
+          if (ran.length === 1) await world.store.remove(key); // the ack will find the claim lost
         },
         {
           concurrency: 2,
@@ -157,7 +157,7 @@ describe('work', () => {
 });
 
 describe('a job', () => {
-  it('of a group that may run any number at a time is run', async () => {
+  it('runs if its group has unlimited concurrency', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { groupConcurrency: Number.MAX_SAFE_INTEGER });
     await queue.enqueue('x', { group: 'g' });
@@ -165,7 +165,7 @@ describe('a job', () => {
     await (await world.run(queue.receive({ timeoutMs: 10_000 }))).ack();
   });
 
-  it('that is to be tried again after an infinite time is not tried again', async () => {
+  it('that is retried with an infinite delay is never delivered again', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x');
@@ -184,7 +184,7 @@ describe('a receive', () => {
     [1, 3],
     [3, 3],
     [3, 5],
-  ])('of %i of %i jobs whose request is doubled, and answered once, takes these', async (wanted, count) => {
+  ])('of %i out of %i jobs claims exactly those jobs if its request is duplicated', async (wanted, count) => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -195,7 +195,7 @@ describe('a receive', () => {
       where: (request) => {
         if (!isDoubled && isClaim(request)) {
           isDoubled = true;
-          world.engine.execute('txn', request); // a copy, whose answer nobody hears
+          world.engine.execute('txn', request); // a duplicate request whose response is discarded
         }
         return false;
       },
@@ -211,7 +211,7 @@ describe('a receive', () => {
     for (let i = wanted; i < count; i++) await (await receive()).ack();
   });
 
-  it('of timeoutMs 0 does not wait for a store that is over its quota, and the job is not lost', async () => {
+  it('with timeoutMs 0 does not wait while etcd is over quota, and the job is not lost', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const queue = client.queue('q');
@@ -226,7 +226,7 @@ describe('a receive', () => {
     await (await world.run(queue.receive({ timeoutMs: 10_000 }))).ack();
   });
 
-  it('that begins while the store is over its quota waits on', async () => {
+  it('that starts while etcd is over quota keeps waiting', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const other = (await world.client()).queue('q');
@@ -241,15 +241,15 @@ describe('a receive', () => {
   });
 });
 
-describe('a job that a newer version has put', () => {
-  /** As if a newer version had. */
+describe('a job from a newer version', () => {
+  /** Rewrites a job as if a newer version had enqueued it. */
   async function renew(world: World, id: string): Promise<void> {
     const key = `conclave/queue/q/job/${id}`;
     const { kvs } = await world.store.get(key);
     await world.store.put(key, toText((kvs[0] as KeyValue).value).replace('"v":1', '"v":2'));
   }
 
-  it('keeps no other from getting ready in time, however many there are', async () => {
+  it('does not delay the promotion of other jobs, however many such jobs there are', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const runAt = 1_700_000_000_000 + world.now() + 1_000;
@@ -265,7 +265,7 @@ describe('a job that a newer version has put', () => {
     await delivery.ack();
   });
 
-  it('keeps no other from being given to somebody else when its worker is lost', async () => {
+  it('does not block the recovery of other jobs of a lost worker', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const lost = await world.client({ sessionTtlMs: 5_000 });
@@ -278,7 +278,7 @@ describe('a job that a newer version has put', () => {
 
     expect(delivery.id).toBe('b');
     await delivery.ack();
-    // Nobody here can finish it.
+    // Clean up, because no client of this version can finish the job.
     for (const area of ['job', 'active']) await world.store.remove(`conclave/queue/q/${area}/a`);
   });
 });

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 import { errorMatching } from '../support/error-matching.js';
 
-it('the workers of all processes begin no more jobs than their rate allows, and give back what waits for its turn', async () => {
+it('workers across processes start no more jobs than the rate allows, and return throttled jobs when they stop', async () => {
   await using world = await World.open();
   const clients = await Promise.all(Array.from({ length: 3 }, () => world.client()));
   const stop = new AbortController();
@@ -24,7 +24,7 @@ it('the workers of all processes begin no more jobs than their rate allows, and 
   expect([ready, running, dead]).toEqual([40 - begun.length, [], 0]);
 });
 
-it('a job that waits for its turn can be cancelled, and its time limit has not begun', async () => {
+it('a throttled job can be canceled, and its timeout has not started yet', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q', { timeoutMs: 1_000, attempts: 1 });
   const stop = new AbortController();
@@ -43,7 +43,7 @@ it('a job that waits for its turn can be cancelled, and its time limit has not b
   await world.run(working);
 });
 
-it('a bad rate is refused before a job is taken', async () => {
+it('an invalid rate is rejected before any job is claimed', async () => {
   await using world = await World.open();
   const client = await world.client();
   const working = client.queue('q').work(() => {}, { rate: { max: 0, perMs: 1_000 } });

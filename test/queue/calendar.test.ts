@@ -7,7 +7,7 @@ const at = (text: string): number => Date.parse(text);
 const iso = (times: readonly (number | undefined)[]): (string | undefined)[] =>
   times.map((time) => (time === undefined ? undefined : new Date(time).toISOString()));
 
-/** The first instants after a time. */
+/** Returns the first `count` occurrences after the given time. */
 async function following(
   timing: CheckedTiming,
   after: string,
@@ -21,7 +21,7 @@ async function following(
 }
 
 describe('a cron expression', () => {
-  it('for 02:30 in Berlin fires at 03:00 on the day that leaves it out', async () => {
+  it('for 02:30 in Berlin fires at 03:00 on the day that skips 02:30', async () => {
     const timing = { cron: '30 2 * * *', timeZone: 'Europe/Berlin' };
     expect(await following(timing, '2026-03-27T12:00:00Z', 3)).toEqual([
       '2026-03-28T01:30:00.000Z',
@@ -30,7 +30,7 @@ describe('a cron expression', () => {
     ]);
   });
 
-  it('for 02:30 in Berlin fires once on the day that has it twice, from wherever one looks', async () => {
+  it('for 02:30 in Berlin fires once on the day that repeats 02:30, from any starting time', async () => {
     const timing = { cron: '30 2 * * *', timeZone: 'Europe/Berlin' };
     expect(await following(timing, '2026-10-24T12:00:00Z', 2)).toEqual([
       '2026-10-25T00:30:00.000Z',
@@ -40,7 +40,7 @@ describe('a cron expression', () => {
       expect(await following(timing, between, 1)).toEqual(['2026-10-26T01:30:00.000Z']);
   });
 
-  it('for every half hour in Berlin goes on every half hour when the clocks are changed', async () => {
+  it('for every half hour in Berlin keeps firing every half hour across DST changes', async () => {
     const timing = { cron: '*/30 * * * *', timeZone: 'Europe/Berlin' };
     for (const day of ['2026-03-29', '2026-10-25']) {
       const instants = await following(timing, `${day}T00:00:00Z`, 6);
@@ -51,14 +51,14 @@ describe('a cron expression', () => {
   });
 });
 
-/** What the clocks of a time zone show, taken for UTC. */
+/** Returns a function that gives the local time in `timeZone`, expressed as a UTC timestamp. */
 function clocksOf(timeZone: string): (at: number) => number {
   const format = new Intl.DateTimeFormat('sv', { timeZone, dateStyle: 'short', timeStyle: 'medium' });
   return (instant) => at(`${format.format(instant).replace(' ', 'T')}Z`);
 }
 
 // guarantees.md: schedule-dst
-// The clocks change by day and by night, by half an hour, and by a whole day.
+// These zones change their clocks by day and by night, by half an hour, and by a whole day.
 it.each([
   ['Europe/Berlin', 2026],
   ['America/Nuuk', 2026],
@@ -85,7 +85,7 @@ it.each([
     times.forEach((time, i) => {
       const expected = new Set<number>();
       for (let date = from - (from % day) - day; date <= until + day; date += day) {
-        // The first minute in which the clocks show it, or more.
+        // The first minute at which the local time is at or after the scheduled time.
         const first = shown.findIndex((local) => local >= date + time * minute);
         if (first > 0) expected.add(from + (first + 1) * minute);
       }
@@ -95,7 +95,7 @@ it.each([
   expect(changes).toBeGreaterThan(0);
 });
 
-it('the latest instants are the last ones of all, however many there are', async () => {
+it('latest() returns the last occurrences of the full sequence, for any count', async () => {
   const timings: CheckedTiming[] = [
     { cron: '*/7 * * * * *', timeZone: 'UTC' },
     { cron: '*/5 * * * *', timeZone: 'Europe/Berlin' },
@@ -124,7 +124,7 @@ it('the latest instants are the last ones of all, however many there are', async
   );
 });
 
-it('years of seconds are not walked through for the latest of them', async () => {
+it('latest() does not iterate over years of per-second occurrences', async () => {
   const calendar = await calendarOf({ cron: '* * * * * *', timeZone: 'UTC' }, 0, 'test');
   const until = at('2026-01-01T00:00:00Z');
   expect(iso(calendar.latest(2, 0, until))).toEqual(['2025-12-31T23:59:59.000Z', '2026-01-01T00:00:00.000Z']);
@@ -159,6 +159,6 @@ it.each<[string, unknown, Error]>([
   ['what is no text', { cron: 5 }, errorMatching(TypeError, 'cron')],
   ['a day that never comes', { cron: '0 0 30 2 *' }, errorMatching(RangeError, '0 0 30 2 *')],
   ['a time that is none', { cron: '@reboot' }, errorMatching(RangeError, '@reboot')],
-])('a schedule with %s is refused', async (_, timing, error) => {
+])('a schedule with %s is rejected', async (_, timing, error) => {
   await expect(checkTiming(timing as Timing, 0, 'here')).rejects.toThrow(error);
 });

@@ -3,12 +3,12 @@ import { World } from '../../src/testing/index.js';
 
 const hourMs = 3_600_000;
 
-describe('a job that is cancelled while it waits', () => {
+describe('a job that is canceled while it waits', () => {
   it.each([
     ['for its turn', {}],
     ['for its time', { delayMs: hourMs }],
     ['for others of its group', { group: 'ann' }],
-  ])('%s leaves its id free, and who asks is told that it was cancelled', async (_, options) => {
+  ])('%s frees its id and is reported as canceled', async (_, options) => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('of the group', { group: 'ann' });
@@ -29,7 +29,7 @@ describe('a job that is cancelled while it waits', () => {
     expect(await queue.enqueue('third', { id: 'job' })).toMatchObject({ created: false });
   });
 
-  it('is forgotten with the next one of its id #queue-1', async () => {
+  it('is forgotten together with the next job that uses its id #queue-1', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.queue('q').enqueue('x', { id: 'job' });
@@ -40,7 +40,7 @@ describe('a job that is cancelled while it waits', () => {
     await expect(queue.waitFor('job')).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  it('costs no lease of its own, also if each call makes its own queue #queue-2', async () => {
+  it('needs no lease of its own, even if each call creates a new queue object #queue-2', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.queue('q').enqueue('x', { id: 'first' });

@@ -8,7 +8,7 @@ async function keysOf(world: World): Promise<readonly string[]> {
   return kvs.map(({ key }) => Buffer.from(key).toString().replace('conclave/queue/q/', ''));
 }
 
-/** Looks after the queue, as the only one. */
+/** Starts the only client that runs maintenance for the queue. */
 async function keeperOf(world: World): Promise<Conclave> {
   const keeper = await world.client({ name: 'keeper' });
   await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
@@ -21,7 +21,7 @@ async function workOff(world: World, queue: Queue, count: number): Promise<void>
 }
 
 describe('a group without jobs', () => {
-  it('leaves nothing, and costs nothing', async () => {
+  it('leaves no keys and causes no requests', async () => {
     await using world = await World.open();
     const keeper = await keeperOf(world);
     const queue = (await world.client()).queue('q');
@@ -36,7 +36,7 @@ describe('a group without jobs', () => {
     expect(calls.filter((call) => JSON.stringify(call, textual).includes('/group/'))).toEqual([]);
   });
 
-  it('but with a delayed one is remembered until that has run', async () => {
+  it('that are ready is kept until its delayed job has run', async () => {
     await using world = await World.open();
     await keeperOf(world);
     const queue = (await world.client()).queue('q');
@@ -52,21 +52,24 @@ describe('a group without jobs', () => {
     expect((await keysOf(world)).filter((key) => key.includes('group/'))).toEqual([]);
   });
 
-  it.each(['delayed', 'waiting'])('is not forgotten if one is %s just before #queue-3', async (how) => {
-    await using world = await World.open();
-    const keeper = await keeperOf(world);
-    const queue = (await world.client()).queue('q');
-    await queue.enqueue('x', { group: 'g' });
-    await workOff(world, queue, 1);
-    const fault = world.delayRequest(keeper, { method: 'txn', where: isForgetting, ms: 5_000 });
-    while (!fault.hasFired) await world.advance(500);
+  it.each(['delayed', 'waiting'])(
+    'is not removed if it gets a %s job just before the removal #queue-3',
+    async (how) => {
+      await using world = await World.open();
+      const keeper = await keeperOf(world);
+      const queue = (await world.client()).queue('q');
+      await queue.enqueue('x', { group: 'g' });
+      await workOff(world, queue, 1);
+      const fault = world.delayRequest(keeper, { method: 'txn', where: isForgetting, ms: 5_000 });
+      while (!fault.hasFired) await world.advance(500);
 
-    await queue.enqueue('next', { group: 'g', ...(how === 'delayed' && { delayMs: 60_000 }) });
-    await world.advance(10_000);
+      await queue.enqueue('next', { group: 'g', ...(how === 'delayed' && { delayMs: 60_000 }) });
+      await world.advance(10_000);
 
-    expect(await keysOf(world)).toContain('floor/group/g/0');
-    expect(await world.run(queue.receive(), { limitMs: 70_000 })).toMatchObject({ value: 'next' });
-  });
+      expect(await keysOf(world)).toContain('floor/group/g/0');
+      expect(await world.run(queue.receive(), { limitMs: 70_000 })).toMatchObject({ value: 'next' });
+    },
+  );
 });
 
 function textual(_: string, value: unknown): unknown {

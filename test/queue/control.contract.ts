@@ -15,9 +15,12 @@ import {
 
 const hourMs = 3_600_000;
 
-/** How a queue is steered from any process: pausing, cancelling, limits, schedules; and what it shows of itself. */
+/**
+ * Tests how any process can control and observe a queue: pausing, canceling, limits, schedules, events and
+ * inspection.
+ */
 export function controlContract(stage: Stage): void {
-  it('that is paused anywhere gives nobody a job, until it is resumed anywhere', async () => {
+  it('delivers no jobs from when any process pauses it until any process resumes it', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueue('x');
     const running = await one.receive();
@@ -35,10 +38,10 @@ export function controlContract(stage: Stage): void {
     expect((await waiting).value).toBe('y');
     await (await waiting).ack();
     expect(await one.inspect()).toMatchObject({ isPaused: false });
-    await one.resume(); // nothing happens
+    await one.resume(); // no effect
   });
 
-  it('takes back a job that waits, for its turn, for its time or for others of its group', async () => {
+  it('cancels a job that is ready, delayed or waiting for its group', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueue('x', { id: 'waiting' });
     await one.enqueue('x', { id: 'delayed', delayMs: hourMs });
@@ -61,7 +64,7 @@ export function controlContract(stage: Stage): void {
     expect(await one.cancel('never put')).toBeUndefined();
   });
 
-  it('passes the slot of a cancelled job to the next of its group', async () => {
+  it('passes the slot of a canceled job to the next job of its group', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueueAll([
       { value: 'x', id: 'first', group: 'g' },
@@ -72,7 +75,7 @@ export function controlContract(stage: Stage): void {
     expect((await take(one)).value).toBe('y');
   });
 
-  it('tells a worker that its job is cancelled, and does not try again what it gives up', async () => {
+  it('notifies the worker of a canceled job and does not retry the job when the handler throws', async () => {
     const { one, other } = pairOn(stage, { backoff: { minMs: 0 } });
     await one.enqueue('x', { id: 'job' });
     const stop = new AbortController();
@@ -93,7 +96,7 @@ export function controlContract(stage: Stage): void {
     expect(await one.inspect()).toMatchObject({ ready: 0, delayed: 0, dead: 0, running: [] });
   });
 
-  it('lets a cancelled job that is done all the same be done, and one that is retried be over', async () => {
+  it('completes a canceled job that is acknowledged anyway, and cancels one that is retried', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueue('x', { id: 'done' });
     await one.enqueue('x', { id: 'retried' });
@@ -110,7 +113,7 @@ export function controlContract(stage: Stage): void {
     await expectNothing(one);
   });
 
-  it('runs no more jobs at a time than it may, over all processes', async () => {
+  it('runs at most maxRunning jobs concurrently across all processes', async () => {
     const { one, other } = pairOn(stage, { maxRunning: 2 });
     await one.enqueueAll([1, 2, 3, 4].map((value) => ({ value })));
     const first = await one.receive();
@@ -127,7 +130,7 @@ export function controlContract(stage: Stage): void {
     await (await third).ack();
   });
 
-  it('fires each instant of a schedule once, though two processes look after it', async () => {
+  it('fires each occurrence of a schedule once, even if two processes run maintenance', async () => {
     const { one, other } = pairOn(stage);
     const everyMs = 1_000;
     const [mine, theirs] = [
@@ -156,7 +159,7 @@ export function controlContract(stage: Stage): void {
     expect(await one.schedules()).toEqual([]);
   });
 
-  it('tells of the life of a job, in order, and of what is done to the queue', async () => {
+  it('emits the lifecycle events of a job in order, and events for pause and resume', async () => {
     const { one, other } = pairOn(stage);
     const told = await tellingUntil(one, 'resumed');
     const { id } = await other.enqueue('x', { priority: 3, group: 'g' });
@@ -186,7 +189,7 @@ export function controlContract(stage: Stage): void {
     expect(revisions).toEqual([...revisions].sort((a, b) => (a < b ? -1 : 1)));
   });
 
-  it('tells of jobs that die, are put back, are dropped, cancelled or lose their worker', async () => {
+  it('emits events for jobs that are dead-lettered, retried, dropped or canceled, or that lose their worker', async () => {
     const { one, other } = pairOn(stage);
     const told = await tellingUntil(one, 'cancelled');
     await other.enqueue('x', { id: 'job' });
@@ -205,7 +208,7 @@ export function controlContract(stage: Stage): void {
     ]);
   });
 
-  it('shows how many jobs there are of each kind, and who works on what', async () => {
+  it('reports the number of jobs in each state and the worker of each running job', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueue('x', { id: 'dead' });
     await (await other.receive()).fail('no');
@@ -227,7 +230,7 @@ export function controlContract(stage: Stage): void {
     expect(later.revision).toBeGreaterThan(state.revision);
   });
 
-  /** Two that stood ready, and three of a group, each of which lets the next one pass. */
+  /** Completes two ready jobs and three jobs of a group, each of which unblocks the next. */
   async function takeAllReady(queue: Parameters<typeof takeAll>[0]): Promise<number> {
     return (await takeAll(queue, 5)).length;
   }

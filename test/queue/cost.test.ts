@@ -5,7 +5,7 @@ import { Search } from '../../src/queue/search.js';
 import { World } from '../../src/testing/index.js';
 import { isClaim } from './requests.js';
 
-/** The requests that `work` makes, and how many of them are commits. */
+/** Counts the requests that `work` makes, the commits among them and the keys that etcd scans. */
 async function cost(
   world: World,
   client: Conclave,
@@ -22,7 +22,7 @@ async function cost(
   };
 }
 
-/** Its session is open, and whoever looks after the queue has begun. */
+/** Returns a client whose session is open and whose queue maintenance has started. */
 async function ready(world: World): Promise<Conclave> {
   const client = await world.client({ sessionTtlMs: 600_000 });
   const queue = client.queue('q');
@@ -32,7 +32,7 @@ async function ready(world: World): Promise<Conclave> {
   return client;
 }
 
-/** By the virtual clock, with 2 ms for each round trip. */
+/** Measures the virtual time that `processes` need to complete `jobs`, with 2 ms per round trip. */
 async function timeToDo(jobs: number, processes: number): Promise<number> {
   await using world = await World.open();
   const clients = await Promise.all(Array.from({ length: processes }, () => world.client()));
@@ -49,8 +49,8 @@ async function timeToDo(jobs: number, processes: number): Promise<number> {
   return world.now() - startedAt;
 }
 
-describe('what an operation of a queue costs', () => {
-  it('enqueue: one round trip for as many as are put at a time', async () => {
+describe('the cost of queue operations', () => {
+  it('concurrent enqueues share one round trip', async () => {
     await using world = await World.open();
     const client = await ready(world);
     const queue = client.queue('q');
@@ -64,7 +64,7 @@ describe('what an operation of a queue costs', () => {
     expect(many).toMatchObject({ requests: 1, commits: 1 });
   });
 
-  it('enqueue where others put jobs as well, and these wait: two round trips', async () => {
+  it('an enqueue takes at most two round trips when other producers add to the same backlog', async () => {
     await using world = await World.open();
     const [client, other] = [await ready(world), await world.client()];
     const requests: number[] = [];
@@ -79,7 +79,7 @@ describe('what an operation of a queue costs', () => {
     for (let i = 0; i < 40; i++) await (await queue.receive()).ack();
   });
 
-  it('a job, from enqueue to ack: four requests; one of fifty 0.3', async () => {
+  it('a job takes four requests from enqueue to ack, or 0.3 in a batch of fifty', async () => {
     await using world = await World.open();
     const client = await ready(world);
     const queue = client.queue('q');
@@ -100,7 +100,7 @@ describe('what an operation of a queue costs', () => {
     expect(fifty.requests / 50).toBeLessThanOrEqual(0.3);
   });
 
-  it('a worker that has a job after the other: one request for each', async () => {
+  it('a worker that processes jobs sequentially sends one request per job', async () => {
     await using world = await World.open();
     const client = await ready(world);
     const queue = client.queue('q');
@@ -120,12 +120,12 @@ describe('what an operation of a queue costs', () => {
     expect(requests).toBeLessThanOrEqual(110);
   });
 
-  it('many jobs: four processes are done with them in less than two thirds of the time of one', async () => {
+  it('four processes finish a backlog in less than two thirds of the time that one needs', async () => {
     const [one, four] = [await timeToDo(600, 1), await timeToDo(600, 4)];
     expect(four / one).toBeLessThan(2 / 3);
   });
 
-  it('receive: two round trips, one commit, for as many as are there; ack: one', async () => {
+  it('concurrent receives share two round trips and one commit, and an ack takes one of each', async () => {
     await using world = await World.open();
     const client = await ready(world);
     const queue = client.queue('q');
@@ -143,7 +143,7 @@ describe('what an operation of a queue costs', () => {
     expect(ack).toMatchObject({ requests: 1, commits: 1 });
   });
 
-  it('a job of a queue with ten priorities, on an etcd to which others write a lot: at most seven requests', async () => {
+  it('a job takes at most seven requests with ten priorities and many unrelated writes to etcd', async () => {
     await using world = await World.open({ trace: false });
     const client = await ready(world);
     const queue = client.queue('q');
@@ -159,7 +159,7 @@ describe('what an operation of a queue costs', () => {
     expect(one.requests).toBeLessThanOrEqual(7);
   });
 
-  it('a job from enqueue to ack: four round trips; in a group, seven', async () => {
+  it('a job takes four round trips from enqueue to ack, or seven in a group', async () => {
     await using world = await World.open();
     const client = await ready(world);
     const queue = client.queue('q');
@@ -168,13 +168,13 @@ describe('what an operation of a queue costs', () => {
       await (await queue.receive()).ack();
       await world.settle();
     };
-    await roundTrip({ group: 'g' }); // makes its floor
+    await roundTrip({ group: 'g' }); // creates the floor of the group
 
     expect(await cost(world, client, () => roundTrip({}))).toMatchObject({ requests: 4 });
     expect((await cost(world, client, () => roundTrip({ group: 'g' }))).requests).toBeLessThanOrEqual(7);
   });
 
-  it('many jobs of one group that are put at a time: hardly more than without a group', async () => {
+  it('concurrent enqueues into one group cost little more than without a group', async () => {
     await using world = await World.open();
     const client = await ready(world);
     const queue = client.queue('q');
@@ -188,7 +188,7 @@ describe('what an operation of a queue costs', () => {
   });
 
   // etcd-setup.md: etcd-setup
-  it('waiting: nothing is written, and what is read is a look now and then', async () => {
+  it('a waiting worker writes nothing and reads only periodically', async () => {
     await using world = await World.open();
     const client = await ready(world);
     const receiving = client.queue('q').receive();
@@ -205,7 +205,7 @@ describe('what an operation of a queue costs', () => {
     await (await world.run(receiving)).ack();
   });
 
-  it('one job for many who wait: one claim', async () => {
+  it('one job causes only one claim among many waiting workers', async () => {
     await using world = await World.open();
     const clients = await Promise.all(Array.from({ length: 20 }, () => world.client()));
     const producer = await world.client();
@@ -231,7 +231,7 @@ describe('what an operation of a queue costs', () => {
     for (const delivery of await Promise.all(receiving)) await delivery?.ack();
   });
 
-  it('a search walks over twice as many jobs as it wants, once it knows how close they lie #queue-4', async () => {
+  it('a search scans at most twice as many jobs as it needs once it knows their density #queue-4', async () => {
     await using world = await World.open();
     const client = await world.client();
     for (let i = 0; i < 200; i++) await client.queue('q').enqueue(i);
@@ -242,10 +242,10 @@ describe('what an operation of a queue costs', () => {
     const walked: number[] = [];
     for (let i = 0; i < 6; i++) walked.push((await cost(world, client, first)).walked);
 
-    expect(Math.max(...walked)).toBeLessThanOrEqual(2 * 4 + 1); // and the floor of their lane
+    expect(Math.max(...walked)).toBeLessThanOrEqual(2 * 4 + 1); // plus the floor of their lane
   });
 
-  it('the keys that the server walks over do not grow with how many jobs wait', async () => {
+  it('the number of keys that etcd scans does not grow with the backlog', async () => {
     const walkedAt = async (backlog: number): Promise<{ enqueue: number; take: number }> => {
       await using world = await World.open();
       const client = await ready(world);

@@ -12,7 +12,7 @@ async function listed(queue: Queue): Promise<DeadLetter[]> {
   return letters;
 }
 
-/** Puts a job and lets it fail for good. */
+/** Enqueues a job and dead-letters it. */
 async function bury(
   queue: Queue,
   value: unknown,
@@ -23,8 +23,8 @@ async function bury(
   return id;
 }
 
-describe('dead letters', () => {
-  it('say what they were, why they died and when', async () => {
+describe('dead-letter jobs', () => {
+  it('record their value, and why and when they failed', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q', { attempts: 2, backoff: { minMs: 0, maxMs: 0 } });
@@ -63,7 +63,7 @@ describe('dead letters', () => {
     expect(ids).toEqual(Array.from({ length: 40 }, (_, i) => `a${i}`).sort());
   });
 
-  it('whose value does not pass the schema are listed with it, and no worker gets stuck over them', async () => {
+  it('whose value fails the schema are listed with that value and do not block workers', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.queue('q').enqueue('text', { id: 'odd', attempts: 1 });
@@ -81,26 +81,23 @@ describe('dead letters', () => {
   it.each([
     ['another program', 'hello'],
     ['a newer version', '{"v":2,"body":{}}'],
-  ])(
-    'that were written by %s are listed as they are, can be dropped, and are not retried',
-    async (_, stored) => {
-      await using world = await World.open();
-      const queue = (await world.client()).queue('q');
-      const id = await bury(queue, 'x');
-      await world.store.put(`${dead}alien`, stored);
+  ])('that were written by %s are listed verbatim and can be dropped but not retried', async (_, stored) => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+    const id = await bury(queue, 'x');
+    await world.store.put(`${dead}alien`, stored);
 
-      const letter = (await listed(queue)).find((each) => each.id === 'alien');
+    const letter = (await listed(queue)).find((each) => each.id === 'alien');
 
-      expect(letter).toMatchObject({ value: stored, reason: 'unreadable' });
-      await expect(queue.deadLetters.retry('alien')).rejects.toMatchObject({ code: 'CONFLICT' });
-      expect(await queue.deadLetters.retryAll()).toBe(1);
-      expect((await queue.receive({ timeoutMs: 0 })).id).toBe(id);
-      expect(await queue.deadLetters.drop('alien')).toBe(true);
-      expect(await listed(queue)).toEqual([]);
-    },
-  );
+    expect(letter).toMatchObject({ value: stored, reason: 'unreadable' });
+    await expect(queue.deadLetters.retry('alien')).rejects.toMatchObject({ code: 'CONFLICT' });
+    expect(await queue.deadLetters.retryAll()).toBe(1);
+    expect((await queue.receive({ timeoutMs: 0 })).id).toBe(id);
+    expect(await queue.deadLetters.drop('alien')).toBe(true);
+    expect(await listed(queue)).toEqual([]);
+  });
 
-  it('with a bad id are an error before any I/O', async () => {
+  it('reject an invalid id before any I/O', async () => {
     await using world = await World.open();
     const client = await world.client();
     const { deadLetters } = client.queue('q');
@@ -111,8 +108,8 @@ describe('dead letters', () => {
   });
 });
 
-describe('a dead letter that is retried', () => {
-  it('has all its attempts before it, goes to the end of its lane, and keeps its id', async () => {
+describe('a retried dead-letter job', () => {
+  it('has its attempts reset, goes to the back of its lane and keeps its id', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { attempts: 2, backoff: { minMs: 0, maxMs: 0 } });
     await bury(queue, 'x', { id: 'one' });
@@ -129,7 +126,7 @@ describe('a dead letter that is retried', () => {
   });
 
   // guarantees.md: dead-letters-kept
-  it('is done once, whatever becomes of the answer', async () => {
+  it('is enqueued once, even if the response is lost', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -145,7 +142,7 @@ describe('a dead letter that is retried', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0, running: [], dead: 0 });
   });
 
-  it('is not put again by a copy of the request that comes when it has died anew', async () => {
+  it('is not enqueued again by a duplicate request that arrives after it has failed again', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const queue = client.queue('q');
@@ -164,7 +161,7 @@ describe('a dead letter that is retried', () => {
   });
 
   // guarantees.md: dead-letters-kept
-  it('is retried by one of several that try at a time', async () => {
+  it('is retried by exactly one of several concurrent callers', async () => {
     await using world = await World.open();
     const queues = [(await world.client()).queue('q'), (await world.client()).queue('q')] as const;
     await bury(queues[0], 'x', { id: 'one' });
@@ -175,7 +172,7 @@ describe('a dead letter that is retried', () => {
     expect(await queues[0].inspect()).toMatchObject({ ready: 1, dead: 0 });
   });
 
-  it('may begin though it had expired', async () => {
+  it('can run even though it had expired', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', { id: 'late', expiresAt: 1_700_000_001_000 });
@@ -204,7 +201,7 @@ describe('a dead letter that is retried', () => {
     expect(await world.run(queue.receive())).toMatchObject({ id: 'one' });
   });
 
-  it('is put though no job of its priority was ever there', async () => {
+  it('is enqueued even if the lane of its priority was never used', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', { id: 'one', priority: 5 });
@@ -218,7 +215,7 @@ describe('a dead letter that is retried', () => {
   });
 });
 
-it('all dead letters are retried, in a few transactions', async () => {
+it('retryAll retries all dead-letter jobs in a few transactions', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
@@ -232,7 +229,7 @@ it('all dead letters are retried, in a few transactions', async () => {
 });
 
 // guarantees.md: dead-letters-kept
-it('dead letters are all retried once though two retry all of them and drop some at a time', async () => {
+it('each dead-letter job is retried or dropped once under concurrent retryAll and drop calls', async () => {
   await using world = await World.open();
   const queues = [(await world.client()).queue('q'), (await world.client()).queue('q')] as const;
   const ids: string[] = [];
@@ -253,7 +250,7 @@ it('dead letters are all retried once though two retry all of them and drop some
 
 // guarantees.md: dead-letters-kept
 // guarantees.md: queue-quota
-it('a dead letter that is dropped is gone for good, its id is free, and that works while the store is full', async () => {
+it('dropping a dead-letter job deletes it permanently and frees its id, even while etcd is over quota', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
@@ -267,7 +264,7 @@ it('a dead letter that is dropped is gone for good, its id is free, and that wor
   expect(await queue.enqueue('x', { id: 'one' })).toMatchObject({ created: true });
 });
 
-it('a dead letter is dropped once, whatever becomes of the answer', async () => {
+it('a dead-letter job is dropped once, even if the response is lost', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
@@ -280,7 +277,7 @@ it('a dead letter is dropped once, whatever becomes of the answer', async () => 
 });
 
 // guarantees.md: queue-quota
-it('dead letters are dropped by age, many at a time, also while the store is full', async () => {
+it('dropAll drops dead-letter jobs by age in batches, even while etcd is over quota', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
@@ -300,7 +297,7 @@ it('dead letters are dropped by age, many at a time, also while the store is ful
   world.engine.noSpace = false;
 });
 
-it('a dead letter of a newer version is not dropped for its age, which is not known', async () => {
+it('a dead-letter job from a newer version is not dropped by age, because its age is unknown', async () => {
   await using world = await World.open();
   const client = await world.client();
   const { deadLetters } = client.queue('q');

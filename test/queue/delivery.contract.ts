@@ -6,9 +6,9 @@ import { expectNothing, pairOn, take, takeAll, untilAborted, untilState } from '
 
 const hourMs = 3_600_000;
 
-/** What `receive` promises, and what a worker can do with what it gives. */
+/** Tests the guarantees of `receive` and the operations on a delivery. */
 export function deliveryContract(stage: Stage): void {
-  it('with timeoutMs 0 is of a job that is there, or is refused at once', async () => {
+  it('with timeoutMs 0 is returned if a job is ready, and otherwise times out immediately', async () => {
     const { one, other } = pairOn(stage);
     await expectNothing(other);
     await one.enqueue('x');
@@ -18,7 +18,7 @@ export function deliveryContract(stage: Stage): void {
     await delivery.ack();
   });
 
-  it('is waited for as long as the caller says', async () => {
+  it('is awaited for at most timeoutMs', async () => {
     const { one, name } = pairOn(stage);
     expect(await outcome(one.receive({ timeoutMs: 20 }))).toMatchObject({
       code: 'WAIT_TIMEOUT',
@@ -27,7 +27,7 @@ export function deliveryContract(stage: Stage): void {
     await untilState(one, { workers: 0 });
   });
 
-  it('is not waited for any more when the signal aborts, and the job is for another', async () => {
+  it('is not awaited after the signal aborts, and the job goes to another worker', async () => {
     const { one, other } = pairOn(stage);
     const caller = new AbortController();
     const waiting = outcome(one.receive({ signal: caller.signal }));
@@ -44,7 +44,7 @@ export function deliveryContract(stage: Stage): void {
     await (await behind).ack();
   });
 
-  it('is for one of many who wait, in one process and in others', async () => {
+  it('goes to exactly one of many waiting callers, within and across processes', async () => {
     const { one, other } = pairOn(stage);
     const waiting = [one, other, one, one, other, other].map((queue) => queue.receive());
     await untilState(one, { workers: 2 });
@@ -57,7 +57,7 @@ export function deliveryContract(stage: Stage): void {
     await untilState(one, { ready: 0, running: [], workers: 0 });
   });
 
-  it('that is acknowledged is over: the job is gone, and nothing else can be said of it', async () => {
+  it('that is acknowledged removes the job and cannot be settled again', async () => {
     const { one, other } = pairOn(stage);
     const { id } = await one.enqueue('x');
     const delivery = await other.receive();
@@ -75,7 +75,7 @@ export function deliveryContract(stage: Stage): void {
     await expectNothing(one);
   });
 
-  it('that is retried goes to the end of the line, and counts', async () => {
+  it('that is retried sends the job to the back of the queue and counts as an attempt', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueueAll([{ value: 'a' }, { value: 'b' }]);
     const first = await other.receive();
@@ -87,7 +87,7 @@ export function deliveryContract(stage: Stage): void {
     await again.ack();
   });
 
-  it('that is retried waits as long as the worker says', async () => {
+  it('that is retried waits for the delay that the worker specifies', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueueAll([{ value: 'soon' }, { value: 'late' }]);
     const soon = await other.receive();
@@ -97,7 +97,7 @@ export function deliveryContract(stage: Stage): void {
     expect(await one.inspect()).toMatchObject({ delayed: 1, ready: 0 });
   });
 
-  it('that fails makes a dead letter of the job, however many attempts are left', async () => {
+  it('that fails dead-letters the job, however many attempts remain', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueue('x', { id: 'job', attempts: 9 });
     await (await other.receive()).fail(new TypeError('never'));
@@ -110,7 +110,7 @@ export function deliveryContract(stage: Stage): void {
   });
 
   it.each(['released', 'disposed of'])(
-    'that is %s gives the job back, uncounted, and it is the next one again',
+    'that is %s returns the job to the front of the queue without counting the attempt',
     async (how) => {
       const { one, other } = pairOn(stage);
       await one.enqueueAll([{ value: 'a' }, { value: 'b' }]);
@@ -126,7 +126,7 @@ export function deliveryContract(stage: Stage): void {
     },
   );
 
-  it('tells how far it is, for others to see', async () => {
+  it('reports progress that other processes can see', async () => {
     const { one, other } = pairOn(stage);
     const { id } = await one.enqueue('x');
     await using delivery = await other.receive();
@@ -139,7 +139,7 @@ export function deliveryContract(stage: Stage): void {
     expect(delivery.isHeld()).toBe(true);
   });
 
-  it('that finds its claim gone when it tells how far it is tells its worker to stop #queue-5', async () => {
+  it('aborts its signal if a progress report finds the claim deleted #queue-5', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueue('x');
     const lost = await other.receive();
@@ -152,7 +152,7 @@ export function deliveryContract(stage: Stage): void {
     expect(await take(one)).toMatchObject({ id: lost.id, attempt: 2 });
   });
 
-  it('whose claim was deleted by hand is lost: its ack is refused, and the job goes to another', async () => {
+  it('whose claim was deleted manually rejects its ack, and the job goes to another worker', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueue('x');
     const lost = await other.receive();
@@ -168,7 +168,7 @@ export function deliveryContract(stage: Stage): void {
   });
 
   it.each(['retry', 'fail', 'release'] as const)(
-    'whose claim was deleted by hand is told so when it is to %s, and changes nothing',
+    'whose claim was deleted manually rejects %s with HoldLostError and changes nothing',
     async (method) => {
       const { one, other } = pairOn(stage);
       await one.enqueue('x');
@@ -186,7 +186,7 @@ export function deliveryContract(stage: Stage): void {
     },
   );
 
-  it('of a session that is revoked is lost, and the job is delivered again, counted', async () => {
+  it('is lost when its session is revoked, and the job is redelivered as the next attempt', async () => {
     const { name, one } = pairOn(stage);
     const own = await stage.other.withSession();
     await one.enqueue('x');
@@ -203,7 +203,7 @@ export function deliveryContract(stage: Stage): void {
     await own.close();
   });
 
-  it('is given back by close, at once and uncounted, and who waits for one is turned away', async () => {
+  it('is returned immediately by close without counting the attempt, and pending receives are rejected', async () => {
     const { name, one } = pairOn(stage);
     const closing = stage.another();
     await one.enqueueAll([{ value: 'x' }, { value: 'y' }]);

@@ -6,14 +6,14 @@ import { expectNothing, pairOn, take, takeAll } from './pair.js';
 
 const hourMs = 3_600_000;
 
-/** What can be heard of how jobs have ended, and what can be done about those that have failed for good. */
+/** Tests how the outcome of a job is reported, and the operations on dead-letter jobs. */
 export function endsContract(stage: Stage): void {
   const listed = async (queue: Queue): Promise<DeadLetter[]> => {
     const letters: DeadLetter[] = [];
     for await (const letter of queue.deadLetters.list()) letters.push(letter);
     return letters;
   };
-  /** Puts jobs of these ids and lets them fail. */
+  /** Enqueues jobs with these ids and dead-letters them. */
   const bury = async (
     { one, other }: { one: Queue; other: Queue },
     ids: readonly string[],
@@ -25,7 +25,7 @@ export function endsContract(stage: Stage): void {
     }
   };
 
-  it('is heard by who waits for it elsewhere, while it waits, while it runs and afterwards', async () => {
+  it('is reported to waitFor in any process, whether it is called before, during or after the run', async () => {
     const { one, other } = pairOn(stage);
     const { id } = await one.enqueue('x');
     const early = one.waitFor(id);
@@ -37,7 +37,7 @@ export function endsContract(stage: Stage): void {
     expect([await early, await late, await other.waitFor(id, { timeoutMs: 0 })]).toEqual([end, end, end]);
   });
 
-  it('is heard with the reason and the error of a job that has failed for good', async () => {
+  it('is reported with the reason and the error for a dead-letter job', async () => {
     const { one, other } = pairOn(stage, { attempts: 1 });
     await one.enqueue('x', { id: 'job' });
     const waiting = one.waitFor('job');
@@ -45,7 +45,7 @@ export function endsContract(stage: Stage): void {
     expect(await waiting).toEqual({ state: 'dead', reason: 'failed', error: 'RangeError: too far' });
   });
 
-  it('is heard of one that was cancelled before anybody had it', async () => {
+  it('is reported for a job that was canceled before it was claimed', async () => {
     const { one, other } = pairOn(stage);
     const { id } = await one.enqueue('x', { delayMs: hourMs });
     const waiting = one.waitFor(id);
@@ -53,7 +53,7 @@ export function endsContract(stage: Stage): void {
     expect(await waiting).toEqual({ state: 'cancelled' });
   });
 
-  it('cannot be heard of a job that was never put, nor by who does not wait', async () => {
+  it('is not reported for an unknown job, or after waitFor aborts or times out', async () => {
     const { one } = pairOn(stage);
     expect(await outcome(one.waitFor('nothing'))).toMatchObject({ code: 'NOT_FOUND' });
     await one.enqueue('x', { id: 'job' });
@@ -64,7 +64,7 @@ export function endsContract(stage: Stage): void {
     expect(await outcome(one.waitFor('job', { timeoutMs: 10 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
   });
 
-  it('as a dead letter is listed by id, as it was put, with what became of it', async () => {
+  it('in the dead-letter queue is listed by id, with the value and the failure', async () => {
     const pair = pairOn(stage);
     const ids = Array.from({ length: 20 }, (_, i) => `job ${String(i).padStart(2, '0')}`);
     await bury(pair, ids);
@@ -81,7 +81,7 @@ export function endsContract(stage: Stage): void {
     expect(await pair.one.deadLetters.get('job 99')).toBeUndefined();
   });
 
-  it('as a dead letter can be undone, once: the job is tried anew, with all its attempts before it', async () => {
+  it('in the dead-letter queue is undone by exactly one retry, which resets the attempts', async () => {
     const pair = pairOn(stage);
     const { one, other } = pair;
     await bury(pair, ['job']);
@@ -94,7 +94,7 @@ export function endsContract(stage: Stage): void {
     expect(await one.waitFor('job')).toEqual({ state: 'completed', result: undefined });
   });
 
-  it('can be undone for all dead letters at a time, in the order of their ids', async () => {
+  it('is undone for all dead-letter jobs by retryAll, in the order of their ids', async () => {
     const pair = pairOn(stage);
     const ids = Array.from({ length: 20 }, (_, i) => `job ${String(i).padStart(2, '0')}`);
     await bury(pair, ids);
@@ -103,7 +103,7 @@ export function endsContract(stage: Stage): void {
     expect(await takeAll(pair.one, 20)).toEqual(ids.map((id) => ({ of: id })));
   });
 
-  it('is final for a dead letter that is dropped: its id is free again', async () => {
+  it('is final for a dropped dead-letter job, whose id becomes free', async () => {
     const pair = pairOn(stage);
     const { one, other } = pair;
     await bury(pair, ['job']);

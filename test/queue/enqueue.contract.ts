@@ -6,15 +6,15 @@ import { expectNothing, pairOn, take, takeAll, tellingUntil, untilState } from '
 
 const hourMs = 3_600_000;
 
-/** What `enqueue` promises, and what its options mean. */
+/** Tests the guarantees and options of `enqueue`. */
 export function enqueueContract(stage: Stage): void {
-  it('puts jobs that are taken in the order in which they were put, by whomever', async () => {
+  it('preserves the order of jobs across producers', async () => {
     const { one, other } = pairOn(stage);
     for (const i of [0, 1, 2, 3, 4, 5]) await (i % 2 ? one : other).enqueue(i);
     expect(await takeAll(one, 6)).toEqual([0, 1, 2, 3, 4, 5]);
   });
 
-  it('gives a job without an id one of its own', async () => {
+  it('generates a unique id for a job without one', async () => {
     const { one, other } = pairOn(stage);
     const first = await one.enqueue('x');
     const second = await one.enqueue('x');
@@ -24,7 +24,7 @@ export function enqueueContract(stage: Stage): void {
   });
 
   // guarantees.md: enqueue-once
-  it('puts a job of an id once, from whichever process, and remembers it when it has ended', async () => {
+  it('deduplicates by id across processes, even after the job has finished', async () => {
     const { one, other } = pairOn(stage);
     const id = 'a/b é';
     expect(await one.enqueue(1, { id })).toEqual({ id, created: true });
@@ -37,7 +37,7 @@ export function enqueueContract(stage: Stage): void {
     await expectNothing(one);
   });
 
-  it('puts a job of an id anew when nothing is to be kept', async () => {
+  it('accepts the id of a finished job again with keepMs 0', async () => {
     const { one, other } = pairOn(stage, { keepMs: 0 });
     await one.enqueue(1, { id: 'job' });
     await take(other);
@@ -45,7 +45,7 @@ export function enqueueContract(stage: Stage): void {
     expect(await takeAll(other, 1)).toEqual([2]);
   });
 
-  it('of two that put the same id at a time lets one put it', async () => {
+  it('creates one job for two concurrent calls with the same id', async () => {
     const { one, other } = pairOn(stage);
     const both = await Promise.all([one.enqueue('x', { id: 'job' }), other.enqueue('y', { id: 'job' })]);
     expect(both.map(({ created }) => created).sort()).toEqual([false, true]);
@@ -53,7 +53,7 @@ export function enqueueContract(stage: Stage): void {
     expect(await takeAll(one, 1)).toEqual([winner]);
   });
 
-  it('puts many jobs in their order, more than one transaction takes, and says which are new', async () => {
+  it('preserves order in a batch that spans several transactions, and reports which jobs are new', async () => {
     const { one, other } = pairOn(stage);
     await other.enqueue('there', { id: 'job 7' });
     const jobs = Array.from({ length: 50 }, (_, i) => ({ value: i, id: `job ${i}` }));
@@ -66,7 +66,7 @@ export function enqueueContract(stage: Stage): void {
     expect(await one.enqueueAll([])).toEqual([]);
   });
 
-  it('has jobs of a higher priority taken first, and in order among equals', async () => {
+  it('orders jobs by priority, and by enqueue order within a priority', async () => {
     const { one, other } = pairOn(stage);
     for (const [value, priority] of [
       ['d', 0],
@@ -79,7 +79,7 @@ export function enqueueContract(stage: Stage): void {
     expect(await takeAll(other, 5)).toEqual(['a', 'b', 'c', 'd', 'e']);
   });
 
-  it('keeps back what is not to begin yet, and what may begin gets past it', async () => {
+  it('holds back delayed jobs and lets ready jobs overtake them', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueue('in an hour', { delayMs: hourMs });
     await one.enqueue('then', { runAt: Date.now() + hourMs });
@@ -88,7 +88,7 @@ export function enqueueContract(stage: Stage): void {
     expect(await takeAll(other, 1)).toEqual(['now']);
   });
 
-  it('makes delayed jobs ready when their time has come, and not before', async () => {
+  it('makes delayed jobs ready when they are due and not before', async () => {
     const { one, other } = pairOn(stage);
     const now = Date.now();
     await one.enqueueAll([60, 30].map((ms) => ({ value: now + ms, runAt: new Date(now + ms) })));
@@ -103,7 +103,7 @@ export function enqueueContract(stage: Stage): void {
     expect(await one.inspect()).toMatchObject({ delayed: 0, ready: 0 });
   });
 
-  it('makes a dead letter of what is of no use any more when its turn comes', async () => {
+  it('dead-letters a job that has expired by the time it would be claimed', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueue('stale', { id: 'stale', expiresAt: Date.now() - 1 });
     await one.enqueue('fresh', { expiresAt: new Date(Date.now() + hourMs) });
@@ -111,7 +111,7 @@ export function enqueueContract(stage: Stage): void {
     expect(await one.deadLetters.get('stale')).toMatchObject({ value: 'stale', reason: 'expired' });
   });
 
-  it('lets a job say how often it may fail, and how long it waits in between', async () => {
+  it('lets a job override attempts and backoff', async () => {
     const { one, other } = pairOn(stage, { attempts: 1, backoff: { minMs: hourMs } });
     await one.enqueue('x', { id: 'job', attempts: 2, backoff: { minMs: 10, maxMs: 10 } });
     const first = await other.receive();
@@ -122,7 +122,7 @@ export function enqueueContract(stage: Stage): void {
     expect(await one.deadLetters.get('job')).toMatchObject({ reason: 'failed', attempts: 2 });
   });
 
-  it('puts an id anew once its job has ended, if it is asked to', async () => {
+  it('with reuseId, accepts an id again once its job has finished', async () => {
     const { one, other } = pairOn(stage);
     const again = { id: 'job', reuseId: true };
     expect(await one.enqueue(1, again)).toMatchObject({ created: true });
@@ -145,7 +145,7 @@ export function enqueueContract(stage: Stage): void {
     expect(await outcome(one.enqueue(7, { reuseId: true }))).toBeInstanceOf(TypeError);
   });
 
-  it('lets the latest call with an id count, if it is asked to: also while the job runs', async () => {
+  it('with replace, uses the value of the latest call, even while the job is running', async () => {
     const { one, other } = pairOn(stage);
     const latest = { id: 'job', replace: true };
     expect(await one.enqueue(1, latest)).toEqual({ id: 'job', created: true });
@@ -168,7 +168,7 @@ export function enqueueContract(stage: Stage): void {
     expect(await one.enqueue(7, latest)).toMatchObject({ created: true });
   });
 
-  it('runs a job once nobody has called for a while, with the latest value', async () => {
+  it('debounces with replace and delayMs, keeping the latest value', async () => {
     const { one, other } = pairOn(stage);
     const settled = { id: 'index', replace: true, delayMs: hourMs };
     for (const value of ['a', 'b', 'c']) await one.enqueue(value, settled);
@@ -176,7 +176,7 @@ export function enqueueContract(stage: Stage): void {
     expect(await one.inspect()).toMatchObject({ ready: 0, delayed: 1 });
   });
 
-  it('runs no more of a job that is cancelled, also if another run was asked for', async () => {
+  it('does not rerun a canceled job, even if replace requested another run', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueue(1, { id: 'job' });
     const running = await other.receive();
@@ -186,7 +186,7 @@ export function enqueueContract(stage: Stage): void {
     await expectNothing(other);
   });
 
-  it('refuses more than the queue may hold, and puts none of several then', async () => {
+  it('rejects jobs beyond maxSize, and enqueues nothing from a batch that does not fit', async () => {
     const { one, other } = pairOn(stage, { maxSize: 2 });
     await one.enqueue('a', { id: 'a' });
     const two = other.enqueueAll([{ value: 'b' }, { value: 'c' }]);
@@ -201,7 +201,7 @@ export function enqueueContract(stage: Stage): void {
     expect(await takeAll(other, 2)).toEqual(['d', 'g']);
   });
 
-  it('lets as many of a group run as it has slots, and does not let it get in the way of others', async () => {
+  it('runs as many jobs of a group as it has slots, without blocking other groups', async () => {
     const { one, other } = pairOn(stage, { groupConcurrency: 2 });
     await one.enqueueAll([1, 2, 3, 4].map((i) => ({ value: `a${i}`, group: 'a' })));
     await one.enqueue('b1', { group: 'b' });
@@ -219,7 +219,7 @@ export function enqueueContract(stage: Stage): void {
     expect((await take(other)).value).toBe('a4');
   });
 
-  it('stores what was put, and hands out what the schema makes of it', async () => {
+  it('stores the original value and delivers the output of the schema', async () => {
     const { name, other } = pairOn(stage);
     const schema = z.object({
       count: z.string().regex(/^\d+$/).transform(Number),
@@ -233,14 +233,14 @@ export function enqueueContract(stage: Stage): void {
     expect((await other.receive()).value).toEqual({ count: '2' });
   });
 
-  it('refuses what a worker could not read: a Date is a text by then', async () => {
+  it('rejects a value that would fail the schema after JSON serialization, such as a Date', async () => {
     const { name, one } = pairOn(stage);
     const dated = stage.one.queue(name, { schema: z.object({ at: z.date() }) });
     await expect(dated.enqueue({ at: new Date(0) })).rejects.toMatchObject({ code: 'INVALID_VALUE' });
     await expectNothing(one);
   });
 
-  it('refuses what the schema does, and what JSON cannot carry, and puts nothing', async () => {
+  it('rejects values that fail the schema or are not serializable as JSON, and enqueues nothing', async () => {
     const { name, one } = pairOn(stage);
     const checked = stage.one.queue(name, { schema: z.object({ count: z.number() }) });
     const bad = checked.enqueue({ count: 'many' } as never);
@@ -251,7 +251,7 @@ export function enqueueContract(stage: Stage): void {
     await expectNothing(one);
   });
 
-  it('puts what a stricter reader makes a dead letter of, and the next job is handed out', async () => {
+  it('accepts a value that a worker with a stricter schema dead-letters before it receives the next job', async () => {
     const { name, one } = pairOn(stage);
     await one.enqueue({ count: 'many' }, { id: 'bad', attempts: 1 });
     await one.enqueue({ count: 5 });

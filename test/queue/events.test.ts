@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Conclave, QueueEvent } from '../../src/index.js';
 import { World } from '../../src/testing/world.js';
 
-/** Reads events as they come; each without its revision and without what has no value. */
+/** Collects the events of the queue `q` as they arrive. */
 class Reader implements AsyncDisposable {
   readonly events: QueueEvent[] = [];
   readonly ended: Promise<unknown>;
@@ -16,7 +16,7 @@ class Reader implements AsyncDisposable {
     for await (const event of client.queue('q').events({ signal: this.#end.signal })) this.events.push(event);
   }
 
-  /** Like `started one`. */
+  /** The events as strings, such as `started one`. */
   get told(): readonly string[] {
     return this.events.map((event) => ('id' in event ? `${event.kind} ${event.id}` : event.kind));
   }
@@ -31,7 +31,7 @@ class Reader implements AsyncDisposable {
   }
 }
 
-/** A world in which somebody reads the events of a queue. */
+/** A world with a client that reads the events of a queue. */
 class Stage implements AsyncDisposable {
   readonly world: World;
   readonly client: Conclave;
@@ -57,7 +57,7 @@ class Stage implements AsyncDisposable {
 }
 
 describe('queue events', () => {
-  it('say once that a job was enqueued, also if it is changed', async () => {
+  it('report an enqueued job once, even if it is changed', async () => {
     await using stage = await Stage.open();
     const queue = stage.client.queue('q');
     await queue.enqueue('old', { id: 'a', delayMs: 60_000 });
@@ -67,7 +67,7 @@ describe('queue events', () => {
     expect(stage.events.told).toEqual(['watching', 'enqueued a']);
   });
 
-  it('tell of a job from its beginning to its end', async () => {
+  it('report a job from enqueue to completion', async () => {
     await using stage = await Stage.open();
     const { world, client, events } = stage;
     const queue = client.queue('q');
@@ -88,7 +88,7 @@ describe('queue events', () => {
     expect(events.last('completed')).toMatchObject({ result: 'ready' });
   });
 
-  it('tell why a job waits again, and that it has become a dead letter', async () => {
+  it('report why a job is waiting again and that it was dead-lettered', async () => {
     await using stage = await Stage.open();
     const { world, client, events } = stage;
     const queue = client.queue('q', { attempts: 2 });
@@ -118,7 +118,7 @@ describe('queue events', () => {
     expect(events.last('dead')).toMatchObject({ reason: 'failed', error: 'no' });
   });
 
-  it('tell of a lost worker', async () => {
+  it('report a lost worker', async () => {
     await using stage = await Stage.open();
     const { world, client, events } = stage;
     const lost = await world.client({ sessionTtlMs: 5_000 });
@@ -140,7 +140,7 @@ describe('queue events', () => {
     expect(events.last('started')).toMatchObject({ attempt: 2 });
   });
 
-  it('tell of what is cancelled, whether anything of it is kept or not', async () => {
+  it('report canceled jobs, whether or not their outcome is retained', async () => {
     await using stage = await Stage.open();
     const { world, client, events } = stage;
     for (const keepMs of [60_000, 0]) {
@@ -166,7 +166,7 @@ describe('queue events', () => {
     }
   });
 
-  it('tell of a job that waits for its time once, of one that waits for its group once, and of a pause', async () => {
+  it('report a delayed job and a grouped job once each, and report a pause', async () => {
     await using stage = await Stage.open();
     const { world, client, events } = stage;
     const queue = client.queue('q');
@@ -200,7 +200,7 @@ describe('queue events', () => {
   });
 
   // guarantees.md: event-order
-  it('tell each thing once, also if an answer is lost and the request is repeated', async () => {
+  it('report each change once, even if a response is lost and the request is retried', async () => {
     await using stage = await Stage.open();
     const { world, client, events } = stage;
     const queue = client.queue('q');
@@ -214,7 +214,7 @@ describe('queue events', () => {
     expect(events.told.slice(1)).toEqual(['enqueued one', 'started one', 'completed one', 'enqueued two']);
   });
 
-  it('tell of dead letters that are tried again or dropped', async () => {
+  it('report dead-letter jobs that are retried or dropped', async () => {
     await using stage = await Stage.open();
     const { world, client, events } = stage;
     const queue = client.queue('q');
@@ -229,7 +229,7 @@ describe('queue events', () => {
   });
 
   // guarantees.md: event-order
-  it('go on after a broken stream, none left out', async () => {
+  it('resume without gaps after a broken stream', async () => {
     await using stage = await Stage.open();
     const { world, client, events } = stage;
     const queue = client.queue('q');
@@ -242,7 +242,7 @@ describe('queue events', () => {
   });
 
   // guarantees.md: event-order
-  it('say that some are missing when the past was compacted away, and go on', async () => {
+  it('report missed events after a compaction, and continue', async () => {
     await using world = await World.open();
     const [client, onlooker] = [await world.client(), await world.client()];
     await using events = new Reader(onlooker);
@@ -260,7 +260,7 @@ describe('queue events', () => {
     expect(events.last('missed')).toEqual({ kind: 'missed', revision });
   });
 
-  it('say nothing of a past that was compacted away while nothing happened to the queue #queue-6', async () => {
+  it('do not report a compaction that removed no events of the queue #queue-6', async () => {
     await using world = await World.open();
     const [client, onlooker] = [await world.client(), await world.client()];
     await using events = new Reader(onlooker);
@@ -276,7 +276,7 @@ describe('queue events', () => {
     expect(events.told).toEqual(['watching', 'enqueued one']);
   });
 
-  it('send nothing before they are read, and end with the signal and with the Conclave', async () => {
+  it('open no watch until they are read, and end when the signal aborts or the client closes', async () => {
     await using world = await World.open();
     const client = await world.client();
     const events = client.queue('q').events();

@@ -5,7 +5,7 @@ import { World } from '../../src/testing/index.js';
 const attempts = 1_000;
 const backoff = { minMs: 0, maxMs: 0 };
 
-/** Fails, each time with another error. */
+/** Fails `times` attempts, each with a different error. */
 async function fail(queue: Queue, times: number, text: (attempt: number) => string): Promise<void> {
   for (let i = 0; i < times; i++) {
     const delivery = await queue.receive();
@@ -18,7 +18,7 @@ async function errorsOf(queue: Queue, id: string): Promise<JobInfo['errors']> {
 }
 
 describe('the failed attempts of a job', () => {
-  it('are told with their errors while it waits, while it runs, and once it is a dead letter', async () => {
+  it('are reported with their errors while it is waiting, running or dead-lettered', async () => {
     await using world = await World.open();
     const [client, crashing] = [await world.client(), await world.client({ holder: 'web/7' })];
     const queue = client.queue('q', { attempts: 3, backoff });
@@ -49,7 +49,7 @@ describe('the failed attempts of a job', () => {
     expect(await queue.deadLetters.get('a')).toMatchObject({ attempts: 4, errors });
   });
 
-  it('are kept in a few kilobytes, however many they are: the first and the latest #queue-7', async () => {
+  it('are limited to a few kilobytes by keeping only the first and the latest #queue-7', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { attempts, backoff });
     await queue.enqueue('x', { id: 'short' });
@@ -66,7 +66,7 @@ describe('the failed attempts of a job', () => {
     expect(job!.value.length).toBeLessThan(10_000);
   });
 
-  it('go with the dead letter when it is put back: its attempts begin anew', async () => {
+  it('are cleared when it is retried from the dead-letter queue', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { attempts: 1 });
     await queue.enqueue('x', { id: 'a' });

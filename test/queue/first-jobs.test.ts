@@ -17,8 +17,8 @@ function job(number: number, priority = 0): WaitingJob {
 
 const ids = (jobs: FirstJobs): string[] => jobs.all.map(({ id }) => id);
 
-describe('the first jobs, as far as they are known', () => {
-  it('are in order: the most urgent first, then by their keys', () => {
+describe('the known first jobs', () => {
+  it('are ordered by priority, then by key', () => {
     const jobs = new FirstJobs();
     jobs.reset([], 16);
 
@@ -28,7 +28,7 @@ describe('the first jobs, as far as they are known', () => {
     expect(jobs.isTruncated).toBe(false);
   });
 
-  it('have no gap: behind what a search has found others may stand, so what comes there is left out #queue-8', () => {
+  it('omit a job beyond a truncated search result, because unknown jobs may precede it #queue-8', () => {
     const jobs = new FirstJobs();
     jobs.reset([job(2), job(5)], 2);
 
@@ -43,7 +43,7 @@ describe('the first jobs, as far as they are known', () => {
     expect(jobs.isTruncated).toBe(true);
   });
 
-  it('have no gap when there are more than are kept in mind', () => {
+  it('have no gaps after they overflow maxFirstJobs', () => {
     const jobs = new FirstJobs();
     jobs.reset([], 16);
     for (let i = 0; i <= maxFirstJobs; i++) jobs.put(job(i));
@@ -55,13 +55,13 @@ describe('the first jobs, as far as they are known', () => {
     expect(ids(jobs)).toEqual([]);
   });
 
-  it('are nothing before a search', () => {
+  it('are empty before the first search', () => {
     const jobs = new FirstJobs();
     jobs.put(job(1));
     expect(ids(jobs)).toEqual([]);
   });
 
-  it('list a job once though it is told of twice', () => {
+  it('list a job once even if it is added twice', () => {
     const jobs = new FirstJobs();
     jobs.reset([job(1)], 16);
     jobs.put(job(1));

@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import type { Stage } from '../lock/stage.js';
 import { expectNothing, mark, pairOn, take, tellingUntil, untilState } from './pair.js';
 
-/** Jobs that wait for others. */
+/** Tests job dependencies. */
 export function flowContract(stage: Stage): void {
-  it('begins once all that it waits for are done, in whichever process', async () => {
+  it('starts once all its dependencies have completed, in any process', async () => {
     const { one, other } = pairOn(stage);
     const put = await one.enqueueFlow([
       { id: 'end', value: 'end', after: ['left', 'right'] },
@@ -31,7 +31,7 @@ export function flowContract(stage: Stage): void {
     await untilState(one, { held: 0, ready: 0, dead: 0 });
   });
 
-  it('may wait for 200 others, and 200 for one', async () => {
+  it('can depend on 200 jobs, and 200 jobs can depend on one', async () => {
     const { name, one } = pairOn(stage);
     const ids = Array.from({ length: 200 }, (_, i) => `part/${i}`);
     await one.enqueueFlow([
@@ -59,8 +59,8 @@ export function flowContract(stage: Stage): void {
     expect(left.filter((key) => /\/(held|ended|job|place)\//.test(key))).toEqual([]);
   });
 
-  describe('when a job that it waits for fails for good', () => {
-    it('waits until that is retried', async () => {
+  describe('when a dependency is dead-lettered', () => {
+    it('waits until the dependency is retried', async () => {
       const { one, other } = pairOn(stage);
       await one.enqueueFlow([
         { id: 'charge', value: 'charge' },
@@ -75,7 +75,7 @@ export function flowContract(stage: Stage): void {
       expect([(await take(other)).value, (await take(one)).value]).toEqual(['charge', 'ship']);
     });
 
-    it('becomes a dead letter, too, if that is dropped; it can be retried by itself', async () => {
+    it('is dead-lettered if the dependency is dropped, and can then be retried alone', async () => {
       const { one, other } = pairOn(stage);
       await one.enqueueFlow([
         { id: 'charge', value: 'charge' },
@@ -93,7 +93,7 @@ export function flowContract(stage: Stage): void {
       expect((await take(other)).value).toBe('ship');
     });
 
-    it('becomes a dead letter at once, or runs all the same, as that says', async () => {
+    it('is dead-lettered immediately or runs anyway, according to dependentsIfFailed', async () => {
       const { one, other } = pairOn(stage);
       await one.enqueueFlow([
         { id: 'charge', value: 'charge', dependentsIfFailed: 'fail' },
@@ -112,7 +112,7 @@ export function flowContract(stage: Stage): void {
       await untilState(one, { held: 0, dead: 4 });
     });
 
-    it('waits for it again when all dead letters are retried, whichever comes first', async () => {
+    it('waits for the dependency again after retryAll, whichever job is retried first', async () => {
       const { one, other } = pairOn(stage);
       const ids = Array.from({ length: 20 }, (_, i) => `ship/${i}`); // more than one page
       await one.enqueueFlow([
@@ -130,7 +130,7 @@ export function flowContract(stage: Stage): void {
       expect(await one.clear()).toBe(20);
     });
 
-    it('goes by what is left of it: cancelled, while it waits or runs', async () => {
+    it('applies dependentsIfFailed to a dependency that is canceled while waiting or running', async () => {
       const { one, other } = pairOn(stage);
       await one.enqueueFlow([
         { id: 'charge', value: 'charge' },
@@ -151,7 +151,7 @@ export function flowContract(stage: Stage): void {
     });
   });
 
-  it('is put once, however often that is asked for; what is missing is put', async () => {
+  it('is enqueued once across repeated calls, which add only the missing jobs', async () => {
     const { one, other } = pairOn(stage);
     const jobs = [
       { id: 'a', value: 'a' },
@@ -167,7 +167,7 @@ export function flowContract(stage: Stage): void {
     expect([(await take(other)).value, (await take(one)).value]).toEqual(['b', 'c']);
   });
 
-  it('can be looked at, changed, cancelled and cleared as any that waits', async () => {
+  it('can be inspected, changed, canceled and cleared like any waiting job', async () => {
     const { one, other } = pairOn(stage, { maxSize: 6 });
     const told = await tellingUntil(one, 'cancelled');
     await one.enqueueFlow([

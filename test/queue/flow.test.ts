@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 import { errorMatching } from '../support/error-matching.js';
 
-describe('enqueueFlow refuses before any I/O', () => {
+describe('enqueueFlow rejects before any I/O', () => {
   const bad: readonly (readonly [string, unknown, Error])[] = [
     ['what is no list', { id: 'a', value: 1 }, errorMatching(TypeError, '{ id, value, after')],
     ['a job without an id', [{ value: 1 }], errorMatching(TypeError, /\bid\b/)],
@@ -53,7 +53,7 @@ describe('enqueueFlow refuses before any I/O', () => {
     expect(world.calls(client)).toEqual([]);
   });
 
-  it('a queue that forgets at once how a job has ended', async () => {
+  it('a queue that does not retain job outcomes', async () => {
     await using world = await World.open();
     const client = await world.client();
     await expect(client.queue('q', { keepMs: 0 }).enqueueFlow([job('a')])).rejects.toThrow(

@@ -5,7 +5,7 @@ import { isCancelled } from './requests.js';
 import { take } from './pair.js';
 
 // guarantees.md: queue-quota
-it('is emptied by what only deletes, and its workers go on when there is space #queue-9', async () => {
+it('operations that only delete work while etcd is over quota, and workers resume afterward #queue-9', async () => {
   await using world = await World.open();
   const [producer, worker] = [await world.client(), await world.client()];
   const queue = producer.queue('q');
@@ -32,7 +32,7 @@ it('is emptied by what only deletes, and its workers go on when there is space #
   await take(worker.queue('q'));
 });
 
-it('a process that begins only then can do the same, though it gets no session', async () => {
+it('a process that starts while etcd is over quota can also cancel and unschedule, without a session', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue('a', { id: 'a' });
@@ -47,7 +47,7 @@ it('a process that begins only then can do the same, though it gets no session',
   world.engine.noSpace = false;
 });
 
-it('a cancel that fills the store is told that it has cancelled', async () => {
+it('a cancel that takes etcd over quota still reports success', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');

@@ -35,20 +35,20 @@ beforeEach((context) => {
   path = `recipes/${randomUUID()}`;
 });
 
-/** A Go program that listens. */
+/** Starts a Go program and waits until it accepts commands. */
 async function program(): Promise<GoProgram> {
   const theirs = go.start(cluster.endpoints, 20, 'recipes', path);
   await theirs.lines(1);
   return theirs;
 }
 
-/** Resolves once one more of our calls waits for an item. */
+/** Resolves once one more of our calls is waiting for an item. */
 async function untilWatching(before: number): Promise<void> {
   await vi.waitFor(() => expect(transport.watchesCreated).toBe(before + 1), patience);
 }
 
 describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
-  it('is filled there and emptied here, in order', async () => {
+  it('delivers items from Go to Conclave in order', async () => {
     await using theirs = await program();
     for (const value of ['a', 'b', 'c']) expect(await theirs.ask(`enqueue ${value}`)).toBe('enqueued');
     const queue = ours.queue(path);
@@ -59,7 +59,7 @@ describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
     ]);
   });
 
-  it('is filled here and emptied there, in order', async () => {
+  it('delivers items from Conclave to Go in order', async () => {
     await using theirs = await program();
     for (const value of ['a', 'b', 'c']) await ours.queue(path).enqueue(value);
     for (const value of ['a', 'b', 'c']) expect(await theirs.ask('dequeue')).toBe(`dequeued ${value}`);
@@ -67,7 +67,7 @@ describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('that both fill has one order', async () => {
+  it('has a single order when both enqueue', async () => {
     await using theirs = await program();
     for (let i = 0; i < 6; i += 2) {
       await ours.queue(path).enqueue(String(i));
@@ -79,7 +79,7 @@ describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
     expect(taken).toEqual(['dequeued 0', '1', 'dequeued 2', '3', 'dequeued 4', '5']);
   });
 
-  it('wakes us when they put', async () => {
+  it('wakes Conclave when Go enqueues', async () => {
     await using theirs = await program();
     const before = transport.watchesCreated;
     const waiting = text(ours.queue(path).dequeue());
@@ -88,7 +88,7 @@ describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
     expect(await waiting).toBe('late');
   });
 
-  it('wakes them when we put', async () => {
+  it('wakes Go when Conclave enqueues', async () => {
     await using theirs = await program();
     const answer = theirs.ask('dequeue');
     await ours.queue(path).enqueue('late');
@@ -96,7 +96,7 @@ describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('gives each item to one of those who race for it', async () => {
+  it('delivers each item to exactly one of several competing consumers', async () => {
     await using theirs = await program();
     await using others = await program();
     const values = Array.from({ length: 60 }, (_, i) => String(i));
@@ -116,7 +116,7 @@ describe('a queue shared with a Go program', { timeout: 2 * guardMs }, () => {
 });
 
 describe('a priority queue shared with a Go program', { timeout: 2 * guardMs }, () => {
-  it('is filled by both and emptied here, the lowest number first', async () => {
+  it('delivers items from both to Conclave, lowest priority number first', async () => {
     await using theirs = await program();
     const queue = ours.priorityQueue(path);
     await theirs.ask('enqueue-priority 7 c');
@@ -130,7 +130,7 @@ describe('a priority queue shared with a Go program', { timeout: 2 * guardMs }, 
     expect(taken.join('')).toBe('abcdef');
   });
 
-  it('is filled by both and emptied there, the lowest number first', async () => {
+  it('delivers items from both to Go, lowest priority number first', async () => {
     await using theirs = await program();
     const queue = ours.priorityQueue(path);
     await queue.enqueue('c', 7);
@@ -143,7 +143,7 @@ describe('a priority queue shared with a Go program', { timeout: 2 * guardMs }, 
   });
 
   // guarantees.md: recipe-queue-once
-  it('loses and doubles nothing when both fill one priority at once', async () => {
+  it('loses and duplicates nothing when both enqueue concurrently at the same priority', async () => {
     await using theirs = await program();
     await using others = await program();
     const fill = async (program: GoProgram, name: string): Promise<void> => {
@@ -161,7 +161,7 @@ describe('a priority queue shared with a Go program', { timeout: 2 * guardMs }, 
     }
   });
 
-  it('wakes us when they put, and them when we put', async () => {
+  it('wakes each side when the other enqueues', async () => {
     await using theirs = await program();
     const before = transport.watchesCreated;
     const waiting = text(ours.priorityQueue(path).dequeue());
@@ -175,7 +175,7 @@ describe('a priority queue shared with a Go program', { timeout: 2 * guardMs }, 
 });
 
 describe("Go's barrier", { timeout: 2 * guardMs }, () => {
-  it('is its key itself, without a lease: there while it is closed, and gone when it is open', async () => {
+  it('is a single key without a lease that exists only while the barrier is closed', async () => {
     await using theirs = await program();
     expect(await theirs.ask('hold')).toBe('held');
     expect(await theirs.ask('hold')).toBe('held already');

@@ -2,7 +2,10 @@ import { expect, it, vi } from 'vitest';
 import { type Conclave, type Queue, toText } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 
-/** But for the renewals of its session: those it would send without any queue. */
+/**
+ * Counts the requests of `clients`, excluding watches and the keep-alives that they would send without any
+ * queue.
+ */
 function requests(world: World, clients: readonly Conclave[]): number {
   return clients
     .flatMap((client) => world.calls(client))
@@ -10,7 +13,7 @@ function requests(world: World, clients: readonly Conclave[]): number {
 }
 
 // limits.md: costs
-it('who waits for jobs of many queues looks no more often than who waits for those of one', async () => {
+it('waiting on many queues polls no more often than waiting on one', async () => {
   await using world = await World.open({ trace: false });
   const clients = [await world.client(), await world.client()];
   const stop = new AbortController();
@@ -25,13 +28,13 @@ it('who waits for jobs of many queues looks no more often than who waits for tho
 
   await world.advance(300_000);
 
-  // With 1,000 queues in 20 processes these are fewer than ten a second.
+  // This extrapolates to fewer than ten per second for 1,000 queues in 20 processes.
   expect((requests(world, clients) - before) / 300).toBeLessThan(1);
   stop.abort();
   await world.settle();
 });
 
-/** Works on the queues, and counts what it has done. */
+/** Runs a worker on each queue and counts the completed jobs. */
 function work(client: Conclave, queues: readonly string[], signal: AbortSignal): { done: number } {
   const count = { done: 0 };
   const handler = (): void => {
@@ -46,9 +49,10 @@ function work(client: Conclave, queues: readonly string[], signal: AbortSignal):
 }
 
 // limits.md: costs
-it('20 processes that wait for 1,000 idle queues of 10,000 tenants send less than ten requests a second', async () => {
+it('20 processes that wait on 1,000 idle queues with 10,000 tenants send fewer than ten requests per second', async () => {
   await using world = await World.open({ trace: false });
-  // Who came first to a queue looks after it. So `few` and `many` tell what a queue costs, and `other` what one more process does.
+  // The first client to use a queue runs its maintenance. So `few` and `many` give the cost of a queue, and
+  // `other` gives the cost of an additional process.
   const clients = [await world.client(), await world.client(), await world.client()] as const;
   const [few, many, other] = clients;
   const queues = Array.from({ length: 40 }, (_, i) => `q/${i}`);
@@ -78,7 +82,7 @@ it('20 processes that wait for 1,000 idle queues of 10,000 tenants send less tha
   await world.settle();
 });
 
-it('who waits for a job asks no more once others have had the first one #queue-10', async () => {
+it('a waiting worker stops polling once other workers have claimed the first job #queue-10', async () => {
   await using world = await World.open({ trace: false });
   const [first, second] = [await world.client(), await world.client()];
   const queues = Array.from({ length: 20 }, (_, i) => `q/${i}`);
@@ -98,7 +102,7 @@ it('who waits for a job asks no more once others have had the first one #queue-1
   await world.settle();
 });
 
-it('nothing stays in a process of queues that it has used once', async () => {
+it('a process keeps no watches on queues that it used only once', async () => {
   await using world = await World.open({ trace: false });
   const client = await world.client();
   for (let i = 0; i < 20; i++) {
@@ -118,7 +122,7 @@ it('nothing stays in a process of queues that it has used once', async () => {
   await (await world.run(again.receive())).ack();
 });
 
-it('an idle queue opens no further watch, which would cost a login', async () => {
+it('an idle queue opens no new watches, each of which would require a login', async () => {
   await using world = await World.open({ trace: false });
   const client = await world.client();
   const stop = new AbortController();
@@ -148,7 +152,7 @@ it.each<[string, number, (queue: Queue) => Promise<unknown>]>([
   ],
   ['schedule', 60, (queue) => queue.schedule('s', { everyMs: 60_000 }, 1)],
 ])(
-  'an idle queue finds what is in %s within %d minutes if etcd loses the events',
+  'an idle queue finds keys under %s within %d minutes if etcd drops the watch events',
   async (folder, minutes, use) => {
     await using world = await World.open({ trace: false });
     const [keeper, other] = [await world.client(), await world.client()];

@@ -21,9 +21,9 @@ const kinds: readonly (readonly [string, Where])[] = [
 
 const values = ['plain', 'fails', 'given back', 'later', 'g1', 'g2', 'urgent'];
 
-/** Everything that can happen to jobs, once. Whatever is refused or unknown is tried again. */
+/** Takes jobs through every state transition once. Calls that fail or have an unknown outcome are retried. */
 class Life {
-  /** Values whose `ack` has resolved, or is unknown. */
+  /** The values whose `ack` resolved. Values whose `ack` had an unknown outcome are in `unknown`. */
   readonly done: unknown[] = [];
   readonly unknown: unknown[] = [];
   readonly #world: World;
@@ -91,7 +91,10 @@ async function persist(work: () => Promise<unknown>): Promise<void> {
   throw new Error('tried ten times');
 }
 
-/** Each is done once, as far as anybody knows; nothing is left, nor comes back with what is still on its way. */
+/**
+ * Asserts that each job was completed once or has an unknown outcome, that no job remains, and that no
+ * delayed request brings one back.
+ */
 async function expectAllDone(world: World, life: Life, observer: Conclave): Promise<void> {
   await world.advance(60_000);
   expect(await observer.queue('q').inspect()).toMatchObject({
@@ -146,7 +149,7 @@ describe.each(kinds)('%s', (_kind, where) => {
     }
   });
 
-  it('while the store is away for a while, or the process stands still', async () => {
+  it('survives a temporary partition or process pause', async () => {
     for (const how of ['partition', 'pause'] as const) {
       await using world = await World.open({ trace: false });
       const client = await world.client({ sessionTtlMs: 12_000 });

@@ -16,7 +16,7 @@ async function idsOf(queue: Queue, state: JobState, limit = 20): Promise<string[
 }
 
 describe('queue.jobs', () => {
-  it('shows the jobs of each state, page by page, in the order in which they come up', async () => {
+  it('lists the jobs of each state in pages, in delivery order', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     for (const [i, priority] of [0, 5, 0, 9, 5].entries())
@@ -44,7 +44,7 @@ describe('queue.jobs', () => {
     [{ limit: 101 }, errorMatching(RangeError, /limit.*\b100\b/)],
     [{ after: 'elsewhere' }, errorMatching(RangeError, /after.*next/)],
     [{ before: 'x' }, errorMatching(TypeError, '"before"')],
-  ])('refuses %j', async (options, error) => {
+  ])('rejects %j', async (options, error) => {
     await using world = await World.open();
     const client = await world.client();
     await expect(client.queue('q').jobs(options as object)).rejects.toThrow(error);
@@ -53,7 +53,7 @@ describe('queue.jobs', () => {
 });
 
 describe('queue.get', () => {
-  it('says where a job is, and how it has ended', async () => {
+  it('returns the state of a job, or its outcome', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { attempts: 2, backoff: { minMs: 1_000, maxMs: 1_000 } });
     expect(await queue.get('a')).toBeUndefined();
@@ -83,7 +83,7 @@ describe('queue.get', () => {
 });
 
 describe('queue.change', () => {
-  it('gives a job that waits another value, or another time', async () => {
+  it('changes the value or the due time of a waiting job', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue<string>('q');
     await queue.enqueue('old', { id: 'a', delayMs: 3_600_000 });
@@ -104,7 +104,7 @@ describe('queue.change', () => {
     expect(await queue.get('b')).toMatchObject({ state: 'delayed', runAt, priority: 2 });
   });
 
-  it('lets the next job of a group run when the one before it is put off', async () => {
+  it('lets the next job of a group run when the previous job is delayed', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     for (const id of ['a', 'b']) await queue.enqueue(id, { id, group: 'ann' });
@@ -119,7 +119,7 @@ describe('queue.change', () => {
   });
 });
 
-it('a job of which another program has deleted a key is not found, and can be cancelled', async () => {
+it('a job with a key that another client deleted is not found but can be canceled', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
@@ -133,7 +133,7 @@ it('a job of which another program has deleted a key is not found, and can be ca
 });
 
 describe('queue.clear', () => {
-  it('removes what waits, and nothing that runs or is dead', async () => {
+  it('removes waiting jobs but not running or dead-letter jobs', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('runs');
@@ -145,12 +145,12 @@ describe('queue.clear', () => {
     expect(await queue.clear()).toBe(102);
     expect(await queue.inspect()).toMatchObject({ ready: 0, delayed: 0, grouped: 0, running: [{}] });
     await running.ack();
-    await queue.enqueue('again', { id: 'a', group: 'ann' }); // its id and its slot are free
+    await queue.enqueue('again', { id: 'a', group: 'ann' }); // the id and the group slot are free
     await world.settle();
     expect(await idsOf(queue, 'ready')).toEqual(['a']);
   });
 
-  it('also removes the jobs of a group that move up meanwhile', async () => {
+  it('also removes grouped jobs that are promoted concurrently', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -163,7 +163,7 @@ describe('queue.clear', () => {
     expect(await world.run(queue.inspect())).toMatchObject({ ready: 0, grouped: 0 });
   });
 
-  it('can leave what came lately', async () => {
+  it('keeps recent jobs with olderThanMs', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('old', { id: 'old' });
@@ -174,7 +174,7 @@ describe('queue.clear', () => {
   });
 });
 
-it('conclave.queues names the queues that there are, with one read for each', async () => {
+it('conclave.queues lists the existing queues with one read per queue', async () => {
   await using world = await World.open();
   const client = await world.client();
   for (const name of ['mails', 'a/b', 'reports'])
@@ -186,7 +186,7 @@ it('conclave.queues names the queues that there are, with one read for each', as
   expect(world.calls(client).length - before).toBe(4);
 });
 
-it('a job is found though what was read of it is compacted away at that moment', async () => {
+it('a job is found even if the revision being read is compacted concurrently', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
@@ -200,7 +200,7 @@ it('a job is found though what was read of it is compacted away at that moment',
   expect(late.hasFired).toBe(true);
 });
 
-it('a job that stands nowhere, since somebody has deleted its place, is not replaced, and costs few requests', async () => {
+it('replacing a job whose ready key was deleted fails after a bounded number of requests', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');

@@ -9,7 +9,7 @@ async function clients(world: World, count: number): Promise<Conclave[]> {
 }
 
 describe('a job of a lost worker', () => {
-  it('is not given to another if it is cancelled just before #queue-11', async () => {
+  it('is not redelivered if it is canceled just before its recovery #queue-11', async () => {
     await using world = await World.open();
     const [worker, other, third] = await clients(world, 3);
     await other!.queue('q').enqueue('x', { id: 'one' });
@@ -28,7 +28,7 @@ describe('a job of a lost worker', () => {
     expect(await other!.queue('q').inspect()).toMatchObject({ ready: 0, running: [] });
   });
 
-  it('is a dead letter after so many crashes, and makes place for the next of its group at once', async () => {
+  it('is dead-lettered after maxCrashes crashes and immediately frees its slot for the next job of its group', async () => {
     await using world = await World.open();
     const [producer, last] = await clients(world, 2);
     const options = { maxCrashes: 2 };
@@ -53,7 +53,7 @@ describe('a job of a lost worker', () => {
     await next.ack();
   });
 
-  it('goes to the end though its worker dies while that is being done by one who dies as well', async () => {
+  it('is redelivered even if the process that is recovering it also crashes', async () => {
     await using world = await World.open();
     const [keeper, other, producer] = await clients(world, 3);
     const worker = await world.client({ sessionTtlMs: 3_000 });
@@ -74,7 +74,7 @@ describe('a job of a lost worker', () => {
 });
 
 describe('a group', () => {
-  it('has one job at a time, in their order, though each came alone #queue-12', async () => {
+  it('runs one job at a time in order, even if the jobs were enqueued separately #queue-12', async () => {
     await using world = await World.open();
     const [worker, producer] = await clients(world, 2);
     const queue = worker!.queue('q');
@@ -89,7 +89,7 @@ describe('a group', () => {
     }
   });
 
-  it('goes on at once when a job of it has expired', async () => {
+  it('continues immediately when one of its jobs has expired', async () => {
     await using world = await World.open();
     const [client] = await clients(world, 1);
     const queue = client!.queue('q');
@@ -103,7 +103,7 @@ describe('a group', () => {
     await delivery.ack();
   });
 
-  it('has no more slots than whoever fills it knows of, though others have filled more', async () => {
+  it('is filled only to the groupConcurrency of the filling process, even if others filled more slots', async () => {
     await using world = await World.open();
     const [many, few] = await clients(world, 2);
     const generous = many!.queue('q', { groupConcurrency: 4 });
@@ -115,7 +115,7 @@ describe('a group', () => {
     const strict = few!.queue('q', { groupConcurrency: 1 });
     await strict.enqueue('more', { group: 'g' });
     await world.advance(1_000);
-    await world.store.remove(first.key); // only so that nobody fills by 4
+    await world.store.remove(first.key); // instead of an ack, which could refill the group to 4 slots
     await strict.enqueue('still more', { group: 'g' });
     await world.advance(100);
 
@@ -123,27 +123,30 @@ describe('a group', () => {
   });
 });
 
-describe('a group of which another program has deleted', () => {
-  it.each(['job/one', 'ready/', 'active/'])('%s of its job goes on', async (deleted) => {
-    await using world = await World.open();
-    const [worker, producer] = await clients(world, 2);
-    await producer!.queue('q').enqueueAll([
-      { value: 'first', id: 'one', group: 'g' },
-      { value: 'next', group: 'g' },
-    ]);
-    await world.advance(100);
-    if (deleted === 'active/') await worker!.queue('q').receive();
-    await world.store.remove(prefix(`conclave/queue/q/${deleted}`));
+describe('a group damaged by another etcd client', () => {
+  it.each(['job/one', 'ready/', 'active/'])(
+    'continues after the %s key of its job is deleted',
+    async (deleted) => {
+      await using world = await World.open();
+      const [worker, producer] = await clients(world, 2);
+      await producer!.queue('q').enqueueAll([
+        { value: 'first', id: 'one', group: 'g' },
+        { value: 'next', group: 'g' },
+      ]);
+      await world.advance(100);
+      if (deleted === 'active/') await worker!.queue('q').receive();
+      await world.store.remove(prefix(`conclave/queue/q/${deleted}`));
 
-    const next = await world.run(producer!.queue('q').receive(), { limitMs: 70_000 });
+      const next = await world.run(producer!.queue('q').receive(), { limitMs: 70_000 });
 
-    expect(next.value).toBe('next');
-    await next.ack();
-  });
+      expect(next.value).toBe('next');
+      await next.ack();
+    },
+  );
 });
 
-describe('of a process that only schedules', () => {
-  it('the number of slots does not count, but that of the workers', async () => {
+describe('with a process that only schedules', () => {
+  it('the groupConcurrency of the workers applies instead of its own', async () => {
     await using world = await World.open();
     const [web, worker] = await clients(world, 2);
     await web!.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x');
@@ -169,7 +172,7 @@ describe('of a process that only schedules', () => {
     await world.run(working);
   });
 
-  it('the number of crashes does not count, but that of the lost worker', async () => {
+  it('the maxCrashes of the lost worker applies instead of its own', async () => {
     await using world = await World.open();
     const [web] = await clients(world, 1);
     await web!.queue('q', { maxCrashes: 1 }).schedule('s', { everyMs: 86_400_000 }, 'x');
@@ -187,7 +190,7 @@ describe('of a process that only schedules', () => {
 });
 
 describe('a delayed job', () => {
-  it('comes at its time although the watch on such jobs was compacted away', async () => {
+  it('is delivered on time even if the watch on delayed jobs fell behind a compaction', async () => {
     await using world = await World.open();
     const [worker, producer] = await clients(world, 2);
     const received = worker!.queue('q').receive();
@@ -201,7 +204,7 @@ describe('a delayed job', () => {
     await delivery.ack();
   });
 
-  it('of a program whose clock is far behind comes as soon as it is there', async () => {
+  it('from a producer whose clock is far behind is delivered as soon as it is enqueued', async () => {
     await using world = await World.open();
     const [worker, producer] = await clients(world, 2);
     const received = worker!.queue('q').receive();
@@ -215,7 +218,7 @@ describe('a delayed job', () => {
     await delivery.ack();
   });
 
-  it('refused because the floor has moved meanwhile is tried again soon', async () => {
+  it('is promoted again promptly if its promotion failed because the floor moved', async () => {
     await using world = await World.open();
     const [worker, producer] = await clients(world, 2);
     const received = worker!.queue('q').receive();
@@ -234,7 +237,7 @@ describe('a delayed job', () => {
 });
 
 describe('cancel', () => {
-  it('ends a waiting job although the lease for what is kept is gone', async () => {
+  it('removes a waiting job even if the retention lease was revoked', async () => {
     await using world = await World.open();
     const [client] = await clients(world, 1);
     const queue = client!.queue('q');
@@ -251,7 +254,7 @@ describe('cancel', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0 });
   });
 
-  it('tells a worker although its own session is lost meanwhile', async () => {
+  it('notifies the worker even if the canceling client loses its session during the call', async () => {
     await using world = await World.open();
     const [worker, other] = await clients(world, 2);
     await worker!.queue('q').enqueue('x', { id: 'one' });
@@ -267,7 +270,7 @@ describe('cancel', () => {
     await delivery.ack();
   });
 
-  it('before the handler begins ends the job, and the work goes on', async () => {
+  it('finishes a claimed job before its handler starts, and the worker continues', async () => {
     await using world = await World.open();
     const [worker, other] = await clients(world, 2);
     await other!.queue('q').enqueue('x', { id: 'one' });
@@ -294,7 +297,7 @@ describe('cancel', () => {
 });
 
 describe('enqueue', () => {
-  it('that was done but cannot find out which jobs were new does not say that nothing was put', async () => {
+  it('reports an unknown outcome if it was applied but cannot determine which jobs were new', async () => {
     await using world = await World.open();
     const [client] = await clients(world, 1);
     await client!.queue('q').enqueue('the first of its lane');
@@ -316,7 +319,7 @@ describe('enqueue', () => {
     expect((await world.store.get('conclave/queue/q/job/one')).kvs).toHaveLength(1);
   });
 
-  it('of an id that is there is no new job, also if the queue is full', async () => {
+  it('reports a duplicate id as not created, even if the queue is full', async () => {
     await using world = await World.open();
     const [client] = await clients(world, 1);
     const queue = client!.queue('q', { maxSize: 1 });
@@ -332,7 +335,7 @@ async function isOrphan(client: Conclave): Promise<boolean> {
   return running.some((job) => job.isOrphan);
 }
 
-/** The wall clock of a client, so many milliseconds later. */
+/** Returns the wall-clock time of `client` plus `laterMs`. */
 async function wallNow(client: Conclave, laterMs: number): Promise<number> {
   const delivery = await (async () => {
     const queue = client.queue('clock');
@@ -344,7 +347,7 @@ async function wallNow(client: Conclave, laterMs: number): Promise<number> {
 }
 
 it.each([0, 1, 2, 3, 4, 5, 6])(
-  'goes on for a process that uses the queue again in the moment in which it would end (%d)',
+  'maintenance continues if the process uses the queue again just as maintenance is about to stop (%d)',
   async (turns) => {
     await using world = await World.open();
     const client = await world.client();

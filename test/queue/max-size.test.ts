@@ -6,7 +6,7 @@ import { outcome } from '../lock/observe.js';
 const isDone = (result: unknown): boolean =>
   typeof result === 'object' && result !== null && 'created' in result;
 
-it('never holds more than `maxSize` of those who mind it, and is filled to the last place #queue-13', async () => {
+it('concurrent producers that set `maxSize` fill the queue exactly to that limit #queue-13', async () => {
   await using world = await World.open({ trace: false });
   const clients = await Promise.all(Array.from({ length: 8 }, () => world.client()));
   clients.forEach((client, i) => world.latency(client, { requestMs: 1 + (i % 7) }));
@@ -30,7 +30,7 @@ it('never holds more than `maxSize` of those who mind it, and is filled to the l
   expect(await world.run(clients[0]!.queue('q').inspect())).toMatchObject({ ready: 60 });
 });
 
-it('costs two requests however many jobs wait, and no job is loaded: etcd loads what it compares', async () => {
+it('the size check costs two requests for any backlog and compares no job keys, which etcd would have to load', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q', { maxSize: 10_000 });
@@ -45,12 +45,12 @@ it('costs two requests however many jobs wait, and no job is loaded: etcd loads 
   expect(compared.map(({ range }) => toText(range.key)).filter((key) => key.endsWith('/job/'))).toEqual([]);
 });
 
-it('says so when others are always first, not that the store does not answer', async () => {
+it('an enqueue fails with UNAVAILABLE if other producers always win the race', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q', { maxSize: 1 });
   await (await client.mutex('m').acquire()).release();
-  // Somebody else puts a job, and takes it, before each attempt.
+  // Before each attempt, simulate another process that enqueues and completes a job.
   world.onProbe('once.send', () => void world.store.put('conclave/queue/q/puts', ''));
 
   const refused = await world.run(outcome(queue.enqueue('x')));

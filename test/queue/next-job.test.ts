@@ -4,8 +4,8 @@ import { outcome } from '../lock/observe.js';
 import { errorMatching } from '../support/error-matching.js';
 import { isSettlement } from './requests.js';
 
-describe('a job that follows another one', () => {
-  it('is put by the transaction that acknowledges that, into any queue', async () => {
+describe('a next job', () => {
+  it('is enqueued into any queue by the transaction that acknowledges the previous job', async () => {
     await using world = await World.open();
     const client = await world.client();
     const [orders, mails] = [client.queue('orders'), client.queue<{ to: string }>('mails')];
@@ -30,7 +30,7 @@ describe('a job that follows another one', () => {
     await Promise.all([mail.ack(), order.ack()]);
   });
 
-  it('is put once, also if the answer is lost, and not at all by who has lost his job', async () => {
+  it('is enqueued once if the response is lost, and not at all if the claim was lost', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client({ sessionTtlMs: 12_000 }), await world.client()];
     const queue = client.queue('q');
@@ -48,7 +48,7 @@ describe('a job that follows another one', () => {
     await (await world.run(queue.receive())).ack();
   });
 
-  it('is checked before anything is sent, and the delivery still stands', async () => {
+  it('is validated before any request, and the delivery remains held if it is invalid', async () => {
     await using world = await World.open();
     const [client, stranger] = [await world.client(), await world.client()];
     const queue = client.queue('q');
@@ -73,7 +73,7 @@ describe('a job that follows another one', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0, running: [] });
   });
 
-  it('is not lost while the store has no space: the job before it is not done until there is #queue-14', async () => {
+  it('is not lost while etcd is over quota, because the previous job completes only once there is space #queue-14', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -89,7 +89,7 @@ describe('a job that follows another one', () => {
   });
 });
 
-it('an ack that its handler does not wait for counts, with its result', async () => {
+it('an ack takes effect with its result even if the handler does not await it', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue('a', { id: 'a' });
@@ -100,7 +100,7 @@ it('an ack that its handler does not wait for counts, with its result', async ()
   await world.run(working);
 });
 
-it('a next job with the id of the one before is refused before anything is sent', async () => {
+it('a next job with the id of the previous job is rejected before any request', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueue('a', { id: 'a' });

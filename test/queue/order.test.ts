@@ -6,11 +6,11 @@ import { World } from '../../src/testing/index.js';
 import { takeAll } from './pair.js';
 
 describe('the order of a lane', () => {
-  it('is that of the calls that followed each other, with many producers, many workers and floors that move', async () => {
+  it('matches the order of non-overlapping calls, with many producers, many workers and moving floors', async () => {
     await using world = await World.open();
     const clients = await Promise.all(Array.from({ length: 4 }, () => world.client()));
     const [observer] = clients;
-    /** When enqueues began and ended, in steps of this test. */
+    /** The logical time at which each enqueue started and finished. */
     const put = new Map<number, { begun: number; ended: number }>();
     const taken: { value: number; token: number }[] = [];
     let clock = 0;
@@ -39,7 +39,8 @@ describe('the order of a lane', () => {
       { limitMs: 600_000 },
     );
 
-    // Whatever was claimed later must not have been confirmed before what was claimed earlier was begun.
+    // If one job was claimed after another, its enqueue must not have been confirmed before the other's
+    // enqueue started.
     const violations: number[] = [];
     let earliestEnd = Infinity;
     for (const { value } of taken.sort((a, b) => b.token - a.token)) {
@@ -55,7 +56,7 @@ describe('the order of a lane', () => {
   });
 });
 
-it('holds for a process that has heard nothing of the store for long, at one request more #queue-15', async () => {
+it('the order holds for a producer whose last known revision is stale, at the cost of one more request #queue-15', async () => {
   await using world = await World.open();
   const [one, other] = [await world.client(), await world.client()];
   await one.queue('q').enqueue(0);
@@ -69,8 +70,8 @@ it('holds for a process that has heard nothing of the store for long, at one req
   expect(await takeAll(other.queue('q'), 4)).toEqual([0, 1, 2, 3]);
 });
 
-describe('a job that is given back', () => {
-  it('is the next one again, before a backlog, in the order of those that were given back with it', async () => {
+describe('a job that is returned to the queue', () => {
+  it('is delivered next, ahead of a backlog and in order with the other returned jobs', async () => {
     await using world = await World.open();
     const [worker, client] = [await world.client(), await world.client()];
     const queue = client.queue('q');
@@ -79,7 +80,7 @@ describe('a job that is given back', () => {
     await Promise.all([theirs.receive(), theirs.receive()]);
     await queue.enqueueAll(Array.from({ length: 30 }, (_, value) => ({ value })));
 
-    await worker.close(); // a deploy
+    await worker.close(); // as in a deploy
 
     const taken = [];
     for (let i = 0; i < 3; i++) {
@@ -94,7 +95,7 @@ describe('a job that is given back', () => {
     ]);
   });
 
-  it('is the next one also if the floor has passed its place #queue-16', async () => {
+  it('is delivered next even if the floor has moved past its position #queue-16', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -110,7 +111,7 @@ describe('a job that is given back', () => {
 
     await world.run(long.release());
 
-    const other = (await world.client()).queue('q'); // knows no lower floor
+    const other = (await world.client()).queue('q'); // has not cached a lower floor
     const first = await other.receive();
     expect(first.value).toBe('long');
     const second = await other.receive();

@@ -6,7 +6,7 @@ import { until } from '../lock/stage.js';
 import { outcome } from '../lock/observe.js';
 import { eventually } from '../support/eventually.js';
 
-/** A queue that nobody has used, as two processes see it. */
+/** An unused queue, opened by two processes. */
 export interface Pair {
   readonly name: string;
   readonly one: Queue;
@@ -18,14 +18,18 @@ export function pairOn(stage: Stage, options: Omit<QueueOptions, 'schema'> = {})
   return { name, one: stage.one.queue(name, options), other: stage.other.queue(name, options) };
 }
 
-/** Takes the next job and does it. @returns what its worker saw of it */
+/**
+ * Claims and acknowledges the next job.
+ *
+ * @returns the delivery
+ */
 export async function take(queue: Queue): Promise<Delivery> {
   const delivery = await queue.receive();
   await delivery.ack();
   return delivery;
 }
 
-/** What jobs there are, in the order in which they are taken; they are done. */
+/** Completes `count` jobs, asserts that no more are ready, and returns their values in delivery order. */
 export async function takeAll(queue: Queue, count: number): Promise<unknown[]> {
   const values: unknown[] = [];
   for (let i = 0; i < count; i++) values.push((await take(queue)).value);
@@ -33,12 +37,12 @@ export async function takeAll(queue: Queue, count: number): Promise<unknown[]> {
   return values;
 }
 
-/** There is no job to be had. */
+/** Asserts that no job can be claimed. */
 export async function expectNothing(queue: Queue): Promise<void> {
   expect(await outcome(queue.receive({ timeoutMs: 0 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
 }
 
-/** Resolves once the store says so. */
+/** Resolves once `queue.inspect()` matches `wanted`. */
 export async function untilState(
   queue: Queue,
   wanted: { readonly [Key in keyof QueueState]?: unknown },
@@ -50,7 +54,11 @@ export async function untilAborted(signal: AbortSignal): Promise<void> {
   await until(async () => Number(signal.aborted), 1);
 }
 
-/** From now on. @returns what is told up to the first of this kind */
+/**
+ * Starts watching the events of the queue.
+ *
+ * @returns a function that collects the events up to and including the first of kind `last`
+ */
 export async function tellingUntil(
   queue: Queue,
   last: QueueEvent['kind'],
@@ -67,7 +75,7 @@ export async function tellingUntil(
   };
 }
 
-/** Something that is waited for, and happens when the test says so. */
+/** Creates a promise that the test resolves by calling `reach`. */
 export function mark<T = void>(): { readonly reached: Promise<T>; readonly reach: (value: T) => void } {
   let reach: (value: T) => void = () => {};
   const reached = new Promise<T>((resolve) => (reach = resolve));

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
 
-it('a job that is postponed waits, and that is no attempt, however often it happens', async () => {
+it('postponing delays a job without using an attempt, however often it happens', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q', { attempts: 1 });
   await queue.enqueue('x', { id: 'job', group: 'ann' });
@@ -11,14 +11,14 @@ it('a job that is postponed waits, and that is no attempt, however often it happ
     const delivery = await queue.receive();
     expect(delivery).toMatchObject({ value: 'x', attempt: 1 });
     await delivery.postpone({ delayMs: 60_000 });
-    if (i === 0) await (await world.run(queue.receive())).ack(); // the next one of its group
+    if (i === 0) await (await world.run(queue.receive())).ack(); // the next job of its group
     expect(await outcome(queue.receive({ timeoutMs: 0 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
     await world.advance(61_000);
   }
   await (await queue.receive()).ack();
 });
 
-it('a job that is postponed by nothing goes to the end of its lane', async () => {
+it('a job that is postponed by 0 ms goes to the back of its lane', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   await queue.enqueueAll([{ value: 'a' }, { value: 'b' }]);
@@ -28,7 +28,7 @@ it('a job that is postponed by nothing goes to the end of its lane', async () =>
   await Promise.all([first.ack(), second.ack()]);
 });
 
-it('a handler may postpone its job, and is told if the delay makes no sense', async () => {
+it('a handler can postpone its job and gets a RangeError for an invalid delay', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');
   const stop = new AbortController();

@@ -5,7 +5,10 @@ import { useVirtualClock } from '../support/virtual-clock.js';
 
 useVirtualClock();
 
-/** Counts the timers that are set from here on and keep this process alive. Not those of the test runner, which come and go. */
+/**
+ * Counts the timers created after this call that keep the process alive. It ignores the test runner's own
+ * timers, which come and go.
+ */
 function countTimers(): () => number {
   const [set, clear] = [vi.spyOn(globalThis, 'setTimeout'), vi.spyOn(globalThis, 'clearTimeout')];
   onTestFinished(() => void vi.restoreAllMocks());
@@ -19,7 +22,7 @@ it.each<[string, (queue: Queue, signal: AbortSignal) => Promise<unknown>]>([
   ['receive', (queue, signal) => queue.receive({ signal })],
   ['work', (queue, signal) => queue.work(() => {}, { signal })],
   ['waitFor', (queue, signal) => queue.waitFor('later', { signal })],
-])('a pending %s keeps the process alive, also on memory: where no socket does', async (_, wait) => {
+])('a pending %s keeps the process alive, even on memory:, which has no socket to do so', async (_, wait) => {
   await using conclave = await connect('memory:');
   const queue = conclave.queue('q');
   await queue.enqueue('x', { id: 'later', delayMs: 3_600_000 });

@@ -57,7 +57,7 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-/** A worker with the packed package, on a queue of its own, in a process group of its own. */
+/** Starts a worker that uses the packed package, with its own queue and process group. */
 function start({
   args = ['worker.mjs'],
   cwd = consumer.folder,
@@ -89,7 +89,7 @@ function start({
   return { parent, queue, endOf };
 }
 
-it('the program of the manual prints what it says', async () => {
+it('the example in the manual prints the documented output', async () => {
   const page = 'docs/guide/queues/worker-processes.md';
   const [module, main] = snippetsOf(page, readFileSync(join(root, page), 'utf8'));
   consumer.write('count-primes.mjs', module!.code);
@@ -104,7 +104,7 @@ it('a handler that computes for longer than the TTL keeps its job', async () => 
 
 // guarantees.md: handler-process-exits
 it.each(['SIGKILL', 'SIGSTOP'] as const)(
-  'a handler in an endless loop ends when its parent gets %s',
+  'a handler in an infinite loop exits when its parent gets %s',
   async (signal) => {
     const { parent, queue } = start({ ttlMs: 5_000 });
     await queue.enqueue('spin');
@@ -115,7 +115,7 @@ it.each(['SIGKILL', 'SIGSTOP'] as const)(
   },
 );
 
-it('an idle process ends when its parent is killed', async () => {
+it('an idle handler process exits when its parent is killed', async () => {
   const { parent, queue, endOf } = start();
   const end = endOf('drain');
   const child = await progressOf<number>(queue);
@@ -126,7 +126,7 @@ it('an idle process ends when its parent is killed', async () => {
   await untilGone(child);
 });
 
-it('Ctrl-C to the process group drains, also if the child is signalled itself', async () => {
+it('Ctrl-C to the process group drains the worker, even if the child is also signaled directly', async () => {
   const { parent, queue, endOf } = start();
   const end = endOf('drain');
   const child = await progressOf<number>(queue);
@@ -137,7 +137,7 @@ it('Ctrl-C to the process group drains, also if the child is signalled itself', 
   expect(isRunning(child)).toBe(false);
 });
 
-it('a process that exits, crashes or runs out of memory fails its job and no other', async () => {
+it('a process that exits, crashes or runs out of memory fails only its own job', async () => {
   const { queue, endOf } = start({ options: { concurrency: 2, execArgv: ['--max-old-space-size=48'] } });
   const beside = endOf('drain');
   await progressOf(queue);
@@ -163,7 +163,7 @@ it('a child inherits --import, but neither --inspect nor -e', async () => {
 it.each([
   ['esm', '.mjs'],
   ['cjs', '.cjs'],
-] as const)('minified bundles (%s) need no other file', async (format, extension) => {
+] as const)('minified bundles (%s) need no other files', async (format, extension) => {
   const elsewhere = new Consumer();
   onTestFinished(() => elsewhere.remove());
   const { warnings } = await build({

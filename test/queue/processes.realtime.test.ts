@@ -29,7 +29,7 @@ function moduleOf(code: string, extension = 'mjs'): URL {
   return pathToFileURL(path);
 }
 
-/** Each job is the body of its own handler. */
+/** A handler module that evaluates the value of each job as its body. */
 const interpreter = `export default (delivery) => eval('(async () => {' + delivery.value + '})()');`;
 const spin = 'delivery.progress(process.pid); while (true);';
 const pid = 'return process.pid';
@@ -60,7 +60,7 @@ async function start(
     const end = await queue.waitFor(id);
     return end.state === 'completed' ? end.result : end;
   };
-  /** Resolves with the first progress of the job `long`. */
+  /** Enqueues the job `long` and resolves with its first progress report. */
   const begin = async (code: string): Promise<number> => {
     await queue.enqueue(code, { id: 'long' });
     return progressOf<number>(queue);
@@ -68,8 +68,8 @@ async function start(
   return { conclave, address, queue, stop, errors, working, module, run, begin };
 }
 
-describe('a handler in a process of its own', () => {
-  it('gets its job, and commits under it', async () => {
+describe('a handler in a child process', () => {
+  it('receives its job and can commit under its claim', async () => {
     const { run, conclave } = await start();
     const facts =
       'const d = delivery; return [d.id, d.attempt, typeof d.fencingToken, d.enqueuedAt instanceof Date, d.guard().length > 0]';
@@ -85,7 +85,7 @@ describe('a handler in a process of its own', () => {
     expectTypeOf<ProcessHandler<string>>().toExtend<(delivery: Delivery<string>) => unknown>();
   });
 
-  it('ends its jobs as the same handler does in this process', async () => {
+  it('settles its jobs exactly as the same handler does in-process', async () => {
     const module = moduleOf(interpreter);
     const inProcess = (delivery: Delivery): unknown => eval(`(async () => {${String(delivery.value)}})()`);
     const [there, here] = [await start({}, module), await start({}, inProcess as never)];
@@ -117,7 +117,7 @@ describe('a handler in a process of its own', () => {
     expect(there.errors.map(String).sort()).toEqual(here.errors.map(String).sort());
   });
 
-  it('fails for good by FailJob, with its stack and its cause', async () => {
+  it('dead-letters its job with FailJob, preserving the stack and the cause', async () => {
     const module = moduleOf(`import { FailJob } from 'conclave';
       export default function resize() { throw new FailJob(Object.assign(new TypeError('no image'), { code: 7 })); }`);
     const { run, errors } = await start({}, module);
@@ -127,14 +127,14 @@ describe('a handler in a process of its own', () => {
     expect(errors[0]).toMatchObject({ cause: { name: 'TypeError', code: 7 } });
   });
 
-  it('may report progress faster than the store takes it, and the latest counts', async () => {
+  it('can report progress faster than etcd accepts it, and the latest value wins', async () => {
     const { queue, begin, conclave } = await start();
     await begin('for (let n = 1; n <= 5_000; n++) delivery.progress(n); await new Promise(() => {})');
     await expect.poll(() => progressOf(queue), patiently).toBe(5_000);
     expect((await conclave.store.get('any')).header.revision).toBeLessThan(1_000);
   });
 
-  it('cannot settle the next job by an earlier delivery, nor put next jobs', async () => {
+  it('cannot settle the next job through an earlier delivery, or enqueue next jobs', async () => {
     const { run } = await start();
     await run('globalThis.earlier = delivery');
     expect(await run('return earlier.fail("late").catch((error) => error.code)')).toBe('HOLD_LOST');
@@ -143,7 +143,7 @@ describe('a handler in a process of its own', () => {
     );
   });
 
-  it('gets what the schema has made of the value, if that is data', async () => {
+  it('receives the output of the schema if it can be cloned', async () => {
     const schema = z.string().transform((text) => (text === 'date' ? new Date(5) : () => {}));
     const { run } = await start({}, moduleOf('export default ({ value }) => value.getTime()'), { schema });
     expect(JSON.stringify(await run('function'))).toMatch(/TypeError: .*could not be cloned/);
@@ -159,8 +159,8 @@ describe('a handler in a process of its own', () => {
   );
 });
 
-describe('the process of a handler', () => {
-  it('is used again, and is gone when work has ended', async () => {
+describe('a handler process', () => {
+  it('is reused, and has exited when work returns', async () => {
     const { run, stop, working } = await start({ concurrency: 2 });
     const pids = new Set((await Promise.all(Array.from({ length: 30 }, () => run(pid)))) as number[]);
     expect(pids.size).toBeLessThanOrEqual(2);
@@ -170,7 +170,7 @@ describe('the process of a handler', () => {
   });
 
   // guarantees.md: handler-process-exits
-  it('is killed when its job has taken too long', async () => {
+  it('is killed when its job times out', async () => {
     const { queue, run } = await start({ drainTimeoutMs: Infinity });
     const first = (await run(pid)) as number;
     await queue.enqueue(spin, { id: 'long', timeoutMs: 20 });
@@ -180,7 +180,7 @@ describe('the process of a handler', () => {
   });
 
   // guarantees.md: handler-process-exits
-  it('is killed when that time is over, also if it has settled its job before', async () => {
+  it('is killed at the timeout even if it has already settled its job', async () => {
     const { queue, run, errors } = await start({ drainTimeoutMs: Infinity });
     const first = (await run(pid)) as number;
     const clock = vi.spyOn(systemRuntime, 'setTimer');
@@ -199,7 +199,7 @@ describe('the process of a handler', () => {
   });
 
   // guarantees.md: handler-process-exits
-  it('is killed when its job is lost, also after it was told to stop', async () => {
+  it('is killed when its job is lost, even after it was asked to stop', async () => {
     const { queue, begin, stop, working } = await start({ drainTimeoutMs: Infinity });
     const child = await begin(spin);
     stop.abort();
@@ -208,16 +208,16 @@ describe('the process of a handler', () => {
     expect(isRunning(child)).toBe(false);
   });
 
-  it('kills itself at its deadline, however late it learns of it', async () => {
+  it('kills itself at its deadline, even if it learns of the deadline late', async () => {
     const child = await (await start({}, undefined, { sessionTtlMs: 6_000 })).begin(spin);
-    // As if this process stood still for a minute, each time that it has read the clock.
+    // Simulate a one-minute pause of this process after every clock read.
     const clock = vi.spyOn(process.hrtime, 'bigint');
     clock.mockReturnValue(process.hrtime.bigint() - 60_000_000_000n);
     onTestFinished(() => clock.mockRestore());
     await untilGone(child);
   });
 
-  it('is warned of, once, if its module does not come to an end of loading', async () => {
+  it('causes one warning if its module never finishes loading', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
     onTestFinished(() => warn.mockRestore());
     const clock = new VirtualClock();
@@ -233,7 +233,7 @@ describe('the process of a handler', () => {
     expect(warn.mock.calls).toEqual([[expect.stringContaining(url), 'ConclaveWarning']]);
   });
 
-  it('is killed, with what it has started, if it runs on when its job is cancelled', async () => {
+  it('is killed together with its subprocesses if it keeps running after its job is canceled', async () => {
     const { queue, begin, run } = await start({ drainTimeoutMs: 10 });
     const sleeper = await begin(
       `delivery.progress((await import('node:child_process')).spawn('sleep', ['100']).pid); while (true);`,
@@ -244,7 +244,7 @@ describe('the process of a handler', () => {
     expect(await run('return 1')).toBe(1);
   });
 
-  it('stays if it heeds the signal', async () => {
+  it('is kept if it responds to the signal', async () => {
     const { queue, begin, run } = await start({ drainTimeoutMs: Infinity });
     const child = await begin(`delivery.progress(process.pid);
       await new Promise((resolve) => (delivery.signal.onabort = resolve));
@@ -254,7 +254,7 @@ describe('the process of a handler', () => {
     expect(await run(pid)).toBe(child);
   });
 
-  it('is killed at the end of the drain, and its job is given back at no cost', async () => {
+  it('is killed at the drain timeout, and its job is returned without using an attempt', async () => {
     const { queue, begin, stop, working } = await start({ drainTimeoutMs: 10 });
     const child = await begin(spin);
     stop.abort();
@@ -263,7 +263,7 @@ describe('the process of a handler', () => {
     expect((await queue.receive({ timeoutMs: 0 })).attempt).toBe(1);
   });
 
-  it('is killed when the Conclave has closed', async () => {
+  it('is killed when the client has closed', async () => {
     const { conclave, begin, working } = await start({ drainTimeoutMs: Infinity });
     const child = await begin(spin);
     await conclave.close({ drainTimeoutMs: 0 });
@@ -271,7 +271,7 @@ describe('the process of a handler', () => {
     expect(isRunning(child)).toBe(false);
   });
 
-  it('is killed before that if the drain of work is shorter, and its job is given back at no cost', async () => {
+  it("is killed earlier if work's drain timeout is shorter than the client's, and its job is returned without using an attempt", async () => {
     const { conclave, address, begin } = await start({ drainTimeoutMs: 10 });
     await using other = await connect(address);
     await begin(spin);
@@ -279,7 +279,7 @@ describe('the process of a handler', () => {
     expect((await other.queue('q').receive({ timeoutMs: 0 })).attempt).toBe(1);
   });
 
-  it('costs no attempt if it dies while there is no job', async () => {
+  it('uses no attempt if it dies while idle', async () => {
     const { run } = await start();
     const first = (await run(pid)) as number;
     process.kill(first, 'SIGKILL');
@@ -288,7 +288,7 @@ describe('the process of a handler', () => {
   });
 });
 
-describe('work rejects, and no attempt is spent,', () => {
+describe('work rejects without using an attempt', () => {
   it.each([
     ['is missing', pathToFileURL(join(folder, 'missing.js')), 'Cannot find module'],
     ['has no default export', moduleOf('export function resize() {}'), 'export default'],
@@ -310,7 +310,7 @@ describe('work rejects, and no attempt is spent,', () => {
     expect(await conclave.store.get('any')).toMatchObject({ header: { revision } });
   });
 
-  it('if the module is gone when a process is replaced', async () => {
+  it('if the module has been deleted when a process is replaced', async () => {
     const { queue, run, module, working } = await start();
     await run(pid);
     rmSync(module);
@@ -327,7 +327,7 @@ describe('work rejects, and no attempt is spent,', () => {
     [moduleOf(''), { execArgv: '--inspect' }, errorMatching(TypeError, 'execArgv')],
     [moduleOf(''), { execArgv: ['tsx'] }, errorMatching(TypeError, 'execArgv')],
     [() => {}, { execArgv: [] }, errorMatching(TypeError, '"execArgv"')],
-  ])('for bad input %#', async (module, options, error) => {
+  ])('for invalid input %#', async (module, options, error) => {
     const { working } = await start(options, module as URL);
     await expect(working).rejects.toThrow(error);
   });

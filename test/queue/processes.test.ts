@@ -8,12 +8,12 @@ it.each([
   ['--import tsx -e code --input-type module -r a', '--import tsx -r a'],
   ['--inspect-brk=9229 --inspect-port 1 --inspect --expose-gc', '--expose-gc'],
   ['--watch-path src --test -p -e 1 --env-file=.env', '--env-file=.env'],
-])('of the options %s a child inherits %s', (parent, child) => {
+])('from the options %s, a child inherits %s', (parent, child) => {
   expect(inherited(parent.split(' '))).toEqual(child.split(' '));
   expect(inheritedText(`${parent} -r "a -e b"`)).toBe(`${child} -r "a -e b"`);
 });
 
-it('a loop that never sees an answer goes on reporting progress, ten times a second', async () => {
+it('a synchronous loop that never sees a response keeps reporting progress ten times per second', async () => {
   let now = 0;
   const sent: number[] = [];
   const reporter = new ProgressReporter<number>({ now: () => now }, async (value) => void sent.push(value));
@@ -25,7 +25,7 @@ it('a loop that never sees an answer goes on reporting progress, ten times a sec
   expect(reports.size).toBe(sent.length);
 });
 
-it('an error crosses over with its parts, also with circles and functions among them', () => {
+it('an error crosses the process boundary with its properties, even if they include cycles and functions', () => {
   const lost = new HoldLostError('lost', { key: 'k', fencingToken: 1n });
   const error = Object.assign(new AggregateError([lost], 'all'), { retry: () => {} });
   error.cause = error;

@@ -4,7 +4,7 @@ import type { Queue } from '../../src/index.js';
 
 export const patiently = { timeout: 40_000, interval: 10 };
 
-/** A zombie does not run: in a container there may be nobody who reaps it. */
+/** Treats a zombie as not running, because a container may have no process that reaps it. */
 export function isRunning(pid: number): boolean {
   try {
     process.kill(pid, 0);
@@ -18,7 +18,7 @@ export async function untilGone(pid: number): Promise<void> {
   await vi.waitUntil(() => !isRunning(pid), patiently);
 }
 
-/** Of the job that runs, once it has reported one. */
+/** Waits until the running job has reported progress, and returns it. */
 export async function progressOf<T>(queue: Queue): Promise<T> {
   return (await vi.waitUntil(async () => (await queue.inspect()).running[0]?.progress, patiently)) as T;
 }

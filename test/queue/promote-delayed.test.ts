@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 import { isCorrection, isPromotion } from './requests.js';
 
-it('a delayed job is ready at its time, also after the history behind a watch was compacted away', async () => {
+it('a delayed job is ready on time, even after a watch fell behind a compaction', async () => {
   await using world = await World.open();
   const client = await world.client();
   const producer = (await world.client()).queue('q');
@@ -26,10 +26,10 @@ describe.each([
   ['ahead', 300_000],
   ['behind', -300_000],
 ])('a worker whose clock is minutes %s', (_, byMs) => {
-  it('has a job wait as long as it says', async () => {
+  it('gets the delay that it specifies', async () => {
     await using world = await World.open();
     const [keeper, worker] = [await world.client(), await world.client()];
-    await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // looks after the queue
+    await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
     await world.advance(1_000);
     world.jumpWall(worker, byMs);
     const queue = worker.queue('q');
@@ -48,10 +48,10 @@ describe.each([
 });
 
 // guarantees.md: clock-skew
-it('jobs of a process whose clock is behind wait as long as they say, also if they come one after the other #queue-17', async () => {
+it('jobs from a process whose clock is behind keep their delay, even if they arrive in quick succession #queue-17', async () => {
   await using world = await World.open();
   const [keeper, producer] = [await world.client(), await world.client()];
-  await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // looks after the queue
+  await keeper.queue('q').schedule('s', { everyMs: 86_400_000 }, 'x'); // runs the queue's maintenance
   await world.advance(1_000);
   world.latency(keeper, { replyMs: 20 });
   world.jumpWall(producer, -3_600_000);
@@ -65,7 +65,7 @@ it('jobs of a process whose clock is behind wait as long as they say, also if th
   expect(await queue.inspect()).toMatchObject({ ready: 0, delayed: 10 });
 });
 
-it('a late copy of what makes a delayed job ready does nothing #queue-18', async () => {
+it('a late duplicate of the request that promotes a delayed job has no effect #queue-18', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
@@ -79,7 +79,7 @@ it('a late copy of what makes a delayed job ready does nothing #queue-18', async
   expect(await queue.inspect()).toMatchObject({ ready: 0, dead: 0 });
 });
 
-it('jobs that are due at one instant cost the same each, however many there are', async () => {
+it('the cost per job does not grow with the number of jobs that are due at the same time', async () => {
   const walkedFor = async (count: number): Promise<number> => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
@@ -96,7 +96,7 @@ it('jobs that are due at one instant cost the same each, however many there are'
   expect(await walkedFor(800)).toBeLessThan(1.3 * (await walkedFor(100)));
 });
 
-it('a delay is right though the clocks differ, and the request that corrects it is lost', async () => {
+it('a delay is correct despite clock skew, even if the request that corrects it is lost', async () => {
   await using world = await World.open();
   const [keeper, ahead] = [await world.client(), await world.client()];
   const receiving = keeper.queue('q').receive();

@@ -5,4 +5,4 @@ import { queueContract } from './queue.contract.js';
 
 useVirtualClock();
 
-describe('a queue of jobs on the embedded engine', () => queueContract(memoryBackend));
+describe('a job queue on the embedded engine', () => queueContract(memoryBackend));

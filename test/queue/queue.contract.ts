@@ -8,13 +8,13 @@ import { enqueueContract } from './enqueue.contract.js';
 import { flowContract } from './flow.contract.js';
 import { workContract } from './work.contract.js';
 
-/** What a queue of jobs promises, whatever it runs on. */
+/** Tests the guarantees that a job queue gives on every backend. */
 export function queueContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
   describe('enqueue', () => enqueueContract(stage));
   describe('a delivery', () => deliveryContract(stage));
-  describe('a job that waits for others', () => flowContract(stage));
+  describe('a job with dependencies', () => flowContract(stage));
   describe('work', () => workContract(stage));
   describe('a queue', () => controlContract(stage));
-  describe('the end of a job', () => endsContract(stage));
+  describe('the outcome of a job', () => endsContract(stage));
 }

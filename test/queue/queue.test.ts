@@ -4,7 +4,7 @@ import { prefix } from '../../src/index.js';
 import { World } from '../../src/testing/world.js';
 
 describe('a queue', () => {
-  it('hands out what was put, in the order in which it was put', async () => {
+  it('delivers jobs in the order in which they were enqueued', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -19,7 +19,7 @@ describe('a queue', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0, running: [], dead: 0 });
   });
 
-  it('gives a job to a worker that waits', async () => {
+  it('delivers a job to a waiting worker', async () => {
     await using world = await World.open();
     const worker = await world.client();
     const producer = await world.client();
@@ -35,7 +35,7 @@ describe('a queue', () => {
   });
 
   // guarantees.md: worker-crash
-  it('gives the job of a crashed worker to another', async () => {
+  it('redelivers the job of a crashed worker to another worker', async () => {
     await using world = await World.open();
     const worker = await world.client({ sessionTtlMs: 5_000 });
     const other = await world.client();
@@ -50,7 +50,7 @@ describe('a queue', () => {
     await delivery.ack();
   });
 
-  it('tries again what has failed, after a pause, and buries it in the end', async () => {
+  it('retries a failed job after a backoff and eventually dead-letters it', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q', { attempts: 2 });
@@ -73,7 +73,7 @@ describe('a queue', () => {
     expect(await queue.enqueue('x', { id: 'one' })).toEqual({ id: 'one', created: false, reason: 'dead' });
   });
 
-  it('runs no more of a group than it has slots', async () => {
+  it('runs no more jobs of a group than the group has slots', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q', { groupConcurrency: 2 });
@@ -100,7 +100,7 @@ describe('a queue', () => {
 });
 
 describe('work', () => {
-  it('tells the diagnostics channel what a handler has thrown', async () => {
+  it('publishes the error of a handler on the diagnostics channel', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q', { attempts: 1 });
@@ -120,7 +120,7 @@ describe('work', () => {
     await world.advance(1_000);
     await working;
     unsubscribe('conclave:job-failed', listen);
-    // Told to stop: it was given back, and is no failure.
+    // The worker was stopping, so the job was returned to the queue and did not fail.
     expect(told).toEqual([]);
 
     subscribe('conclave:job-failed', listen);
@@ -139,7 +139,7 @@ describe('work', () => {
 });
 
 describe('enqueue with a delay', () => {
-  it('is not taken before it is over', async () => {
+  it('does not deliver the job before the delay has elapsed', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', { delayMs: 60_000 });
@@ -151,7 +151,7 @@ describe('enqueue with a delay', () => {
   });
 
   it.each([[{ delayMs: -1 }], [{ delayMs: NaN }], [{ delayMs: 1, runAt: 1 }]])(
-    'refuses %j before anything is sent',
+    'rejects %j before any request',
     async (options) => {
       await using world = await World.open();
       const queue = (await world.client()).queue('q');
@@ -160,8 +160,8 @@ describe('enqueue with a delay', () => {
   );
 });
 
-describe('many objects for one queue in a process', () => {
-  it('look after it once', async () => {
+describe('many objects for the same queue in one process', () => {
+  it('share one maintenance ticket', async () => {
     await using world = await World.open();
     const client = await world.client();
     for (let i = 0; i < 5; i++) {
@@ -173,8 +173,8 @@ describe('many objects for one queue in a process', () => {
   });
 });
 
-describe('receive that does not wait', () => {
-  it('says so if the store does not answer: that is not an empty queue', async () => {
+describe('receive with timeoutMs 0', () => {
+  it('distinguishes an unreachable etcd from an empty queue in its error', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');

@@ -6,7 +6,7 @@ import { isClaim, isFill } from './requests.js';
 
 const atMaxRunning = errorMatching(WaitTimeoutError, /\b1 (running )?jobs?\b/);
 
-it('a job that was done although somebody had cancelled it counts as completed, without a result and without an id of its own #queue-completed-after-cancel', async () => {
+it('a job that is acknowledged after a cancel is reported as completed, even without a result or an explicit id #queue-completed-after-cancel', async () => {
   await using world = await World.open();
   const [producer, worker] = [await world.client(), await world.client()];
   const { id } = await producer.queue('q').enqueue('x');
@@ -17,18 +17,18 @@ it('a job that was done although somebody had cancelled it counts as completed, 
   expect(await world.run(ended)).toEqual({ state: 'completed', result: undefined });
 });
 
-it('a job of a group does not overtake the one before it, when only the slot meant for it has become free #queue-group-order', async () => {
+it('a job of a group does not overtake its predecessor when only the slot intended for it becomes free #queue-group-order', async () => {
   await using world = await World.open();
   const options = { groupConcurrency: 2 };
   const [early, quick, hidden] = [await world.client(), await world.client(), await world.client()];
   const group = 'g';
   const urgent = { group, priority: 9 };
   const [earlyQueue, quickQueue] = [early.queue('q', options), quick.queue('q', options)];
-  // Both have seen that the group has other jobs: so theirs wait for slots.
+  // Both clients have seen other jobs in the group, so their next jobs wait for slots.
   for (const queue of [earlyQueue, earlyQueue, quickQueue]) await queue.enqueue('before', { group });
   for (let i = 0; i < 3; i++) await (await world.run(quickQueue.receive())).ack();
   await world.settle();
-  // It saw both slots free, and two jobs for them; its request takes its time.
+  // `early` sees two free slots and two jobs for them, but its request to fill the slots is delayed.
   world.delayRequest(early, { method: 'txn', where: isFill, ms: 5_000 });
   await earlyQueue.enqueueAll([
     { value: 'first', group },
@@ -42,7 +42,7 @@ it('a job of a group does not overtake the one before it, when only the slot mea
   const one = await quick.queue('q', options).receive();
   const two = await hidden.queue('q', options).receive();
   expect([one.value, two.value]).toEqual(['urgent 1', 'urgent 2']);
-  // Its slot becomes free, and it does not hear of that.
+  // The ack frees the slot, but `hidden` never receives the response.
   world.partition(hidden, { blocks: 'replies' });
   void two.ack().catch(() => {});
   await world.advance(6_000);
@@ -55,8 +55,8 @@ it('a job of a group does not overtake the one before it, when only the slot mea
   await (await world.run(early.queue('q', options).receive())).ack();
 });
 
-describe('with a limit for how many jobs run', () => {
-  it('a job whose end waits for space still counts #queue-permit-settling', async () => {
+describe('with maxRunning', () => {
+  it('a job whose settlement is waiting for space still counts as running #queue-permit-settling', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { maxRunning: 1 });
     await queue.enqueueAll([{ value: 1 }, { value: 2 }]);
@@ -74,7 +74,7 @@ describe('with a limit for how many jobs run', () => {
     await (await queue.receive()).ack();
   });
 
-  it('a job that is being taken counts, although whoever wanted it has given up #queue-permit-claiming', async () => {
+  it('a job whose claim is in flight counts as running, even if the caller has given up #queue-permit-claiming', async () => {
     await using world = await World.open();
     const [impatient, other] = [await world.client(), await world.client()];
     await other.queue('q').enqueueAll([{ value: 1 }, { value: 2 }]);
@@ -93,7 +93,7 @@ describe('with a limit for how many jobs run', () => {
     await (await world.run(other.queue('q').receive())).ack();
   });
 
-  it('whoever waits goes on while the store is away', async () => {
+  it('a receive keeps waiting while etcd is unavailable', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     await producer.queue('q').enqueue(1);

@@ -14,7 +14,7 @@ import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
 import { isClaim, isLook } from './requests.js';
 
-/** Clients, each in a process of its own. */
+/** Creates clients that each simulate a separate process. */
 async function clients(world: World, count: number): Promise<Conclave[]> {
   return Promise.all(Array.from({ length: count }, () => world.client()));
 }
@@ -24,7 +24,7 @@ function valuesOf(deliveries: readonly Delivery[]): unknown[] {
 }
 
 describe('a receive', () => {
-  it('is not given a job while its session is suspect #queue-suspect-delivery', async () => {
+  it('gets no job while its session is in doubt #queue-suspect-delivery', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 9_000 });
     const queue = client.queue('q');
@@ -39,7 +39,7 @@ describe('a receive', () => {
     await delivery.ack();
   });
 
-  it('of timeoutMs 0 does not wait, also while others of its process do #queue-19', async () => {
+  it('with timeoutMs 0 does not wait, even while other calls in its process are waiting #queue-19', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -56,7 +56,7 @@ describe('a receive', () => {
   });
 
   // guarantees.md: no-false-empty
-  it('of timeoutMs 0 looks anew although its process has just looked', async () => {
+  it('with timeoutMs 0 reads again even if its process has just read', async () => {
     await using world = await World.open();
     const [one, other] = await clients(world, 2);
     const queue = one!.queue('q');
@@ -64,7 +64,7 @@ describe('a receive', () => {
     world.delayReply(one!, { method: 'txn', where: isLook, ms: 200 });
     const givesUp = new AbortController();
     const waiting = outcome(queue.receive({ signal: givesUp.signal }));
-    await world.advance(100); // it has looked, and does not know yet what it has seen
+    await world.advance(100); // the read has been executed, but its response has not arrived
     await other!.queue('q').enqueue('x');
     await other!.queue('q').enqueue('y');
 
@@ -77,7 +77,7 @@ describe('a receive', () => {
     expect(await waiting).toBeInstanceOf(DOMException);
   });
 
-  it('that begins as the last one gives up waits on, though the watch of that one was still being opened', async () => {
+  it('that starts as the previous call aborts keeps waiting, even if the watch of that call was still opening', async () => {
     await using world = await World.open();
     const [one, other] = await clients(world, 2);
     await one!.mutex('warm-up').run(() => {});
@@ -98,7 +98,7 @@ describe('a receive', () => {
     await ((await next) as Delivery).ack();
   });
 
-  it('of each of many processes gets a job when a paused queue with more jobs than they look at goes on', async () => {
+  it('in each of many processes gets a job when a queue resumes with more jobs than one search returns', async () => {
     await using world = await World.open();
     const [producer, ...workers] = await clients(world, 25);
     const queue = producer!.queue('q');
@@ -115,7 +115,7 @@ describe('a receive', () => {
     for (const delivery of deliveries) await delivery.ack();
   });
 
-  it('under a session of its own ends when that is lost, though the store is away', async () => {
+  it('in a dedicated session rejects when that session is lost, even while etcd is unavailable', async () => {
     await using world = await World.open();
     const client = await world.client();
     const session = await client.withSession({ ttlMs: 5_000 });
@@ -128,7 +128,7 @@ describe('a receive', () => {
     expect(await world.run(receiving, { limitMs: 1 })).toBeInstanceOf(SessionLostError);
   });
 
-  it('is not forgotten when it was to get the job of one that gave up, and the session is lost', async () => {
+  it('still gets a job if it was about to inherit the job of an aborted call when the session was lost', async () => {
     await using world = await World.open();
     const client = await world.client();
     let open = (): void => {};
@@ -147,7 +147,7 @@ describe('a receive', () => {
     const queue = client.queue('q', { schema });
     const givesUp = new AbortController();
     const one = outcome(queue.receive({ signal: givesUp.signal }));
-    await world.settle(); // claimed, and being checked
+    await world.settle(); // the job is claimed and being validated
     const other = queue.receive();
     await world.settle();
     givesUp.abort(new Error('enough'));
@@ -161,7 +161,7 @@ describe('a receive', () => {
     await delivery.ack();
   });
 
-  it('of a job that a newer version has put rejects, and leaves the job to others', async () => {
+  it('rejects for a job from a newer version and leaves the job to other workers', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -175,7 +175,7 @@ describe('a receive', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 1, running: [] });
   });
 
-  it('that waits hears of a record that a newer version has put', async () => {
+  it('that is waiting rejects when a newer version writes a record', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -190,7 +190,7 @@ describe('a receive', () => {
     await world.store.remove('conclave/queue/q/ready/0/00000000000fffff-0000/new');
   });
 
-  it('that is under way when the Conclave closes gives the job back, uncounted', async () => {
+  it('that is in flight when the client closes returns the job without counting the attempt', async () => {
     await using world = await World.open();
     const [client, other] = await clients(world, 2);
     await other!.queue('q').enqueue('x');
@@ -209,7 +209,7 @@ describe('a receive', () => {
   });
 
   // guarantees.md: worker-outage
-  it('that waits gets what is left of the jobs that were put while it was cut off, and the queue paused, though all that is compacted', async () => {
+  it('on a paused queue gets the remaining jobs that were enqueued while it was partitioned, even across a compaction', async () => {
     await using world = await World.open();
     const [waiting, other] = (await clients(world, 2)) as [Conclave, Conclave];
     const queue = other.queue('q');
@@ -227,7 +227,7 @@ describe('a receive', () => {
     await delivery.ack();
   });
 
-  it('takes a job whose first worker does not run, although others leave meanwhile', async () => {
+  it('claims a job that the first waiting worker is too stalled to claim, even while other workers leave', async () => {
     await using world = await World.open();
     const [stuck, worker, producer, ...leaving] = await clients(world, 10);
     const stuckReceive = outcome(stuck!.queue('q').receive());
@@ -248,7 +248,7 @@ describe('a receive', () => {
     await world.run(stuckReceive.then((got) => (got as Delivery).ack()));
   });
 
-  it('finds a job that no watch has told of', async () => {
+  it('finds a job that its watch never reported', async () => {
     await using world = await World.open();
     const [worker, producer] = await clients(world, 2);
     const receiving = worker!.queue('q').receive();
@@ -268,7 +268,7 @@ async function put0(client: Conclave): Promise<void> {
   await client.store.txn({ then: [put('elsewhere', '')] });
 }
 
-it('a process does not stand in line for jobs once the last call has got that of one that was given up', async () => {
+it('a process leaves the wait queue once its last call has inherited the job of an aborted call', async () => {
   await using world = await World.open();
   let finish = (): void => {};
   const schema: StandardSchema = {
@@ -295,8 +295,8 @@ it('a process does not stand in line for jobs once the last call has got that of
   expect((await world.store.get(prefix('conclave/queue/q/workers/'))).kvs).toHaveLength(0);
 });
 
-describe('jobs that are put at once', () => {
-  /** Processes with twenty handlers each, which count what they get. */
+describe('jobs that are enqueued in a burst', () => {
+  /** Starts `count` worker processes with a concurrency of 20 and counts the jobs that each one gets. */
   async function crew(
     world: World,
     count: number,
@@ -321,7 +321,7 @@ describe('jobs that are put at once', () => {
   it.each([
     ['', {}],
     [', also if only so many may run', { maxRunning: 20 }],
-  ])('are spread over the processes that are idle%s #queue-20', async (_, options) => {
+  ])('are spread across idle processes%s #queue-20', async (_, options) => {
     await using world = await World.open();
     const { got } = await crew(world, 5, options);
     const producer = await world.client();
@@ -330,14 +330,14 @@ describe('jobs that are put at once', () => {
     await world.advance(1_000);
 
     expect(got.reduce((sum, each) => sum + each)).toBe(20);
-    // Four each would be even.
+    // An even spread would be four each.
     expect(Math.min(...got)).toBeGreaterThanOrEqual(2);
     expect(Math.max(...got)).toBeLessThanOrEqual(8);
     await world.advance(60_000);
   });
 
   it.each([0, 1, 2, 5])(
-    'leave permits to others: who has done all waits with one (%i ms away) #queue-21',
+    'leave permits for other processes, because an idle worker keeps only one (%i ms latency) #queue-21',
     async (replyMs) => {
       await using world = await World.open({ trace: false });
       const client = await world.client();
@@ -357,7 +357,7 @@ describe('jobs that are put at once', () => {
   );
 
   // versions.md: versions
-  it('are found within 15 s if the store loses the event of the first one #queue-22', async () => {
+  it('are found within 15 s if etcd drops the event for the first job #queue-22', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const waiting = worker.queue('q').receive();
@@ -370,7 +370,7 @@ describe('jobs that are put at once', () => {
     await delivery.ack();
   });
 
-  it('leave no job of a backlog to one that has let a job lie #queue-23', async () => {
+  it('are not shared with a worker that has already left a job unclaimed #queue-23', async () => {
     await using world = await World.open();
     const [stuck] = (await crew(world, 1)).clients;
     world.pause(stuck!);
@@ -386,13 +386,13 @@ describe('jobs that are put at once', () => {
     await world.advance(1_000);
 
     await queue.enqueueAll(Array.from({ length: 50 }, (_, value) => ({ value })));
-    await world.advance(100); // less than a job is left to another
+    await world.advance(100); // shorter than the time for which a job is left to another worker
 
     expect(done).toBe(51);
     world.resume(stuck!);
   });
 
-  it('wait for one that is stuck only once', async () => {
+  it('wait for a stalled worker only once', async () => {
     await using world = await World.open();
     const {
       clients: [stuck],

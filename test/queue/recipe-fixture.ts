@@ -8,7 +8,7 @@ import { Store } from '../../src/store/store.js';
 import type { Transport } from '../../src/store/transport.js';
 import type { Peer, RequestTo, World } from '../../src/testing/index.js';
 
-/** A process that uses Go's queues. */
+/** A process that uses the Go-compatible queues. */
 export class Program {
   readonly store: Store;
   readonly connection: ClientContext;
@@ -27,7 +27,7 @@ export class Program {
     return new RecipePriorityQueue(this.connection, path);
   }
 
-  /** Its session is open, so that its next request is the one the test is about. */
+  /** Opens the session in advance, so that the next request is the one under test. */
   async warm(): Promise<this> {
     await this.connection.session();
     return this;
@@ -43,7 +43,7 @@ export class Program {
   }
 }
 
-/** One in a world, and where to aim faults at it. The world's end ends it, too. */
+/** A `Program` in a world, with the peer to inject faults into. It stops when the world is disposed of. */
 export interface Player extends Program, AsyncDisposable {
   readonly peer: Peer;
 }
@@ -54,18 +54,18 @@ export async function player(world: World, ttlMs = 15_000): Promise<Player> {
   return Object.assign(program, { peer, [Symbol.asyncDispose]: () => world.run(program.close()) });
 }
 
-/** As text, once there is one. */
+/** Awaits a value and decodes it as a string. */
 export async function text(value: Promise<Uint8Array>): Promise<string> {
   return toText(await value);
 }
 
 type Txn = RequestTo<'txn'>;
 
-/** Puts an item. */
+/** Matches a request that enqueues an item. */
 export const isPut = ({ then }: Txn): boolean =>
   then.some((op) => op.kind === 'put' && toText(op.key).startsWith('q/'));
-/** Takes one, with a receipt. */
+/** Matches a request that dequeues an item and writes a receipt. */
 export const isClaim = ({ then }: Txn): boolean =>
   then.some(({ kind }) => kind === 'remove') && then.some(({ kind }) => kind === 'put');
-/** Takes one. */
+/** Matches a request that dequeues an item, with or without a receipt. */
 export const isRemoval = ({ then }: Txn): boolean => then.some(({ kind }) => kind === 'remove');

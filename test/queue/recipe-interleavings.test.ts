@@ -9,7 +9,7 @@ import { isClaim, isPut, isRemoval, player, type Player, text } from './recipe-f
 type Txn = RequestTo<'txn'>;
 type Strike = (world: World, at: Player, where: (request: Txn) => boolean) => { readonly hasFired: boolean };
 
-/** What can become of one request, and of its answer. */
+/** The faults that can affect a request or its response. */
 const fates: readonly (readonly [string, Strike])[] = [
   ['whose request got lost', (world, { peer }, where) => world.dropRequest(peer, { method: 'txn', where })],
   ['whose answer got lost', (world, { peer }, where) => world.dropReply(peer, { method: 'txn', where })],
@@ -23,7 +23,7 @@ const fates: readonly (readonly [string, Strike])[] = [
   ],
 ];
 
-/** The two kinds, used in the same way. */
+/** Both kinds of queue behind the same interface. */
 const kinds = [
   [
     'a queue',
@@ -49,8 +49,8 @@ const reads = (world: World, at: Player): number =>
   world.calls(at.peer).filter(({ method }) => method === 'get').length;
 
 describe.each(kinds)('%s', (_, of) => {
-  describe.each(fates)('and a request %s:', (_, strike) => {
-    it('what is put is there once, then and later', async () => {
+  describe.each(fates)('with a call %s', (_, strike) => {
+    it('enqueues each item exactly once', async () => {
       await using world = await World.open();
       await using one = await player(world, 60_000);
       await using other = await player(world, 60_000);
@@ -66,7 +66,7 @@ describe.each(kinds)('%s', (_, of) => {
       expect(await one.keysBelow('q/')).toEqual([]);
     });
 
-    it('what is taken is taken once, and is not lost #queue-24', async () => {
+    it('dequeues each item exactly once and loses none #queue-24', async () => {
       await using world = await World.open();
       await using one = await player(world, 60_000);
       await using other = await player(world, 60_000);
@@ -84,7 +84,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('an item whose removal is in doubt when the session ends is not lost', async () => {
+  it('does not lose an item whose removal is in doubt when the session expires', async () => {
     await using world = await World.open();
     await using one = await player(world, 3_000);
     await of(one).enqueue('a');
@@ -99,7 +99,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('an item of which nobody can tell any more whether it was taken is reported', async () => {
+  it('reports an unknown outcome if it cannot determine whether an item was dequeued', async () => {
     await using world = await World.open();
     await using one = await player(world, 3_000);
     await of(one).enqueue('a');
@@ -117,7 +117,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('a removal that arrives after the end of its session takes nothing', async () => {
+  it('removes nothing with a request that arrives after its session has expired', async () => {
     await using world = await World.open();
     await using one = await player(world, 3_000);
     await using other = await player(world, 60_000);
@@ -134,7 +134,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await text(of(other).dequeue())).toBe('b');
   });
 
-  it('a session that has ended unnoticed costs neither who puts nor who takes anything', async () => {
+  it('enqueues and dequeues successfully after an undetected session loss', async () => {
     await using world = await World.open();
     await using one = await player(world);
     world.lagWatches(one.peer, 60_000);
@@ -145,7 +145,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await world.run(text(of(one).dequeue()))).toBe('a');
   });
 
-  it('who waits outlives the session', async () => {
+  it('keeps a consumer waiting across a session loss', async () => {
     await using world = await World.open();
     await using one = await player(world, 3_000);
     await using other = await player(world, 60_000);
@@ -160,7 +160,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('who waits goes on after what it watched was compacted away #queue-25', async () => {
+  it('keeps a consumer waiting after its watch falls behind a compaction #queue-25', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await using other = await player(world, 60_000);
@@ -173,11 +173,11 @@ describe.each(kinds)('%s', (_, of) => {
     const before = world.now();
 
     expect(await world.run(waiting)).toBe('a');
-    expect(world.now() - before).toBeLessThan(5_000); // not by the slow look
+    expect(world.now() - before).toBeLessThan(5_000); // too soon to be the periodic resync
     expect(world.watches(one.peer).filter(({ range }) => toText(range.key) === 'q/')).toEqual([]);
   });
 
-  it('who waits goes on over broken streams, and over times without a store', async () => {
+  it('keeps a consumer waiting across broken streams and outages', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await using other = await player(world, 60_000);
@@ -192,7 +192,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await world.run(waiting)).toBe('a');
   });
 
-  it('who comes while the store is away waits for it', async () => {
+  it('makes a dequeue that starts during an outage wait for etcd', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await of(one).enqueue('a');
@@ -205,7 +205,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await world.run(waiting.promise)).toBe('a');
   });
 
-  it('who comes while the store is away, and does not want to wait, is told that', async () => {
+  it('rejects a dequeue with timeoutMs 0 as UNAVAILABLE during an outage', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     world.partition(one.peer, { refuses: true });
@@ -215,7 +215,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await world.run(attempt)).toMatchObject({ code: 'UNAVAILABLE' });
   });
 
-  it('who does not want to wait does not wait for those who do, either', async () => {
+  it('does not make a dequeue with timeoutMs 0 wait behind other consumers', async () => {
     await using world = await World.open();
     await using one = await player(world);
     const waiting = outcome(of(one).dequeue());
@@ -225,7 +225,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await waiting).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('who waits finds what its watch has not told of #queue-26', async () => {
+  it('finds an item that the watch did not report #queue-26', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await using other = await player(world, 60_000);
@@ -239,13 +239,13 @@ describe.each(kinds)('%s', (_, of) => {
     expect(world.now() - before).toBeLessThanOrEqual(15_000);
   });
 
-  it('what is put between a look and the watch that follows it is not overlooked #queue-27', async () => {
+  it('finds an item that is enqueued between a read and the start of the watch #queue-27', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await using other = await player(world, 60_000);
     world.latency(one.peer, { requestMs: 20, replyMs: 20 });
     const waiting = watched(world, text(of(one).dequeue()));
-    await world.advance(45); // it has read, and its watch is under way
+    await world.advance(45); // the read has finished, and the watch request is in flight
     await of(other).enqueue('a');
 
     await world.advance(500);
@@ -254,7 +254,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('a wait that ends while an item is being removed gives that item, and loses nothing', async () => {
+  it('returns the item if the wait is aborted while the item is being removed', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await of(one).enqueue('a');
@@ -268,7 +268,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await world.run(taken)).toBe('a');
   });
 
-  it('a wait that ends while a removal surely does not arrive takes nothing', async () => {
+  it('dequeues nothing if the wait is aborted and the removal never reaches etcd', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await of(one).enqueue('a');
@@ -286,7 +286,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('close waits until it is known whether an item was taken', async () => {
+  it('delays close until it is known whether an item was dequeued', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await of(one).enqueue('a');
@@ -299,7 +299,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect(await taken).toBe('a');
   });
 
-  it('close rejects who waits, and who comes later #queue-28', async () => {
+  it('rejects pending and later calls after close #queue-28', async () => {
     await using world = await World.open();
     await using one = await player(world);
     const waiting = [outcome(of(one).dequeue()), outcome(of(one).dequeue())];
@@ -311,7 +311,7 @@ describe.each(kinds)('%s', (_, of) => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('however many wait, a process reads and tries once for each item #queue-29', async () => {
+  it('reads and attempts a claim once per item and process, however many consumers wait #queue-29', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await using other = await player(world, 60_000);
@@ -327,14 +327,15 @@ describe.each(kinds)('%s', (_, of) => {
 
     expect(waiting.filter(({ isIn }) => isIn)).toHaveLength(1);
     expect(claims(world, one) + claims(world, other)).toBeLessThanOrEqual(2);
-    // Each because it has come, and once more: one for its next task, the other since it was gone.
+    // Each process reads when the item arrives, and once more: the winner for its next consumer, and the
+    // loser because the item was gone.
     expect(reads(world, one) + reads(world, other)).toBeLessThanOrEqual(readBefore + 4);
     for (let i = 0; i < 9; i++) await of(third).enqueue('b');
     await Promise.all(waiting.map(({ promise }) => promise));
     expect(await one.keysBelow('q/')).toEqual([]);
   });
 
-  it('an item that another took first is not waited for, and the next one is taken', async () => {
+  it('dequeues the next item if another consumer wins the first', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await using other = await player(world, 60_000);
@@ -342,20 +343,20 @@ describe.each(kinds)('%s', (_, of) => {
     await of(other).enqueue('b');
     world.latency(one.peer, { requestMs: 20, replyMs: 20 });
     const taken = text(of(one).dequeue());
-    await world.advance(45); // it has read
+    await world.advance(45); // the read has finished
     expect(await text(of(other).dequeue())).toBe('a');
 
     expect(await world.run(taken)).toBe('b');
   });
 
-  it('an item that somebody wrote again meanwhile is taken as it is then #queue-30', async () => {
+  it('returns the new value of an item that was rewritten concurrently #queue-30', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await of(one).enqueue('a');
     const [key = ''] = await one.keysBelow('q/');
     world.latency(one.peer, { requestMs: 20, replyMs: 20 });
     const taken = text(of(one).dequeue());
-    await world.advance(45); // it has read
+    await world.advance(45); // the read has finished
     await world.store.put(key, 'b');
 
     expect(await world.run(taken)).toBe('b');
@@ -363,7 +364,7 @@ describe.each(kinds)('%s', (_, of) => {
     expect((await world.store.get(key)).kvs).toEqual([]);
   });
 
-  describe('in a store that is full', () => {
+  describe('while etcd is over quota', () => {
     it('can be emptied #queue-31', async () => {
       await using world = await World.open();
       await using one = await player(world, 60_000);
@@ -378,7 +379,7 @@ describe.each(kinds)('%s', (_, of) => {
       expect(await one.keysBelow('q/')).toEqual([]);
     });
 
-    it('gives out an item that was taken when it became full', async () => {
+    it('returns an item whose removal took etcd over quota', async () => {
       await using world = await World.open();
       await using one = await player(world, 60_000);
       await of(one).enqueue('a');
@@ -386,20 +387,20 @@ describe.each(kinds)('%s', (_, of) => {
       expect(toText(await of(one).dequeue())).toBe('a');
     });
 
-    it('reports an item that goes from the full store while it is to be taken #queue-32', async () => {
+    it('reports an unknown outcome for an item that disappears while it is being dequeued #queue-32', async () => {
       await using world = await World.open();
       await using one = await player(world, 60_000);
       await of(one).enqueue('a');
       world.engine.noSpace = true;
       world.latency(one.peer, { requestMs: 20, replyMs: 20 });
       const taking = outcome(of(one).dequeue());
-      await world.advance(130); // found, refused for lack of space, and sent again without a receipt
+      await world.advance(130); // the item was found, and the claim failed with NOSPACE and was resent without a receipt
       await world.store.remove(prefix('q/'));
       expect(await world.run(taking)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
       world.engine.noSpace = false;
     });
 
-    it('reports an item whose removal got no answer', async () => {
+    it('reports an unknown outcome for an item whose removal got no response', async () => {
       await using world = await World.open();
       await using one = await player(world, 60_000);
       await of(one).enqueue('a');
@@ -415,8 +416,8 @@ describe.each(kinds)('%s', (_, of) => {
   });
 });
 
-describe('two names that are the same', () => {
-  it('are two items #queue-33', async () => {
+describe('two items whose generated keys collide', () => {
+  it('are both stored #queue-33', async () => {
     await using world = await World.open();
     await using one = await player(world);
     let calls = 0;
@@ -431,7 +432,7 @@ describe('two names that are the same', () => {
 
 describe('a priority queue', () => {
   // guarantees.md: recipe-queue-once
-  it('gives no number twice while its items are taken #queue-34', async () => {
+  it('never assigns a sequence number twice while items are being dequeued #queue-34', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     await using other = await player(world, 60_000);
@@ -439,10 +440,10 @@ describe('a priority queue', () => {
     await queue.enqueue('a', 5); // 0
     world.latency(one.peer, { requestMs: 20, replyMs: 20 });
     const late = queue.enqueue('late', 5);
-    await world.advance(45); // it has read that 1 is next
+    await world.advance(45); // it has read that the next number is 1
     await other.priorityQueue('q').enqueue('b', 5); // 1
     await other.priorityQueue('q').enqueue('c', 5); // 2
-    await world.store.remove('q/00005/0000000000000001'); // as if it had been taken
+    await world.store.remove('q/00005/0000000000000001'); // simulates a dequeue
 
     await world.run(late);
 
@@ -452,12 +453,12 @@ describe('a priority queue', () => {
     expect(taken).toEqual(['a', 'c', 'late']);
   });
 
-  it('does not overwrite what was put without its guard #queue-35', async () => {
+  it('does not overwrite an item that was written without the guard key #queue-35', async () => {
     await using world = await World.open();
     await using one = await player(world, 60_000);
     world.latency(one.peer, { requestMs: 20, replyMs: 20 });
     const late = one.priorityQueue('q').enqueue('late', 5);
-    await world.advance(45); // it has read that 0 is next
+    await world.advance(45); // it has read that the next number is 0
     await world.store.put('q/00005/0000000000000000', 'by hand');
 
     await world.run(late);
@@ -467,8 +468,8 @@ describe('a priority queue', () => {
   });
 });
 
-describe('before anything is sent', () => {
-  it.each(['', undefined, null, 5, '\ud800'])('%j is no path', async (path) => {
+describe('before any request', () => {
+  it.each(['', undefined, null, 5, '\ud800'])('%j is rejected as a path', async (path) => {
     await using world = await World.open();
     await using one = await player(world);
     expect(() => one.queue(path as string)).toThrow(TypeError);
@@ -489,7 +490,7 @@ describe('before anything is sent', () => {
     ['options that are none', (at: Player) => at.queue('q').dequeue(null as unknown as object), TypeError],
     ['an unknown option', (at: Player) => at.queue('q').dequeue({ timeout: 5 } as object), TypeError],
     ['a timeout that is none', (at: Player) => at.priorityQueue('q').dequeue({ timeoutMs: NaN }), RangeError],
-  ])('%s is refused', async (_, attempt, kind) => {
+  ])('%s is rejected', async (_, attempt, kind) => {
     await using world = await World.open();
     await using one = await player(world);
     const before = world.calls(one.peer).length;
@@ -498,7 +499,7 @@ describe('before anything is sent', () => {
   });
 });
 
-it('a session of its own that is lost ends the waits on it #queue-36', async () => {
+it('losing a dedicated session rejects the calls that wait in it #queue-36', async () => {
   await using world = await World.open();
   await using one = await player(world);
   const { connection, session } = await one.connection.withSession(3_000);

@@ -7,7 +7,7 @@ import { RecordingTransport } from '../support/rig/recording-transport.js';
 import type { Backend } from '../store/contract.js';
 import { Program, text } from './recipe-fixture.js';
 
-/** What Go's queues do here, over any transport. */
+/** Tests the Go-compatible queues over any transport. */
 export function recipes(start: () => Promise<Backend>): void {
   let backend: Backend;
   let recording: RecordingTransport;
@@ -29,13 +29,13 @@ export function recipes(start: () => Promise<Backend>): void {
     path = `/recipes/${randomUUID()}`;
   });
 
-  /** Resolves once the program waits for an item: `count` watches were created since. */
+  /** Resolves once the program is waiting for an item, that is, once it has created `count` more watches. */
   const untilWatching = async (before: number, count = 1): Promise<void> => {
     await eventually(() => expect(recording.watchesCreated).toBe(before + count));
   };
 
   describe('a queue', () => {
-    it('gives first what was put first, by whomever', async () => {
+    it('is first in, first out across producers', async () => {
       for (const [i, program] of [one, other, one, other].entries())
         await program.queue(path).enqueue(String(i));
       const taken = [];
@@ -44,13 +44,13 @@ export function recipes(start: () => Promise<Backend>): void {
       expect(await one.keysBelow(path)).toEqual([]);
     });
 
-    it('gives the bytes that were put', async () => {
+    it('returns the exact bytes that were enqueued', async () => {
       const values = [new Uint8Array([0, 255, 128]), new Uint8Array(), new TextEncoder().encode('\ufeffü日')];
       for (const value of values) await one.queue(path).enqueue(value);
       for (const value of values) expect(await other.queue(path).dequeue()).toEqual(value);
     });
 
-    it('keeps its items where Go does', async () => {
+    it('stores its items under the same keys as Go', async () => {
       await one.queue(path).enqueue('x');
       const [key = ''] = await one.keysBelow(path);
       expect(key.slice(path.length)).toMatch(/^\/1\d{18}$/);
@@ -58,7 +58,7 @@ export function recipes(start: () => Promise<Backend>): void {
       expect(Math.abs(Number(nanoseconds / 1_000_000n) - Date.now())).toBeLessThan(60_000);
     });
 
-    it('goes by the order of the puts, not by what the clocks of others say', async () => {
+    it('orders items by write order, not by the timestamps in their keys', async () => {
       await one.store.put(`${path}/1999999999999999999`, 'first');
       await one.queue(path).enqueue('second');
       await one.store.put(`${path}/1000000000000000000`, 'third');
@@ -68,13 +68,13 @@ export function recipes(start: () => Promise<Backend>): void {
       );
     });
 
-    it('leaves alone what only begins with the same letters', async () => {
+    it('ignores a queue whose path merely starts with its own', async () => {
       await one.queue(`${path}1`).enqueue('of another queue');
       await expect(one.queue(path).dequeue({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
       expect(await text(one.queue(`${path}1`).dequeue())).toBe('of another queue');
     });
 
-    it('that is empty makes a taker wait', async () => {
+    it('that is empty makes a consumer wait', async () => {
       const before = recording.watchesCreated;
       const waiting = text(one.queue(path).dequeue());
       await untilWatching(before);
@@ -82,7 +82,7 @@ export function recipes(start: () => Promise<Backend>): void {
       expect(await waiting).toBe('late');
     });
 
-    it('gives one to each who waits, in the order in which they asked', async () => {
+    it('gives one item to each waiting consumer, in call order', async () => {
       const before = recording.watchesCreated;
       const waiting = [1, 2, 3].map(() => text(one.queue(path).dequeue()));
       await untilWatching(before);
@@ -91,7 +91,7 @@ export function recipes(start: () => Promise<Backend>): void {
       expect(await one.keysBelow(path)).toEqual([]);
     });
 
-    it('with many who put and many who take gives each item once', async () => {
+    it('delivers each item once with many producers and consumers', async () => {
       const values = Array.from({ length: 40 }, (_, i) => String(i));
       const queues = [one.queue(path), other.queue(path)];
       const taken = values.map((_, i) => text(queues[i % 2]!.dequeue()));
@@ -100,14 +100,14 @@ export function recipes(start: () => Promise<Backend>): void {
       expect(await one.keysBelow(path)).toEqual([]);
     });
 
-    it('that is long is emptied in order by two, with two requests for an item, whatever is put and taken away #queue-37', async () => {
+    it('with a backlog is drained in order by two consumers at two requests per item, despite other writes and deletes #queue-37', async () => {
       const put60 = Array.from({ length: 60 }, (_, i) => put(`${path}/${99 - i}`, String(i)));
       for (const each of put60) await one.store.do(each);
       const [queue, others] = [one.queue(path), other.queue(path)];
       const taken: string[] = [];
       for (let i = 0; i < 4; i++) taken.push(await text(queue.dequeue()), await text(others.dequeue()));
-      await other.store.remove(`${path}/91`); // the next one
-      await other.store.do(put(`${path}/90`, 'written again')); // the one after: now the youngest
+      await other.store.remove(`${path}/91`); // the next item
+      await other.store.do(put(`${path}/90`, 'written again')); // the item after it, which becomes the newest
       taken.push(await text(queue.dequeue()));
       const from = recording.calls.length;
       for (let i = 0; i < 8; i++) taken.push(await text(queue.dequeue()));
@@ -118,7 +118,7 @@ export function recipes(start: () => Promise<Backend>): void {
       expect(taken).toEqual([...inOrder, 'written again', 'last']);
     });
 
-    it('needs one request to put, and two to take', async () => {
+    it('needs one request to enqueue and two to dequeue', async () => {
       const from = recording.calls.length;
       await one.queue(path).enqueue('x');
       await one.queue(path).dequeue();
@@ -127,7 +127,7 @@ export function recipes(start: () => Promise<Backend>): void {
   });
 
   describe('a priority queue', () => {
-    it('gives the lowest number first, and what was put first among equals', async () => {
+    it('returns the lowest priority number first, and is first in, first out within a priority', async () => {
       const queue = one.priorityQueue(path);
       for (const [value, priority] of [
         ['c', 7],
@@ -142,7 +142,7 @@ export function recipes(start: () => Promise<Backend>): void {
       expect(taken.join('')).toBe('abcde');
     });
 
-    it('keeps its items where Go does, and the guard that Go looks at', async () => {
+    it('stores its items and its guard key where Go does', async () => {
       const queue = one.priorityQueue(path);
       await queue.enqueue('x', 7);
       await queue.enqueue('y', 7);
@@ -156,7 +156,7 @@ export function recipes(start: () => Promise<Backend>): void {
       expect(kvs).toMatchObject([{ version: 2n, value: new Uint8Array(), lease: 0n }]);
     });
 
-    it('gives who waits the best of what has come, not the first', async () => {
+    it('gives a waiting consumer the best of the new items, not the first', async () => {
       const before = recording.watchesCreated;
       const waiting = text(one.priorityQueue(path).dequeue());
       await untilWatching(before);
@@ -170,7 +170,7 @@ export function recipes(start: () => Promise<Backend>): void {
       expect(await waiting).toBe('best');
     });
 
-    it('that many fill at once has each item once, in order', async () => {
+    it('stores each item once and in order with concurrent producers', async () => {
       const put = async (program: Program, name: string): Promise<void> => {
         for (let i = 0; i < 6; i++) await program.priorityQueue(path).enqueue(`${name}${i}`, 5);
       };
@@ -184,12 +184,12 @@ export function recipes(start: () => Promise<Backend>): void {
         );
     });
 
-    it('says so when something else stands among its items', async () => {
+    it('reports a conflict if there is a foreign key among its items', async () => {
       await one.store.put(`${path}/00005/zzz`, 'x');
       await expect(one.priorityQueue(path).enqueue('y', 5)).rejects.toMatchObject({ code: 'CONFLICT' });
     });
 
-    it('needs two requests to put, and two to take', async () => {
+    it('needs two requests to enqueue and two to dequeue', async () => {
       const from = recording.calls.length;
       await one.priorityQueue(path).enqueue('x', 1);
       await one.priorityQueue(path).dequeue();
@@ -200,15 +200,15 @@ export function recipes(start: () => Promise<Backend>): void {
   describe.each([
     ['a queue', () => one.queue(path)],
     ['a priority queue', () => one.priorityQueue(path)],
-  ])('a taker of %s', (_, queue) => {
-    it('that does not want to wait is told at once that there is nothing', async () => {
+  ])('a consumer of %s', (_, queue) => {
+    it('with timeoutMs 0 times out immediately if the queue is empty', async () => {
       await expect(queue().dequeue({ timeoutMs: 0 })).rejects.toMatchObject({
         code: 'WAIT_TIMEOUT',
         message: expect.stringMatching(/dequeue.*empty/) as unknown,
       });
     });
 
-    it('that gives up leaves nothing, and takes nothing #queue-38', async () => {
+    it('that aborts cancels its watch and dequeues nothing #queue-38', async () => {
       const caller = new AbortController();
       const reason = new Error('enough');
       const before = recording.watchesCreated;
@@ -222,7 +222,7 @@ export function recipes(start: () => Promise<Backend>): void {
       expect(await text(queue().dequeue())).toBe('x');
     });
 
-    it('whose time is up behind another is told so, and the other gets what comes', async () => {
+    it('that times out behind another consumer does not report an empty queue, and the other gets the next item', async () => {
       const before = recording.watchesCreated;
       const waiting = text(queue().dequeue());
       await untilWatching(before);

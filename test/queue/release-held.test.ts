@@ -6,7 +6,7 @@ import { isLook, isNote, isRelease } from './requests.js';
 
 type Txn = RequestTo<'txn'>;
 
-/** Several that wait for one, one that waits for several, and one for which there is no hope. */
+/** A flow with a fan-out, a fan-in and a job whose dependency always fails. */
 const jobs: readonly FlowJob<string>[] = [
   { id: 'begin', value: 'begin' },
   { id: 'left', value: 'left', after: ['begin'] },
@@ -16,7 +16,10 @@ const jobs: readonly FlowJob<string>[] = [
   { id: 'never', value: 'never', after: ['bad', 'left'] },
 ];
 
-/** Two processes: one looks after the queue, the other one does the jobs, and would look after it next. */
+/**
+ * Starts two processes. `keeper` runs the queue's maintenance. `worker` runs the jobs and is next to take
+ * over maintenance.
+ */
 async function opened(world: World): Promise<{ keeper: Conclave; worker: Conclave }> {
   const keeper = await world.client({ sessionTtlMs: 12_000 });
   const worker = await world.client();
@@ -25,7 +28,11 @@ async function opened(world: World): Promise<{ keeper: Conclave; worker: Conclav
   return { keeper, worker };
 }
 
-/** Puts the flow, and does what comes up for as long. @returns what was done, in order */
+/**
+ * Enqueues the flow and runs a worker for `ms`.
+ *
+ * @returns the ids of the completed jobs, in order
+ */
 async function play(world: World, worker: Conclave, ms: number): Promise<readonly string[]> {
   const queue = worker.queue('q');
   const done: string[] = [];
@@ -44,7 +51,7 @@ async function play(world: World, worker: Conclave, ms: number): Promise<readonl
   return done;
 }
 
-/** Each was done once and after those that it waited for, and nothing is left of the flow. */
+/** Asserts that each job ran once and after its dependencies, and that the flow left no keys behind. */
 async function expectDone(world: World, worker: Conclave, done: readonly string[]): Promise<void> {
   expect([...done].sort()).toEqual(['begin', 'end', 'left', 'right']);
   expect([done[0], done.at(-1)]).toEqual(['begin', 'end']);
@@ -57,7 +64,7 @@ async function expectDone(world: World, worker: Conclave, done: readonly string[
 }
 
 // guarantees.md: job-dependencies
-it('jobs that wait for others begin, whenever who looks after the queue crashes #queue-39', async () => {
+it('dependent jobs start regardless of when the maintenance process crashes #queue-39', async () => {
   let steps = 0;
   for (let nth = 1; nth <= steps + 1; nth++) {
     await using world = await World.open({ seed: nth, trace: false });
@@ -65,7 +72,7 @@ it('jobs that wait for others begin, whenever who looks after the queue crashes 
     let seen = 0;
     const isNth = (request: Txn): boolean => {
       if (!(isNote(request) || isRelease(request) || isLook(request)) || ++seen !== nth) return false;
-      // Half of them before it is executed, half of them after.
+      // Crash before the request is executed in half of the runs, and after it in the other half.
       if (nth % 2 === 0) world.crash(keeper);
       else queueMicrotask(() => world.crash(keeper));
       return true;
@@ -98,13 +105,13 @@ describe.each([
   });
 });
 
-describe('where nothing is kept of how jobs end', () => {
+describe('when job outcomes are not retained', () => {
   const pair: readonly FlowJob<string>[] = [
     { id: 'charge', value: 'charge' },
     { id: 'ship', value: 'ship', after: ['charge'] },
   ];
 
-  it('the past tells it to whoever looks after the queue, also if that begins only later', async () => {
+  it("maintenance reads the outcome from etcd's history, even if it starts later", async () => {
     for (const isLate of [false, true]) {
       await using world = await World.open();
       const { keeper, worker } = await opened(world);
@@ -119,7 +126,7 @@ describe('where nothing is kept of how jobs end', () => {
     }
   });
 
-  it('a dead letter that was retried, and then done, is done', async () => {
+  it('a dead-letter job that was retried and then acknowledged counts as completed', async () => {
     await using world = await World.open();
     const { keeper, worker } = await opened(world);
     const queue = worker.queue('q', { keepMs: 0 });
@@ -129,13 +136,13 @@ describe('where nothing is kept of how jobs end', () => {
     world.lagWatches(keeper, 2_000);
     await queue.deadLetters.retry('charge');
     const again = await queue.receive();
-    await world.advance(1_000); // it hears of the retry when the job is done, and not yet of that
+    await world.advance(1_000); // the keeper sees the retry after the job has completed, but before it sees the ack
     await again.ack();
 
     expect((await world.run(queue.receive())).value).toBe('ship');
   });
 
-  it('a job never runs by a guess: it is a dead letter that says why', async () => {
+  it('a job whose dependency has an unknown outcome is dead-lettered with an explanation instead of running', async () => {
     await using world = await World.open();
     const { keeper, worker } = await opened(world);
     const queue = worker.queue('q', { keepMs: 0 });
@@ -154,11 +161,11 @@ describe('where nothing is kept of how jobs end', () => {
   });
 });
 
-describe('one more run of a job that runs', () => {
+describe('a pending rerun of a running job', () => {
   const next = { value: 'again', priority: 0, attempts: 3, enqueuedAt: 1, isNamed: true };
   const record = { v: 1, next: { ...next, backoff: { minMs: 1_000, maxMs: 1_000 } } };
 
-  it.each(['ack', 'fail'] as const)('is put once that has ended: %s', async (end) => {
+  it.each(['ack', 'fail'] as const)('is enqueued once the current run finishes with %s', async (end) => {
     await using world = await World.open();
     const { worker } = await opened(world);
     const queue = worker.queue('q');
@@ -178,7 +185,7 @@ describe('one more run of a job that runs', () => {
     expect(await queue.get('x')).toEqual({ state: 'completed', result: 'second' });
   });
 
-  it('is cleared like a job that waits, and the one that runs goes on', async () => {
+  it('is cleared like a waiting job, and the current run continues', async () => {
     await using world = await World.open();
     const { worker } = await opened(world);
     const queue = worker.queue('q');
@@ -195,7 +202,7 @@ describe('one more run of a job that runs', () => {
   });
 });
 
-it('what another program has written over a waiting job, or a newer version, holds up no other job', async () => {
+it('a held job that another client or a newer version overwrote does not block other jobs', async () => {
   await using world = await World.open();
   const { worker } = await opened(world);
   const queue = worker.queue('q');
@@ -217,7 +224,7 @@ it('what another program has written over a waiting job, or a newer version, hol
   expect(await queue.inspect()).toMatchObject({ held: 1, ready: 0 });
 });
 
-it('waits no longer for one whose end is forgotten before the others end #queue-41', async () => {
+it('a completed dependency stays satisfied if its outcome expires before the other dependencies finish #queue-41', async () => {
   await using world = await World.open();
   const { keeper, worker } = await opened(world);
   const queue = worker.queue('q', { keepMs: 10_000 });
@@ -237,7 +244,7 @@ it('waits no longer for one whose end is forgotten before the others end #queue-
   expect((await world.run(queue.receive(), limit)).value).toBe('c');
 });
 
-it('notes of a job that was cancelled count for no later one of its id #queue-42', async () => {
+it('the dependency notes of a canceled job do not apply to a later job with the same id #queue-42', async () => {
   await using world = await World.open();
   const { keeper, worker } = await opened(world);
   const queue = worker.queue('q');
@@ -250,7 +257,7 @@ it('notes of a job that was cancelled count for no later one of its id #queue-42
   await (await queue.receive()).ack();
   await world.settle();
   expect((await world.store.get(prefix('conclave/queue/q/ended/'))).count).toBe(1);
-  world.lagWatches(keeper, 5_000); // it cannot delete them in between
+  world.lagWatches(keeper, 5_000); // so that the keeper cannot delete the notes in between
   await queue.cancel('c');
   await queue.enqueueFlow(flow);
   world.crash(keeper);
@@ -260,11 +267,11 @@ it('notes of a job that was cancelled count for no later one of its id #queue-42
   await world.settle();
 
   expect(await queue.inspect()).toMatchObject({ held: 1, ready: 1 });
-  await (await queue.receive()).ack(); // a, once more
+  await (await queue.receive()).ack(); // a, for the second time
   expect((await world.run(queue.receive())).value).toBe('c');
 });
 
-it('two hundred jobs that wait for one are released by a few requests', async () => {
+it('two hundred jobs that depend on one job are released in a few requests', async () => {
   await using world = await World.open();
   const { keeper, worker } = await opened(world);
   const queue = worker.queue('q');

@@ -3,7 +3,7 @@ import type { RequestTo } from '../../src/testing/index.js';
 
 type Txn = RequestTo<'txn'>;
 
-/** Every operation, on whatever level. */
+/** Flattens nested transactions into their operations. */
 function flat(ops: readonly Op[]): readonly Exclude<Op, TxnOp>[] {
   return ops.flatMap((op) => (op.kind === 'txn' ? flat([...op.then, ...op.else]) : [op]));
 }
@@ -22,35 +22,37 @@ const removes = ({ then }: Txn, part: string): boolean =>
   keysOf('remove', then).some((key) => key.includes(part));
 const isWrite = ({ then }: Txn): boolean => flat(then).some(({ kind }) => kind !== 'get');
 
-/** The reads before something is done: of the present revision and the floors. */
+/**
+ * Matches a read-only transaction, such as the read of the current revision and the floors before a write.
+ */
 export const isLook = (request: Txn): boolean => !isWrite(request);
 export const isEnqueue = (request: Txn): boolean => puts(request, '/job/');
 export const isClaim = (request: Txn): boolean => puts(request, '/active/');
-/** The end of a delivery, whatever becomes of the job. */
+/** Matches the settlement of a delivery, whatever its outcome. */
 export const isSettlement = (request: Txn): boolean => removes(request, '/active/') && hasToken(request);
 export const isReclaim = (request: Txn): boolean => removes(request, '/active/') && !hasToken(request);
 export const isPromotion = (request: Txn): boolean => removes(request, '/delayed/');
-/** Puts a delayed job to the time by another clock. */
+/** Matches the request that corrects the due time of a delayed job for clock skew. */
 export const isCorrection = (request: Txn): boolean => isPromotion(request) && puts(request, '/delayed/');
-/** Lets a job of a group pass. */
+/** Matches the request that assigns a group slot to a job. */
 export const isFill = (request: Txn): boolean => puts(request, '/slot/') && !isEnqueue(request);
 export const isCancel = (request: Txn): boolean => puts(request, '/cancel/');
-/** Takes back a job that waits. */
+/** Matches the request that cancels a waiting job. */
 export const isCancelled = (request: Txn): boolean =>
   removes(request, '/ready/') && removes(request, '/job/') && !isClaim(request);
 export const isPause = (request: Txn): boolean => puts(request, '/workers/paused');
-/** Stands in line for a job. */
+/** Matches the request with which a worker joins the wait queue for jobs. */
 export const isStanding = (request: Txn): boolean => puts(request, '/workers/t/');
 export const isFloorMove = (request: Txn): boolean => puts(request, '/floor/') && !isEnqueue(request);
-/** Notes that a job waits no longer for one of the others. */
+/** Matches the request that records that a dependency of a job has finished. */
 export const isNote = (request: Txn): boolean => puts(request, '/ended/');
-/** Moves jobs that have waited for others. */
+/** Matches the request that releases held jobs. */
 export const isRelease = (request: Txn): boolean =>
   removes(request, '/held/') && !puts(request, '/cancelled/');
-/** Deletes the floors of groups without jobs. */
+/** Matches the request that deletes the floors of groups without jobs. */
 export const isForgetting = (request: Txn): boolean => removes(request, '/floor/group/');
 
-/** It removes a claim: the key below the one that says that the job is being worked on. */
+/** Checks whether the transaction removes a claim, which is a key below the job's `active/` key. */
 function hasToken({ then }: Txn): boolean {
   return keysOf('remove', then).some((key) => /\/active\/[^/]+\//.test(key));
 }

@@ -4,7 +4,7 @@ import { Retention } from '../../src/queue/retention.js';
 import { Store } from '../../src/store/store.js';
 import { World } from '../../src/testing/index.js';
 
-it('what is kept of many jobs hangs on many leases: etcd stands still while it deletes the keys of one', async () => {
+it('retained keys are spread over many leases, because etcd stalls while it deletes the keys of a lease', async () => {
   await using world = await World.open();
   const { transport, runtime, name } = world.peer();
   const store = new Store(transport, { runtime });

@@ -4,18 +4,18 @@ import { type Conclave, prefix, type Queue } from '../../src/index.js';
 import { type Peer, World } from '../../src/testing/index.js';
 import { errorMatching } from '../support/error-matching.js';
 
-/** When worlds begin. */
+/** The wall-clock time at which every world starts. */
 const start = Date.parse('2023-11-14T22:13:20.000Z');
 const iso = (ms: number): string => new Date(ms).toISOString();
 const minute = 60_000;
 
-/** What the schedule `s` has put, and nobody has done yet. */
+/** Returns the sorted ids of the jobs that have been enqueued and not yet completed. */
 async function waiting(world: World): Promise<string[]> {
   const { kvs } = await world.store.get(prefix('conclave/queue/q/job/'));
   return kvs.map(({ key }) => decodeURIComponent(Buffer.from(key).toString().split('/').at(-1) ?? '')).sort();
 }
 
-/** How often each job was begun by workers of these queues. */
+/** Runs a worker on each queue and counts how often each job is started. */
 function workedOn(...queues: readonly Queue[]): {
   runs: Record<string, number>;
   stop: () => Promise<unknown>;
@@ -38,12 +38,12 @@ function firesOf(name: string, ...instants: readonly number[]): Record<string, n
   return Object.fromEntries(instants.map((instant) => [`${name}@${iso(instant)}`, 1]));
 }
 
-/** Replaces a schedule. */
+/** Matches the transaction that fires a schedule, which starts by rewriting the schedule's record. */
 const isFiring = ({ then: [first] }: { then: readonly { kind: string; key?: Uint8Array }[] }): boolean =>
   first?.kind === 'put' && Buffer.from(first.key ?? []).includes('/schedule/');
 
 describe('a schedule', () => {
-  it('puts its value at each of its instants, with the options it was given', async () => {
+  it('enqueues its value at each occurrence, with the given options', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const schedule = await queue.schedule(
@@ -81,7 +81,7 @@ describe('a schedule', () => {
     ]);
   });
 
-  it('by an interval fires one interval after it was put, and so on', async () => {
+  it('with an interval fires one interval after its creation and after every interval from then on', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await world.advance(1_234);
@@ -95,7 +95,7 @@ describe('a schedule', () => {
     await worker.stop();
   });
 
-  it('runs once a night in four replicas, each of which has `schedule` and `work`', async () => {
+  it('runs once per night across four replicas that each call `schedule` and `work`', async () => {
     await using world = await World.open();
     const replicas = await Promise.all([1, 2, 3, 4].map(() => world.client()));
     const queues = replicas.map((replica) => replica.queue('q'));
@@ -106,7 +106,7 @@ describe('a schedule', () => {
     await working.stop();
   });
 
-  it('costs no request until it is due', async () => {
+  it('causes no requests until it is due', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.queue('q').schedule('s', { everyMs: 10 * minute }, 'x');
@@ -121,7 +121,7 @@ describe('a schedule', () => {
   });
 
   // guarantees.md: schedule-once
-  it('in a time zone fires at 02:30 on both days on which the clocks are changed, once', async () => {
+  it('for 02:30 in a time zone fires once on each of the two DST transition days', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -153,7 +153,7 @@ describe('a schedule', () => {
   });
 
   // guarantees.md: schedule-once
-  it('that every process puts when it starts is not begun anew, nor written', async () => {
+  it('that every process declares at startup is neither restarted nor rewritten', async () => {
     await using world = await World.open();
     const put = (client: Conclave): Promise<unknown> =>
       client.queue('q').schedule('s', { everyMs: minute }, { a: [1], b: undefined }, { group: 'g' });
@@ -170,7 +170,7 @@ describe('a schedule', () => {
     expect(await waiting(world)).toEqual([`s@${iso(start + minute)}`, `s@${iso(start + 2 * minute)}`]);
   });
 
-  it('with another value keeps its instants, and the next job has that value', async () => {
+  it('keeps its occurrences when its value changes, and the next job has the new value', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.schedule('s', { everyMs: minute }, 'old');
@@ -185,7 +185,7 @@ describe('a schedule', () => {
     });
   });
 
-  it('with another timing begins at once, and makes up for nothing of the old one', async () => {
+  it('restarts immediately when its timing changes, without catching up on the old timing', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.schedule('s', { everyMs: 60 * minute }, 'x');
@@ -197,7 +197,7 @@ describe('a schedule', () => {
     expect(await waiting(world)).toEqual([`s@${iso(start + minute + 10_000)}`]);
   });
 
-  it('with another timing, put by a process whose clock is behind, does not fire again what has fired', async () => {
+  it('does not repeat an occurrence when a process whose clock is behind changes its timing', async () => {
     await using world = await World.open();
     const [first, behind] = [await world.client(), await world.client()];
     const queue = first.queue('q', { keepMs: 0 });
@@ -213,7 +213,7 @@ describe('a schedule', () => {
     await worker.stop();
   });
 
-  it('that is put after the history behind the watch was compacted away fires in time', async () => {
+  it('fires on time if it is created after the watch fell behind a compaction', async () => {
     await using world = await World.open();
     const [first, other] = [await world.client(), await world.client()];
     await first.queue('q').schedule('rare', { everyMs: 60 * minute }, 'x');
@@ -227,7 +227,7 @@ describe('a schedule', () => {
     expect(await waiting(world)).toEqual([`s@${iso(start + 34_000)}`]);
   });
 
-  it('that is put by many at a time is one schedule', async () => {
+  it('that many processes create concurrently exists once', async () => {
     await using world = await World.open();
     const clients = await Promise.all(Array.from({ length: 4 }, () => world.client()));
     await world.run(
@@ -239,7 +239,7 @@ describe('a schedule', () => {
     expect(await waiting(world)).toEqual([`s@${iso(start + minute)}`]);
   });
 
-  it('puts its jobs also in a queue that is full, for nobody would hear of it', async () => {
+  it('enqueues its jobs even if the queue is full, because no caller could handle the error', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { maxSize: 1 });
     await queue.enqueue('x', { id: 'a' });
@@ -251,7 +251,7 @@ describe('a schedule', () => {
     await expect(queue.enqueue('y')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
   });
 
-  it('runs one job at a time in a group of its own', async () => {
+  it('runs one job at a time if it has its own group', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.schedule('s', { everyMs: 10_000 }, 'x', { group: 's' });
@@ -261,7 +261,7 @@ describe('a schedule', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 1, grouped: 2 });
   });
 
-  it('fires no more once it is taken back; what it has put stays', async () => {
+  it('stops firing after unschedule, and its existing jobs remain', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.schedule('s', { everyMs: 10_000 }, 'x');
@@ -286,7 +286,7 @@ describe('a schedule', () => {
       'that is spoilt',
       '{"v":1,"timing":{"everyMs":1000},"catchUp":"last","job":null,"since":1700000000000,"upTo":1700000000000}',
     ],
-  ])('%s keeps no other one from firing', async (_, stored) => {
+  ])('%s does not stop other schedules from firing', async (_, stored) => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await world.store.put('conclave/queue/q/schedule/alien', stored);
@@ -297,7 +297,7 @@ describe('a schedule', () => {
     expect(await waiting(world)).toEqual([`s@${iso(start + 10_000)}`]);
   });
 
-  it('is refused before any I/O if anything about it is wrong', async () => {
+  it('is rejected before any I/O if any argument is invalid', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q', { schema: v.string() });
@@ -339,8 +339,8 @@ describe('a schedule', () => {
   });
 });
 
-describe('a schedule that skips', () => {
-  it('leaves instants out while its last job waits or runs, and goes on after that', async () => {
+describe('a schedule with overlap "skip"', () => {
+  it('skips occurrences while its last job is waiting or running, and resumes afterward', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.schedule('s', { everyMs: minute }, 'x', { overlap: 'skip', catchUp: 'all' });
@@ -361,7 +361,7 @@ describe('a schedule that skips', () => {
 });
 
 describe('a set of schedules', () => {
-  it('loses those that its program does not name any more, and no others', async () => {
+  it('removes only the schedules that its application has stopped declaring', async () => {
     await using world = await World.open();
     const [old, renamed] = [(await world.client()).queue('q'), (await world.client()).queue('q')];
     const one = { when: { everyMs: minute }, value: 'x' };
@@ -386,16 +386,16 @@ describe('a set of schedules', () => {
       ['weekly', 'program'],
     ]);
     await world.advance(30_001);
-    expect(await waiting(world)).toContain(`weekly@${iso(start + minute)}`); // it has not begun anew
+    expect(await waiting(world)).toContain(`weekly@${iso(start + minute)}`); // the schedule was not restarted
   });
 });
 
-describe('each instant is fired once', () => {
+describe('each occurrence fires once', () => {
   let world: World;
   let first: Conclave;
   let second: Conclave;
   let worker: ReturnType<typeof workedOn>;
-  /** Nothing reminds the queue of ids: a second job of an instant would be worked on. */
+  /** With `keepMs: 0` there is no deduplication by id, so a second job for an occurrence would run. */
   const queueOf = (client: Conclave): Queue => client.queue('q', { keepMs: 0 });
   const instants = (count: number): number[] =>
     Array.from({ length: count }, (_, i) => start + (i + 1) * 10_000);
@@ -408,7 +408,7 @@ describe('each instant is fired once', () => {
     await world.settle();
     await queueOf(second).schedule('s', { everyMs: 10_000 }, 'x', { catchUp: 'all' });
     worker = workedOn(queueOf(second));
-    await world.advance(11_000); // the first one makes the lane, too: a copy of it is refused in any case
+    await world.advance(11_000); // skip the first firing: it also creates the lane, so a duplicate would fail anyway
   });
 
   afterEach(async () => {
@@ -416,20 +416,23 @@ describe('each instant is fired once', () => {
     await world[Symbol.asyncDispose]();
   });
 
-  it('by one of two', async () => {
+  it('with two processes', async () => {
     await world.advance(40_000);
     expect(worker.runs).toEqual(firesOf('s', ...instants(5)));
   });
 
-  it.each(['queue.fire', 'queue.fired'] as const)('though the one that does it dies at %s', async (probe) => {
-    const fault = world.onProbe(probe, (peer: Peer) => world.crash(peer), { client: first });
-    await world.advance(40_000);
-    fault.cancel();
-    expect(worker.runs).toEqual(firesOf('s', ...instants(5)));
-  });
+  it.each(['queue.fire', 'queue.fired'] as const)(
+    'even if the firing process crashes at %s',
+    async (probe) => {
+      const fault = world.onProbe(probe, (peer: Peer) => world.crash(peer), { client: first });
+      await world.advance(40_000);
+      fault.cancel();
+      expect(worker.runs).toEqual(firesOf('s', ...instants(5)));
+    },
+  );
 
   // guarantees.md: schedule-once
-  it('though the one that does it stands still, and goes on when another has taken over', async () => {
+  it('even if the firing process pauses and resumes after another has taken over', async () => {
     const fault = world.onProbe('queue.fire', (peer: Peer) => world.pause(peer), { client: first });
     await world.advance(30_000);
     fault.cancel();
@@ -439,7 +442,7 @@ describe('each instant is fired once', () => {
   });
 
   // guarantees.md: schedule-once
-  it('though its answer is lost', async () => {
+  it('even if the response is lost', async () => {
     const fault = world.dropReply(first, { method: 'txn', where: isFiring });
     await world.advance(40_000);
     expect(fault.hasFired).toBe(true);
@@ -447,7 +450,7 @@ describe('each instant is fired once', () => {
   });
 
   // guarantees.md: schedule-once
-  it('though a copy of the request arrives later', async () => {
+  it('even if a duplicate request arrives later', async () => {
     const fault = world.repeatRequest(first, { method: 'txn', where: isFiring, ms: 15_000 });
     await world.advance(40_000);
     expect(fault.hasFired).toBe(true);
@@ -455,7 +458,7 @@ describe('each instant is fired once', () => {
   });
 
   // guarantees.md: schedule-once
-  it('though the request arrives only when the schedule is gone, and another has its name', async () => {
+  it('even if the request arrives after the schedule was replaced by another with the same name', async () => {
     const fault = world.delayRequest(first, { method: 'txn', where: isFiring, ms: 3_000 });
     world.onProbe('queue.fired', (peer: Peer) => world.pause(peer), { client: first });
     await world.advance(9_001);
@@ -468,16 +471,16 @@ describe('each instant is fired once', () => {
 
   // guarantees.md: schedule-clock-jump
   // runbooks.md: runbooks
-  it('though the clock of the one that does it goes back', async () => {
+  it('even if the clock of the firing process jumps back', async () => {
     await world.advance(10_000);
     world.jumpWall(first, -15_000);
     await world.advance(30_001);
-    // At the second 51 its clock shows 36.
+    // After 51 s, its clock shows 36 s.
     expect(worker.runs).toEqual(firesOf('s', ...instants(3)));
   });
 
   // guarantees.md: queue-quota
-  it('though it was found that the store had no space', async () => {
+  it('even if etcd is temporarily over quota', async () => {
     world.engine.noSpace = true;
     await world.advance(14_000);
     expect(worker.runs).toEqual(firesOf('s', ...instants(1)));
@@ -487,8 +490,12 @@ describe('each instant is fired once', () => {
   });
 });
 
-describe('what was missed while nobody was there', () => {
-  /** A schedule every 10 minutes is put, all go away, and one comes back an hour later. */
+describe('occurrences that were missed while no process was running', () => {
+  /**
+   * Creates a 10-minute schedule, closes the only client, and starts another client after `awayMs`.
+   *
+   * @returns the ids of the jobs that are then enqueued
+   */
   async function anHourLater(
     catchUp: 'none' | 'last' | 'all',
     awayMs = 60 * minute + 300_000,
@@ -506,25 +513,25 @@ describe('what was missed while nobody was there', () => {
   }
   const at = (minutes: number): string => `s@${iso(start + minutes * minute)}`;
 
-  it('is left out by "none"', async () => {
+  it('are skipped by "none"', async () => {
     expect(await anHourLater('none')).toEqual([]);
   });
 
-  it('is not missed yet for a minute', async () => {
+  it('do not include one that is less than a minute late', async () => {
     expect(await anHourLater('none', 60 * minute + 50_000)).toEqual([at(60)]);
   });
 
-  it('is made up for by its latest by "last"', async () => {
+  it('are reduced to the latest by "last"', async () => {
     expect(await anHourLater('last')).toEqual([at(60)]);
   });
 
   // guarantees.md: schedule-catch-up
-  it('is made up for completely by "all", in order', async () => {
+  it('are all enqueued in order by "all"', async () => {
     expect(await anHourLater('all')).toEqual([10, 20, 30, 40, 50, 60].map(at));
   });
 
   // guarantees.md: schedule-catch-up
-  it('is made up for by the latest 100 by "all"', async () => {
+  it('are limited to the latest 100 by "all"', async () => {
     const fired = await anHourLater('all', 150 * 10 * minute);
     expect(fired).toEqual(Array.from({ length: 100 }, (_, i) => at((51 + i) * 10)));
   });
@@ -532,7 +539,7 @@ describe('what was missed while nobody was there', () => {
   // guarantees.md: schedule-catch-up
   // guarantees.md: schedule-clock-jump
   // runbooks.md: runbooks
-  it('includes what the clock has jumped over', async () => {
+  it('include the occurrences that a clock jump skipped', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -553,7 +560,7 @@ describe('what was missed while nobody was there', () => {
     ]);
   });
 
-  it('is taken in the order of its instants', async () => {
+  it('are delivered in chronological order', async () => {
     await using world = await World.open();
     const first = await world.client();
     await first.queue('q').schedule('s', { everyMs: minute }, 'x', { catchUp: 'all' });

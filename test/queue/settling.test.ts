@@ -17,7 +17,7 @@ interface Stage {
   readonly delivery: Delivery;
 }
 
-/** A worker with the only job of a queue, and somebody else. */
+/** Sets up a worker that holds the only job of a queue, and a second client. */
 async function stage(world: World, options: { id?: string } = {}): Promise<Stage> {
   const worker = await world.client({ sessionTtlMs: 12_000 });
   const other = await world.client({ sessionTtlMs: 12_000 });
@@ -27,10 +27,10 @@ async function stage(world: World, options: { id?: string } = {}): Promise<Stage
 }
 
 describe('an ack', () => {
-  it('that was lost, with the session, is unknown: not done because the claim is gone #queue-43', async () => {
+  it('that is lost together with the session has an unknown outcome, because a missing claim does not prove success #queue-43', async () => {
     await using world = await World.open();
     const { worker, other, delivery } = await stage(world);
-    world.lagWatches(worker, 5_000); // it does not hear of the end of its session
+    world.lagWatches(worker, 5_000); // so that the worker does not notice that its session has expired
     world.dropRequest(worker, { method: 'txn', where: isSettlement });
     const next = other.queue('q').receive();
 
@@ -44,7 +44,7 @@ describe('an ack', () => {
   });
 
   it.each(['before', 'after'])(
-    'that was lost is not done because somebody removes the claim, %s another has the job',
+    'that is lost is not confirmed by the removal of its claim, %s another worker claims the job',
     async (when) => {
       await using world = await World.open();
       const { worker, other, delivery } = await stage(world);
@@ -61,7 +61,7 @@ describe('an ack', () => {
     },
   );
 
-  it('whose answer was lost is done', async () => {
+  it('succeeds even if its response is lost', async () => {
     await using world = await World.open();
     const { worker, other, delivery } = await stage(world);
     world.dropReply(worker, { method: 'txn', where: isSettlement });
@@ -71,20 +71,20 @@ describe('an ack', () => {
     expect(await other.queue('q').inspect()).toMatchObject({ ready: 0, running: [] });
   });
 
-  it('that is under way when the session ends by the clock is unknown', async () => {
+  it('that is in flight when the session passes its deadline has an unknown outcome', async () => {
     await using world = await World.open();
     const { worker, other, delivery } = await stage(world);
     world.partition(worker, { blocks: 'replies' });
 
     const acked = outcome(delivery.ack());
-    await world.advance(18_000); // the time of a request longer, for its answer may still come
+    await world.advance(18_000); // includes one request timeout, because the response may still arrive
 
     expect(await acked).toBeInstanceOf(OutcomeUnknownError);
     expect(await other.queue('q').inspect()).toMatchObject({ ready: 0, running: [] });
   });
 
   // guarantees.md: worker-crash
-  it('of a worker that stood still past its time rejects, and another does the job, once', async () => {
+  it('rejects if the worker was paused past its deadline, and another worker completes the job once', async () => {
     await using world = await World.open();
     const { worker, other, delivery } = await stage(world);
     const next = other.queue('q').receive();
@@ -100,7 +100,7 @@ describe('an ack', () => {
   });
 
   it.each(['disposed of', 'released'])(
-    'of a delivery that was %s rejects: it was given back',
+    'rejects after the delivery was %s, because the job was returned',
     async (how) => {
       await using world = await World.open();
       const { other, delivery } = await stage(world);
@@ -116,7 +116,7 @@ describe('an ack', () => {
     },
   );
 
-  it('with a result that is too large, or none for JSON, rejects, and the delivery still stands', async () => {
+  it('rejects a result that is too large or not serializable as JSON, and the delivery remains held', async () => {
     await using world = await World.open();
     const { other, delivery } = await stage(world, { id: 'one' });
 
@@ -130,8 +130,8 @@ describe('an ack', () => {
   });
 });
 
-describe('while the store is over its quota', () => {
-  it('an ack works, with a result or without', async () => {
+describe('while etcd is over quota', () => {
+  it('an ack succeeds with or without a result', async () => {
     await using world = await World.open();
     const { worker, other, delivery } = await stage(world);
     await other.queue('q').enqueue('y');
@@ -157,7 +157,7 @@ describe('while the store is over its quota', () => {
     await delivery.ack();
   });
 
-  it('a retry rejects, and comes through when there is space', async () => {
+  it('a retry rejects, and is applied once there is space', async () => {
     await using world = await World.open();
     const { other, delivery } = await stage(world);
     world.engine.noSpace = true;
@@ -171,7 +171,7 @@ describe('while the store is over its quota', () => {
     await again.ack();
   });
 
-  it('what was cancelled ends as soon as there is space', async () => {
+  it('a canceled job finishes as soon as there is space', async () => {
     await using world = await World.open();
     const { other, delivery } = await stage(world, { id: 'one' });
     await other.queue('q').cancel('one');
@@ -189,7 +189,7 @@ describe('while the store is over its quota', () => {
 });
 
 describe('a cancel', () => {
-  it('that comes between the look of whoever gives the job of a lost worker to others and that ends the job', async () => {
+  it('finishes the job if it arrives between the read and the write that recover the job of a lost worker', async () => {
     await using world = await World.open();
     const { worker, other } = await stage(world, { id: 'one' });
     const third = await world.client();

@@ -3,7 +3,7 @@ import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
 
 describe('a step of a job', () => {
-  it('is done once, though later attempts come to it again, in other processes #queue-44', async () => {
+  it('runs once, even if later attempts in other processes reach it again #queue-44', async () => {
     await using world = await World.open();
     const [one, other] = [await world.client(), await world.client()];
     const queue = one.queue('q', { backoff: { minMs: 1_000, maxMs: 1_000 } });
@@ -35,7 +35,7 @@ describe('a step of a job', () => {
     expect((await world.store.get('conclave/queue/q/job/job')).kvs).toEqual([]);
   });
 
-  it('that fails is not kept, and may be tried again at once', async () => {
+  it('that fails is not recorded and can be retried immediately', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x');
@@ -49,7 +49,7 @@ describe('a step of a job', () => {
     await delivery.ack();
   });
 
-  it('whose result JSON cannot carry is done all the same, and says so', async () => {
+  it('whose result is not serializable as JSON throws but is still recorded as done', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x');
@@ -67,7 +67,7 @@ describe('a step of a job', () => {
     await second.ack();
   });
 
-  it('is not kept by who has lost the job #queue-45', async () => {
+  it('is not recorded by a worker that has lost the job #queue-45', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     await client.queue('q').enqueue('x', { id: 'job' });
@@ -80,7 +80,7 @@ describe('a step of a job', () => {
     await next.ack();
   });
 
-  it('is not done again when a dead letter is retried', async () => {
+  it('does not run again when the job is retried from the dead-letter queue', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', { id: 'job' });
@@ -93,7 +93,7 @@ describe('a step of a job', () => {
     await second.ack();
   });
 
-  it('is no event of its own', async () => {
+  it('emits no event', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');

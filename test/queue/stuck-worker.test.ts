@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 
-it('while the first worker in line is stuck no other one takes a less urgent job before the one that is left to it', async () => {
+it('while the first waiting worker is stalled, other workers do not claim a lower-priority job before the job that was left to it', async () => {
   await using world = await World.open();
   const [stuck, other, producer] = [await world.client(), await world.client(), await world.client()];
   const queue = producer.queue<string>('q');

@@ -2,16 +2,16 @@ import { describe, expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 import { outcome } from '../lock/observe.js';
 
-/** A handler that never ends, as with a socket without a time limit. */
+/** A handler that never returns, like a read from a socket without a timeout. */
 const hang = (): Promise<never> => new Promise(() => {});
 
-describe('a job with a time limit', () => {
+describe('a job with a timeout', () => {
   it.each([
     ['of its own', {}, { timeoutMs: 5_000 }],
     ['of the queue of its worker', { timeoutMs: 5_000 }, {}],
     ['of its own, which counts more', { timeoutMs: 3_600_000 }, { timeoutMs: 5_000 }],
   ])(
-    '%s has failed when that is over, whatever its handler does, and its group goes on',
+    '%s fails when the timeout elapses, whatever its handler does, and its group continues',
     async (_, ours, its) => {
       await using world = await World.open();
       const [producer, worker] = [await world.client(), await world.client()];
@@ -49,7 +49,7 @@ describe('a job with a time limit', () => {
     },
   );
 
-  it('does not cost its worker for ever: it goes on without a handler that does not stop #queue-46', async () => {
+  it('does not block its worker forever, because the worker abandons a handler that does not stop #queue-46', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { attempts: 1, timeoutMs: 1_000 });
     const stop = new AbortController();
@@ -67,7 +67,7 @@ describe('a job with a time limit', () => {
     await working;
   });
 
-  it('is tried again, and who has it by hand cannot settle it any more', async () => {
+  it('is retried, and the caller of receive cannot settle the expired delivery', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { backoff: { minMs: 100, maxMs: 100 } });
     await queue.enqueue('x', { id: 'job', timeoutMs: 1_000 });
@@ -84,7 +84,7 @@ describe('a job with a time limit', () => {
     await again.ack();
   });
 
-  it('that makes no sense is refused', async () => {
+  it('is rejected if the timeout is invalid', async () => {
     await using world = await World.open();
     const client = await world.client();
     for (const timeoutMs of [0, -1, Number.NaN, Infinity])
@@ -94,8 +94,8 @@ describe('a job with a time limit', () => {
   });
 });
 
-describe('a job that is cancelled', () => {
-  it('ends, and its group goes on, though its handler never does #queue-47', async () => {
+describe('a canceled job', () => {
+  it('finishes and lets its group continue, even if its handler never returns #queue-47', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const stop = new AbortController();
@@ -117,8 +117,8 @@ describe('a job that is cancelled', () => {
   });
 });
 
-describe('a job that is taken away by force', () => {
-  it('goes to another worker, and does not cost its worker for ever, though its handler never ends #queue-48', async () => {
+describe('a force-released job', () => {
+  it('is redelivered and does not block its worker forever, even if its handler never returns #queue-48', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const stop = new AbortController();

@@ -14,7 +14,7 @@ import {
 } from '../../src/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 
-// Most of it is tested by the compiler: `npm run check`.
+// Most of these assertions are checked by the compiler, in `npm run check`.
 
 interface Mail {
   readonly to: string;
@@ -37,7 +37,7 @@ beforeAll(async () => {
 
 afterAll(() => conclave.close());
 
-it('a queue is named by what its jobs are', async () => {
+it('a queue is typed by the value of its jobs', async () => {
   class Mailer {
     readonly #queue: Queue<Mail>;
 
@@ -59,7 +59,7 @@ it('a queue is named by what its jobs are', async () => {
   expect(await new Mailer(mails).send({ to: 'ada' })).toBe('ada');
 });
 
-it('a queue with a schema takes its input, and gives its output', () => {
+it('a queue with a schema accepts its input type and delivers its output type', () => {
   const queue = conclave.queue('lengths', { schema: lengths });
   expectTypeOf(queue).toEqualTypeOf<Queue<typeof lengths>>();
   expectTypeOf<(typeof queue)['enqueue']>().parameter(0).toEqualTypeOf<string>();
@@ -67,20 +67,20 @@ it('a queue with a schema takes its input, and gives its output', () => {
   expectTypeOf<(typeof queue)['receive']>().returns.resolves.toEqualTypeOf<Delivery<number>>();
 });
 
-it('queues that take and give the same are the same, with a schema or without', () => {
+it('queues with the same input and output types are interchangeable, with or without a schema', () => {
   expectTypeOf<Queue<StandardSchema<Mail>>>().toExtend<Queue<Mail>>();
   expectTypeOf<Queue<Mail>>().toExtend<Queue<StandardSchema<Mail>>>();
   expectTypeOf<Queue<typeof lengths>>().toExtend<Queue>();
   expectTypeOf<Queue<typeof lengths>>().not.toExtend<Queue<number>>();
 });
 
-it('a queue gets its type from where it goes', () => {
+it('a queue infers its type from the assignment target', () => {
   const mails: Queue<Mail> = conclave.queue('mails');
   const checked: Queue<StandardSchema<Mail>> = conclave.queue('mails', { attempts: 5 });
   expectTypeOf(mails).toEqualTypeOf(checked);
 });
 
-it('a step gives what it has done, unless JSON changes that', async () => {
+it('a step has the type of its result unless JSON serialization changes that type', async () => {
   const queue = conclave.queue('steps');
   await queue.enqueue('x');
   await using delivery = await queue.receive();
@@ -91,7 +91,7 @@ it('a step gives what it has done, unless JSON changes that', async () => {
   expect([receipt, when]).toEqual([{ receipt: 7 }, '1970-01-01T00:00:00.000Z']);
 });
 
-it('jobs are of any type', () => {
+it('job values can have any type', () => {
   type Tree = { readonly [name: string]: Tree } | string;
   type Any = ReturnType<typeof JSON.parse>;
   expectTypeOf<InputOf<unknown>>().toBeUnknown();
@@ -104,7 +104,7 @@ it('jobs are of any type', () => {
   expectTypeOf<OutputOf<readonly Mail[] | boolean>>().toEqualTypeOf<readonly Mail[] | boolean>();
 });
 
-it('a function can be about all queues', async () => {
+it('a function can be generic over all queues', async () => {
   const named = <Value>(name: string): Queue<StandardSchema<Value>> => conclave.queue<Value>(name);
   const checked = <Schema extends StandardSchema>(name: string, schema: Schema): Queue<Schema> =>
     conclave.queue(name, { schema });

@@ -18,7 +18,7 @@ describe('waitFor', () => {
     expect(world.watches(producer)).toHaveLength(others);
   });
 
-  it('tells at once how a job has ended that is remembered', async () => {
+  it('returns a retained outcome immediately', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', job);
@@ -29,7 +29,7 @@ describe('waitFor', () => {
     expect(await queue.waitFor(id)).toEqual({ state: 'dead', reason: 'failed', error: 'Error: bad' });
   });
 
-  it('resolves for a job of which nothing is kept', async () => {
+  it('resolves for a job whose outcome is not retained', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const { id } = await queue.enqueue('x');
@@ -39,7 +39,7 @@ describe('waitFor', () => {
   });
 
   // guarantees.md: proven-job-outcome
-  it('waits over failures and lost workers, for the end', async () => {
+  it('waits through retries and lost workers for the final outcome', async () => {
     await using world = await World.open();
     const [producer, lost, worker] = [
       await world.client(),
@@ -66,7 +66,7 @@ describe('waitFor', () => {
     expect(ended).toEqual({ state: 'dead', reason: 'failed', error: 'no' });
   });
 
-  it('tells of a job that was cancelled while it waited, and of one that ran', async () => {
+  it('reports a job that was canceled while waiting or while running', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', { id: 'waits' });
@@ -83,7 +83,7 @@ describe('waitFor', () => {
   });
 
   // guarantees.md: proven-job-outcome
-  it('tells a cancelled job from one that is done also if nothing is kept', async () => {
+  it('distinguishes canceled from completed jobs even with keepMs 0', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepMs: 0 });
     for (const id of ['waits', 'runs', 'done']) await queue.enqueue(id, { id });
@@ -103,7 +103,7 @@ describe('waitFor', () => {
     await expect(queue.waitFor('done')).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  it('says at once that there is no such job', async () => {
+  it('rejects immediately for an unknown job', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepMs: 10_000 });
     await expect(queue.waitFor('never')).rejects.toMatchObject({ code: 'NOT_FOUND' });
@@ -114,7 +114,7 @@ describe('waitFor', () => {
     await expect(queue.waitFor('')).rejects.toThrow(TypeError);
   });
 
-  it('remembers an end for as long as the queue says, and the id with it #queue-49', async () => {
+  it('retains the outcome and the id for keepMs #queue-49', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q', { keepMs: 60_000 });
     await queue.enqueue('x', job);
@@ -125,7 +125,7 @@ describe('waitFor', () => {
     expect(await queue.enqueue('x', job)).toMatchObject({ created: true });
   });
 
-  it('waits for a dead letter that is tried again', async () => {
+  it('waits for a job that was retried from the dead-letter queue', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', job);
@@ -136,7 +136,7 @@ describe('waitFor', () => {
     expect(await world.run(waiting)).toEqual({ state: 'completed', result: 'yes' });
   });
 
-  it('ends with its time, and with the signal, and leaves nothing', async () => {
+  it('rejects on timeout or abort and leaves no watch behind', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue('q');
@@ -157,7 +157,7 @@ describe('waitFor', () => {
     await (await queue.receive()).ack();
   });
 
-  it('ends with the Conclave', async () => {
+  it('rejects when the client closes', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     await other.queue('q').enqueue('x', job);
@@ -172,7 +172,7 @@ describe('waitFor', () => {
   });
 
   // guarantees.md: proven-job-outcome
-  it('is told of an end that it could not watch, if that is kept: cut off, and the past compacted away', async () => {
+  it('reports an outcome that it missed during a partition and a compaction only if the outcome is retained', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     await producer.queue('q').enqueue('x', job);
@@ -201,7 +201,7 @@ describe('waitFor', () => {
     ['a dead letter that was dropped', {}, 'fail'],
     ['a result that was kept for a moment', { keepMs: 1_000 }, 'ack'],
     ['a cancel that was kept for a moment', { keepMs: 1_000 }, 'cancel'],
-  ])('does not guess after the past was compacted away: %s', async (_, options, how) => {
+  ])('does not guess after a compaction: %s', async (_, options, how) => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const queue = worker.queue('q', options);
@@ -222,7 +222,7 @@ describe('waitFor', () => {
     expect(await world.run(waiting)).toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  it('does not take it for an end that another program has deleted the body of a job that runs #queue-50', async () => {
+  it('does not report an outcome when another client deletes the body of a running job #queue-50', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', job);
@@ -234,7 +234,7 @@ describe('waitFor', () => {
     await delivery.ack();
   });
 
-  it('is told of a dead letter that was dropped before its end could be read', async () => {
+  it('reports a dead-letter job that was dropped before its outcome could be read', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     await producer.queue('q').enqueue('x', job);
@@ -259,7 +259,7 @@ describe('waitFor', () => {
   });
 
   // guarantees.md: proven-job-outcome
-  it('does not guess how a job has ended once that is forgotten', async () => {
+  it('does not guess an outcome whose retention has expired', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const queue = producer.queue('q', { keepMs: 60_000 });
@@ -275,7 +275,7 @@ describe('waitFor', () => {
   });
 
   // guarantees.md: proven-job-outcome
-  it('is told of a cancel that waited for space, though it was cut off and the past compacted away #queue-cancel-over-quota', async () => {
+  it('reports a cancel that waited for space, despite a partition and a compaction #queue-cancel-over-quota', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const queue = producer.queue('q');
@@ -294,7 +294,7 @@ describe('waitFor', () => {
     expect(await world.run(waiting)).toEqual({ state: 'cancelled' });
   });
 
-  it('goes on while the store is away', async () => {
+  it('keeps waiting while etcd is unavailable', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     await producer.queue('q').enqueue('x', job);
@@ -314,7 +314,7 @@ describe('waitFor', () => {
 
   // guarantees.md: etcd-lost-event
   // versions.md: versions
-  it('finds out within 15 s if the store loses the event', async () => {
+  it('detects the outcome within 15 s if etcd drops the event', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     await producer.queue('q').enqueue('x', job);
@@ -327,7 +327,7 @@ describe('waitFor', () => {
   });
 
   // guarantees.md: proven-job-outcome
-  it('finds in the past what the store has not told of, also if nothing is kept #queue-51', async () => {
+  it('finds an outcome in the history if the watch missed it, even with keepMs 0 #queue-51', async () => {
     await using world = await World.open();
     const [producer, worker] = [await world.client(), await world.client()];
     const queue = worker.queue('q', { keepMs: 0 });

@@ -4,9 +4,9 @@ import { outcome } from '../lock/observe.js';
 import type { Stage } from '../lock/stage.js';
 import { expectNothing, mark, pairOn, untilAborted, untilState } from './pair.js';
 
-/** What `work` promises. */
+/** Tests the guarantees of `work`. */
 export function workContract(stage: Stage): void {
-  it('does one job after the other, and keeps what the handler returns', async () => {
+  it('runs jobs sequentially and stores the result of the handler', async () => {
     const { one, other } = pairOn(stage);
     const jobs = await one.enqueueAll([1, 2, 3].map((value) => ({ value })));
     const stop = new AbortController();
@@ -31,7 +31,7 @@ export function workContract(stage: Stage): void {
     expect(most).toBe(1);
   });
 
-  it('does as many at a time as it is told to', async () => {
+  it('runs up to `concurrency` jobs concurrently', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueueAll([1, 2, 3, 4].map((value) => ({ value })));
     const stop = new AbortController();
@@ -55,7 +55,7 @@ export function workContract(stage: Stage): void {
     expect(most).toBe(3);
   });
 
-  it('tries again what a handler throws at, tells of each, and gives up in the end', async () => {
+  it('retries a job whose handler throws, reports each error and eventually dead-letters the job', async () => {
     const { one, other } = pairOn(stage, { attempts: 3, backoff: { minMs: 5, maxMs: 10 } });
     await one.enqueue('x', { id: 'job' });
     const stop = new AbortController();
@@ -82,7 +82,7 @@ export function workContract(stage: Stage): void {
     expect(await one.deadLetters.get('job')).toMatchObject({ attempts: 3 });
   });
 
-  it('does not try again what a handler says has failed for good', async () => {
+  it('does not retry a job whose handler throws FailJob', async () => {
     const { one, other } = pairOn(stage, { attempts: 3, backoff: { minMs: 0 } });
     await one.enqueue('x', { id: 'job' });
     const stop = new AbortController();
@@ -101,7 +101,7 @@ export function workContract(stage: Stage): void {
     await expectNothing(one);
   });
 
-  it('that is told to stop waits for what runs, and takes nothing more', async () => {
+  it('waits for running jobs and claims no more after its signal aborts', async () => {
     const { one, other } = pairOn(stage);
     const [first] = await one.enqueueAll([{ value: 'a' }, { value: 'b' }]);
     const stop = new AbortController();
@@ -124,7 +124,7 @@ export function workContract(stage: Stage): void {
     await other.work(() => {}, { signal: stop.signal });
   });
 
-  it('that is told to stop gives back what its handler gives up, uncounted and told to nobody', async () => {
+  it('returns a job whose handler throws during the stop, without counting the attempt or calling onError', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueue('x');
     const stop = new AbortController();
@@ -144,7 +144,7 @@ export function workContract(stage: Stage): void {
     await again.ack();
   });
 
-  it('waits for a handler no longer than it is told to, and that settles its job when it ends', async () => {
+  it('waits at most drainTimeoutMs for a handler, which still settles its job when it returns', async () => {
     const { one, other } = pairOn(stage);
     const { id } = await one.enqueue('x');
     const stop = new AbortController();
@@ -162,7 +162,7 @@ export function workContract(stage: Stage): void {
     expect(await one.waitFor(id)).toEqual({ state: 'completed', result: 'late' });
   });
 
-  it('ends with the Conclave: what runs is told so, and given back uncounted', async () => {
+  it('stops when the client closes, aborts running handlers and returns their jobs without counting the attempt', async () => {
     const { name, one } = pairOn(stage);
     const closing = stage.another();
     await one.enqueue('x');
@@ -185,7 +185,7 @@ export function workContract(stage: Stage): void {
     await again.ack();
   });
 
-  it('by two processes does every job once', async () => {
+  it('runs every job once across two processes', async () => {
     const { one, other } = pairOn(stage);
     const stop = new AbortController();
     const done: unknown[] = [];

@@ -3,7 +3,10 @@ import { z } from 'zod';
 import type { Delivery, QueueOptions, WorkOptions } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 
-/** What one handler is asked to do with one job, and who is told of it. */
+/**
+ * Runs one job through `handler`, and returns the number of calls, the errors passed to `onError` and the
+ * outcome.
+ */
 async function workOn(
   world: World,
   handler: (delivery: Delivery) => unknown,
@@ -46,7 +49,7 @@ describe('a handler that returns', () => {
         },
       },
     ],
-  ])('%s has done its job, once, without a result, and says so', async (_, result) => {
+  ])('%s completes its job once, without a result, and onError is called', async (_, result) => {
     await using world = await World.open();
     const { calls, told, end } = await workOn(world, () => result);
     expect(end).toEqual({ state: 'completed', result: undefined });
@@ -54,7 +57,7 @@ describe('a handler that returns', () => {
     expect(told).toEqual([expect.stringMatching(/^job: TypeError: .*"job"/)]);
   });
 
-  it('what it goes on changing has the result that it returned #queue-52', async () => {
+  it('an object and later mutates it stores the result as it was returned #queue-52', async () => {
     await using world = await World.open();
     const result: { count: unknown } = { count: 1 };
     const { end } = await workOn(world, () => {
@@ -64,7 +67,7 @@ describe('a handler that returns', () => {
     expect(end).toEqual({ state: 'completed', result: { count: 1 } });
   });
 
-  it('after it has acknowledged its job by hand is not told of what it returns', async () => {
+  it('after acknowledging its job itself has its return value ignored', async () => {
     await using world = await World.open();
     const { told, end } = await workOn(world, async (delivery) => {
       await delivery.ack('mine');
@@ -75,7 +78,7 @@ describe('a handler that returns', () => {
   });
 });
 
-describe('what a handler throws', () => {
+describe('a value that a handler throws', () => {
   it.each([
     ['an object', { code: 402, why: 'card refused' }, '{"code":402,"why":"card refused"}'],
     ['a list', [{ path: 'to' }], '[{"path":"to"}]'],
@@ -87,7 +90,7 @@ describe('what a handler throws', () => {
     ],
     ['a text', 'no', 'no'],
     ['an error', new RangeError('no'), 'RangeError: no'],
-  ])('is kept as text: %s', async (_, thrown: unknown, error: string) => {
+  ])('is stored as a string: %s', async (_, thrown: unknown, error: string) => {
     await using world = await World.open();
     const { end } = await workOn(
       world,
@@ -100,7 +103,7 @@ describe('what a handler throws', () => {
   });
 });
 
-it('a job that is lost is named to onError', async () => {
+it('a lost job is reported to onError', async () => {
   await using world = await World.open();
   const other = (await world.client()).queue('q');
   let isLost = false;
@@ -113,7 +116,7 @@ it('a job that is lost is named to onError', async () => {
   expect(told).toEqual([expect.stringMatching(/^job: HoldLostError: /)]);
 });
 
-describe('a value that the schema of a worker refuses', () => {
+describe("a value that the worker's schema rejects", () => {
   const mail = z.object({ kind: z.literal('mail') });
   const any = z.object({ kind: z.enum(['mail', 'text']) });
 
@@ -149,7 +152,7 @@ describe('a value that the schema of a worker refuses', () => {
     await Promise.all(working);
   });
 
-  it('makes a dead letter of the job when its attempts are used up', async () => {
+  it('dead-letters the job once its attempts are exhausted', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.queue('q', { attempts: 2 }).enqueue({ kind: 'text' }, { id: 'job' });
