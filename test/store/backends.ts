@@ -5,7 +5,7 @@ import { MemoryTransport } from '../../src/memory/transport.js';
 import { Cluster } from '../support/rig/cluster.js';
 import type { Backend } from './contract.js';
 
-/** The embedded engine on the system clock, which a unit test replaces with `useVirtualClock`. */
+/** Starts the embedded engine on the system clock. Unit tests replace that clock with `useVirtualClock`. */
 export async function memoryBackend(): Promise<Backend> {
   const engine = new Engine({ runtime: systemRuntime });
   return {
@@ -14,7 +14,7 @@ export async function memoryBackend(): Promise<Backend> {
   };
 }
 
-/** An etcd of one member. */
+/** Starts a single-member etcd. */
 export async function etcdBackend(): Promise<Backend> {
   const cluster = await Cluster.start();
   const { endpoints } = cluster;

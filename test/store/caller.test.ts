@@ -44,7 +44,7 @@ const asked = (): string[] => transport.calls.map(({ endpoint }) => endpoint);
 const last = (): ScriptedCall => transport.calls.at(-1)!;
 const refuseAll = (): void => void (transport.onCall = (call) => call.fail(neverSent()));
 
-/** How a call ended, and when; what is under way says nothing yet. */
+/** Records how and when a call settled. The result is empty while the call is in flight. */
 function watched<T>(promise: Promise<T>): { at?: number; value?: T; error?: unknown } {
   const seen: { at?: number; value?: T; error?: unknown } = {};
   promise.then(
@@ -76,7 +76,7 @@ const reads: readonly (readonly [string, Method, Calls[Method]['request']])[] = 
 
 describe('a read', () => {
   it.each(reads)(
-    '(%s) is repeated on the next endpoint, sent before or not, until answered',
+    '(%s) is retried on the next endpoint until it gets a response, whether or not it was sent',
     async (_, method, request) => {
       const answer = caller.call(method, request);
       last().fail(neverSent());
@@ -89,7 +89,7 @@ describe('a read', () => {
     },
   );
 
-  it('leaves a silent endpoint after 1.5 s #store-10', async () => {
+  it('fails over from an unresponsive endpoint after 1.5 s #store-10', async () => {
     const answer = caller.call('get', get('k'));
     await runtime.advance(1_499);
     expect(asked()).toEqual(['a']);
@@ -100,7 +100,7 @@ describe('a read', () => {
     await answer;
   });
 
-  it('that takes longer than that everywhere is given more time in the next round', async () => {
+  it('gets a longer timeout in the next round after timing out on every endpoint', async () => {
     open('a');
     const answer = caller.call('get', get('k'), { timeoutMs: 60_000 });
     await runtime.advance(1_500 + 2_900);
@@ -109,14 +109,14 @@ describe('a read', () => {
     expect(asked()).toEqual(['a', 'a']);
   });
 
-  it('is not repeated when it was refused', async () => {
+  it('is not retried when etcd rejects it', async () => {
     const answer = caller.call('get', get('k'));
     last().fail(new TransportError('out-of-range', 'etcdserver: mvcc: required revision has been compacted'));
     await expect(answer).rejects.toMatchObject({ code: 'COMPACTED' });
     expect(asked()).toEqual(['a']);
   });
 
-  it('asks for a leader unless it may be stale', async () => {
+  it('requires a leader unless it is serializable', async () => {
     transport.onCall = (call) => call.answer();
     await caller.call('get', get('k'));
     await caller.call('get', get('k', { serializable: true }));
@@ -126,7 +126,7 @@ describe('a read', () => {
 
 describe('a mutation', () => {
   it.each(mutations)(
-    '(%s) is repeated only while it surely was not done #store-11',
+    '(%s) is retried only if it was definitely not applied #store-11',
     async (_, method, request) => {
       const answer = caller.call(method, request);
       last().fail(neverSent());
@@ -139,7 +139,7 @@ describe('a mutation', () => {
     },
   );
 
-  it('on a silent endpoint is unknown at its limit, and cancelled', async () => {
+  it('on an unresponsive endpoint is canceled at its timeout, with an unknown outcome', async () => {
     const call = watched(caller.call('put', put('k', 'v')));
     await runtime.advance(dialTimeoutMs - 1);
     expect(call.at).toBeUndefined();
@@ -149,14 +149,14 @@ describe('a mutation', () => {
     expect(last().options.signal.aborted).toBe(true);
   });
 
-  it('that never got out of this process within its limit is surely not done', async () => {
-    transport.sends = false; // a login that hangs, for example
+  it('fails with UnavailableError if it was never sent before its timeout', async () => {
+    transport.sends = false; // for example, a login that hangs
     const call = watched(caller.call('put', put('k', 'v')));
     await runtime.advance(dialTimeoutMs);
     expect(call.error).toBeInstanceOf(UnavailableError);
   });
 
-  it('that was refused is not repeated', async () => {
+  it('is not retried when etcd rejects it', async () => {
     const answer = caller.call('put', put('k', 'v', { lease: 7n }));
     last().fail(new TransportError('not-found', 'etcdserver: requested lease not found'));
     await expect(answer).rejects.toBeInstanceOf(NotFoundError);
@@ -166,7 +166,7 @@ describe('a mutation', () => {
 
 describe('an unreachable cluster', () => {
   it.each([0.05, 0.5, 0.999])(
-    'is given up at the time limit, naming all endpoints (chance %d)',
+    'fails a call at the timeout with an error that names all endpoints (jitter %d)',
     async (chance) => {
       runtime.chance = chance;
       refuseAll();
@@ -187,7 +187,7 @@ describe('an unreachable cluster', () => {
     },
   );
 
-  it('that only swallows requests is given up at the time limit, and every endpoint was asked', async () => {
+  it('that never responds fails a call at the timeout, after every endpoint was tried', async () => {
     runtime.chance = 0.999;
     const call = watched(caller.call('get', get('k')));
     await runtime.advance(20_000);
@@ -196,7 +196,7 @@ describe('an unreachable cluster', () => {
     expect(new Set(asked())).toEqual(new Set(['a', 'b', 'c']));
   });
 
-  it('is asked nothing once the time is up; the message tells what was wrong before', async () => {
+  it('gets no request after the timeout, and the error reports the earlier failure', async () => {
     runtime.chance = 0.999;
     const times: number[] = [];
     transport.onCall = (call) => {
@@ -212,13 +212,13 @@ describe('an unreachable cluster', () => {
     expect(Math.max(...times)).toBeLessThan(30);
   });
 
-  it('is tried once with a limit of 0', async () => {
+  it('is tried once with a timeout of 0', async () => {
     refuseAll();
     await expect(caller.call('get', get('k'), { timeoutMs: 0 })).rejects.toBeInstanceOf(UnavailableError);
     expect(asked()).toHaveLength(1);
   });
 
-  it('is tried for ever with a limit of Infinity', async () => {
+  it('is retried forever with a timeout of Infinity', async () => {
     runtime.chance = 0.999;
     refuseAll();
     const abort = new AbortController();
@@ -231,14 +231,14 @@ describe('an unreachable cluster', () => {
   });
 });
 
-it('a certificate that is not accepted is an AuthError at once', async () => {
+it('a rejected certificate fails immediately with AuthError', async () => {
   const answer = caller.call('get', get('k'));
   last().fail(neverSent('No connection established. Last error: self-signed certificate'));
   await expect(answer).rejects.toBeInstanceOf(AuthError);
   expect(asked()).toEqual(['a']);
 });
 
-it('a transaction that is not permitted names all of its keys, since any may be the one', async () => {
+it('a permission error for a transaction names all its keys, because any of them may be the cause', async () => {
   transport.onCall = (call) =>
     call.fail(new TransportError('permission-denied', 'etcdserver: permission denied'));
   const nested = txn({ then: [put('b', ''), get('a')] });
@@ -248,7 +248,7 @@ it('a transaction that is not permitted names all of its keys, since any may be 
   await expect(caller.call('txn', many)).rejects.toThrow(/"k9"[^"]*\b2\b/);
 });
 
-it('a wrong password is an AuthError at once, though the request never left', async () => {
+it('a wrong password fails immediately with AuthError, even though the request was never sent', async () => {
   const answer = caller.call('put', put('k', 'v'));
   last().fail(
     neverSent('etcdserver: authentication failed, invalid user ID or password', 'invalid-argument'),
@@ -257,7 +257,7 @@ it('a wrong password is an AuthError at once, though the request never left', as
   expect(asked()).toEqual(['a']);
 });
 
-it.each([NaN, -1, 2 ** 31])('refuses the limit %d before any I/O', async (timeoutMs) => {
+it.each([NaN, -1, 2 ** 31])('rejects the timeout %d before any I/O', async (timeoutMs) => {
   await expect(caller.call('get', get('k'), { timeoutMs })).rejects.toBeInstanceOf(RangeError);
   expect(asked()).toEqual([]);
 });
@@ -265,7 +265,7 @@ it.each([NaN, -1, 2 ** 31])('refuses the limit %d before any I/O', async (timeou
 describe('the signal of a call', () => {
   const reasons: readonly unknown[] = [new Error('stop'), 'stop', 0, null, new TypeError('mine')];
 
-  it.each(reasons)('ends a request under way with its reason, %o, as it is', async (reason) => {
+  it.each(reasons)('aborts an in-flight request with its unchanged reason, %o', async (reason) => {
     const abort = new AbortController();
     const call = watched(caller.call('put', put('k', 'v'), { signal: abort.signal }));
     abort.abort(reason);
@@ -274,7 +274,7 @@ describe('the signal of a call', () => {
     expect(getEventListeners(abort.signal, 'abort')).toEqual([]);
   });
 
-  it.each(reasons)('ends a pause with its reason, %o, as it is', async (reason) => {
+  it.each(reasons)('aborts a backoff with its unchanged reason, %o', async (reason) => {
     runtime.chance = 0.999;
     refuseAll();
     const abort = new AbortController();
@@ -286,12 +286,12 @@ describe('the signal of a call', () => {
     expect(call).toMatchObject({ at: 0, error: reason });
   });
 
-  it('that has aborted already keeps everything from being sent', async () => {
+  it('prevents any request if it is already aborted', async () => {
     await expect(caller.call('get', get('k'), { signal: AbortSignal.abort('no') })).rejects.toBe('no');
     expect(asked()).toEqual([]);
   });
 
-  it('that aborts as the pause ends keeps a mutation from being sent again #store-12', async () => {
+  it('prevents a mutation from being resent if it aborts just as the backoff ends #store-12', async () => {
     runtime.chance = 0.5;
     const abort = new AbortController();
     const call = watched(caller.call('put', put('k', 'v'), { signal: abort.signal }));
@@ -307,7 +307,7 @@ describe('the signal of a call', () => {
     expect(asked()).toHaveLength(1);
   });
 
-  it('does not hold the endpoint to blame', async () => {
+  it('does not penalize the endpoint when it aborts', async () => {
     const abort = new AbortController();
     const call = watched(caller.call('get', get('k'), { signal: abort.signal }));
     abort.abort();
@@ -316,7 +316,7 @@ describe('the signal of a call', () => {
     expect(endpoints.pick()).toBe('a');
   });
 
-  it('keeps nothing of the calls it was given to', async () => {
+  it('has no listeners left after its calls finish', async () => {
     const { signal } = new AbortController();
     transport.onCall = (call) => call.answer();
     for (let i = 0; i < 10; i++) await caller.call('get', get('k'), { signal });
@@ -327,13 +327,13 @@ describe('the signal of a call', () => {
 });
 
 describe('closing', () => {
-  it('refuses new calls', async () => {
+  it('rejects new calls', async () => {
     caller.close();
     await expect(caller.call('get', get('k'))).rejects.toBeInstanceOf(ClosedError);
     expect(asked()).toEqual([]);
   });
 
-  it('ends a read under way as closed, a sent mutation as unknown, an unsent one as closed', async () => {
+  it('fails an in-flight read or unsent mutation as closed, and a sent mutation as outcome unknown', async () => {
     const read = caller.call('get', get('k'));
     const write = caller.call('put', put('k', 'v'));
     caller.close();
@@ -352,7 +352,7 @@ describe('closing', () => {
   it.each([
     ['get', get('k')],
     ['put', put('k', 'v')],
-  ] as const)('ends the pause of a %s at once', async (method, request) => {
+  ] as const)('interrupts the backoff of a %s immediately', async (method, request) => {
     runtime.chance = 0.999;
     refuseAll();
     const call = watched(caller.call(method, request));
@@ -365,11 +365,11 @@ describe('closing', () => {
   });
 });
 
-describe('an answer from before what was known', () => {
+describe('a response older than the high-water mark', () => {
   const doubts = (): number => transport.calls.filter(({ method }) => method === 'txn').length;
   const known = (revision: bigint, raftTerm = 1n): void => void highWater.observe(header(revision, raftTerm));
 
-  it('to a read is asked for again, elsewhere #store-13', async () => {
+  it('causes a read to be retried on another endpoint #store-13', async () => {
     known(10n);
     transport.onCall = (call) =>
       call.answer({ header: header(call.endpoint === 'a' && call.method === 'get' ? 9n : 10n) });
@@ -382,21 +382,21 @@ describe('an answer from before what was known', () => {
   it.each([
     ['serializable', get('k', { serializable: true })],
     ['a transaction of those', txn({ then: [get('k', { serializable: true })] })],
-  ])('is what a read may get that any member may answer: %s', async (_, op) => {
+  ])('is accepted for a read that any member may serve: %s', async (_, op) => {
     known(10n);
     transport.onCall = (call) => call.answer({ header: header(9n) });
     await expect(caller.call(op.kind, op)).resolves.toMatchObject({ header: { revision: 9n } });
     expect(transport.calls).toHaveLength(1);
   });
 
-  it('is right if more became known while it was on its way', async () => {
+  it('is accepted if the mark advanced while the request was in flight', async () => {
     const answer = caller.call('get', get('k'));
     known(10n);
     last().answer({ header: header(9n) });
     expect((await answer).header.revision).toBe(9n);
   });
 
-  it('makes it ask the log why, once in 10 s', async () => {
+  it('triggers a check through the raft log at most once every 10 s', async () => {
     runtime.chance = 0.5;
     known(10n);
     transport.onCall = (call) => call.answer({ header: header(call.method === 'txn' ? 10n : 9n) });
@@ -413,20 +413,20 @@ describe('an answer from before what was known', () => {
   it.each([
     ['a lower revision', header(3n, 5n)],
     ['a lower raft term', header(20n, 4n)],
-  ])('that went through the log tells that the store is another one: %s', async (_, answered) => {
+  ])('shows that the cluster was replaced if it went through the raft log: %s', async (_, answered) => {
     known(10n, 5n);
     const others: bigint[] = [];
     highWater.onClusterReplaced = (revision) => void others.push(revision);
     transport.onCall = (call) => call.answer({ header: answered });
     await Promise.all([caller.call('put', put('a', '')), caller.call('put', put('b', ''))]);
     expect(others).toEqual([answered.revision]);
-    await caller.call('get', get('k')); // what was out of date is the present
+    await caller.call('get', get('k')); // the older state is accepted as current
     expect([others.length, transport.calls.length]).toEqual([1, 3]);
   });
 });
 
-describe('the choice of the endpoint', () => {
-  it('stays with the one that answers', async () => {
+describe('endpoint selection', () => {
+  it('stays with the endpoint that responds', async () => {
     transport.onCall = (call) => (call.endpoint === 'a' ? call.fail(unavailable()) : call.answer());
     for (let i = 0; i < 3; i++) {
       const answer = caller.call('get', get('k'));
@@ -436,13 +436,13 @@ describe('the choice of the endpoint', () => {
     expect(asked()).toEqual(['a', 'b', 'b', 'b']);
   });
 
-  it('learns the raft term from every answer', async () => {
+  it('records the raft term of every response', async () => {
     transport.onCall = (call) => call.answer({ header: header(1n, 7n) });
     await caller.call('get', get('k'));
     expect(highWater.latest.raftTerm).toBe(7n);
   });
 
-  it('does not blame an endpoint for what the store refuses', async () => {
+  it('does not penalize an endpoint when etcd rejects a request', async () => {
     transport.onCall = (call) =>
       call.fail(new TransportError('not-found', 'etcdserver: requested lease not found'));
     await expect(caller.call('leaseRevoke', { id: 7n })).rejects.toBeInstanceOf(NotFoundError);

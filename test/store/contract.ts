@@ -19,14 +19,16 @@ import { Store } from '../../src/store/store.js';
 import type { Transport } from '../../src/store/transport.js';
 import type { WatchNotice, WatchOptions } from '../../src/store/watch/watch-notices.js';
 
-/** A store that runs, and ways to it. */
+/** A running etcd or engine that creates transports to itself. */
 export interface Backend extends AsyncDisposable {
   transport(): Transport;
 }
 
 const results = ['=', '!=', '<', '>'] as const satisfies readonly CompareResult[];
 
-/** What the store promises, whatever it runs on. Each test has keys of its own, below `at('')`. */
+/**
+ * Tests the guarantees of `Store`, which apply on every backend. Each test has its own keys under `at('')`.
+ */
 export function storeContract(start: () => Promise<Backend>): void {
   let backend: Backend;
   let store: Store;
@@ -34,7 +36,7 @@ export function storeContract(start: () => Promise<Backend>): void {
   let root = '';
 
   const at = (key: string): string => root + key;
-  /** Without the part that only tells the tests apart. */
+  /** Strips the per-test prefix from a key. */
   const bare = (key: Uint8Array): string => toText(key).slice(root.length);
   const keys = ({ kvs }: GetResult): string[] => kvs.map(({ key }) => bare(key));
   const pairs = ({ kvs }: GetResult): string[] =>
@@ -67,7 +69,7 @@ export function storeContract(start: () => Promise<Backend>): void {
   });
 
   describe('put, get and remove', () => {
-    it('a put pair is read back with its revisions, version and lease', async () => {
+    it('a written key is read back with its revisions, version and lease', async () => {
       const first = await store.put(at('k'), 'one');
       const second = await store.put(at('k'), 'two');
       expect(second.header.revision).toBe(first.header.revision + 1n);
@@ -84,11 +86,11 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(toText(kvs[0]!.value)).toBe('two');
     });
 
-    it('an absent key is an empty list', async () => {
+    it('a missing key returns an empty list', async () => {
       expect(await store.get(at('absent'))).toMatchObject({ kvs: [], count: 0, more: false });
     });
 
-    it('a key that is put again after its removal starts a new life', async () => {
+    it('a key that is re-created after deletion gets a new create revision and version 1', async () => {
       await store.put(at('k'), '1');
       await store.remove(at('k'));
       const { header } = await store.put(at('k'), '2');
@@ -97,14 +99,14 @@ export function storeContract(start: () => Promise<Backend>): void {
       ]);
     });
 
-    it('returns the pair before on request', async () => {
+    it('returns the previous key-value on request', async () => {
       expect((await store.put(at('k'), 'old', { prevKv: true })).prevKv).toBeUndefined();
       expect(toText((await store.put(at('k'), 'new', { prevKv: true })).prevKv!.value)).toBe('old');
       const { prevKvs } = await store.remove(all(), { prevKv: true });
       expect(prevKvs.map(({ value }) => toText(value))).toEqual(['new']);
     });
 
-    it('keeps the value or the lease on request, and only of a key that is there', async () => {
+    it('keeps the existing value or lease on request, and rejects that for a missing key', async () => {
       const { id } = await store.lease.grant({ ttlSeconds: 60 });
       await store.put(at('k'), 'value', { lease: id });
       await store.put(at('k'), 'other', { ignoreLease: true });
@@ -118,7 +120,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       await store.lease.revoke(id);
     });
 
-    it('a put without a lease detaches the key from the one it had', async () => {
+    it('a put without a lease detaches the key from its previous lease', async () => {
       const { id } = await store.lease.grant({ ttlSeconds: 60 });
       await store.put(at('k'), '1', { lease: id });
       await store.put(at('k'), '2');
@@ -126,7 +128,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(pairs(await store.get(at('k')))).toEqual(['k=2']);
     });
 
-    it('removes one key, or a range, and says how many', async () => {
+    it('deletes a key or a range, and returns the count', async () => {
       await putAll({ a: '1', b: '2', c: '3', d: '4' });
       expect((await store.remove(at('a'))).deleted).toBe(1);
       expect((await store.remove(range(at('b'), at('d')))).deleted).toBe(2);
@@ -134,12 +136,12 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(keys(await store.get(all()))).toEqual(['d']);
     });
 
-    it('removing nothing makes no revision', async () => {
+    it('a delete that matches no keys creates no revision', async () => {
       const before = await store.put(at('k'), '1');
       expect((await store.remove(at('absent'))).header.revision).toBe(before.header.revision);
     });
 
-    it('keys and values may be any bytes, empty values too', async () => {
+    it('keys and values can be arbitrary bytes, and values can be empty', async () => {
       const key = new Uint8Array([...Buffer.from(root), 0, 255, 254]);
       const value = new Uint8Array([0, 1, 255, 128]);
       await store.put(key, value);
@@ -153,14 +155,14 @@ export function storeContract(start: () => Promise<Backend>): void {
   describe('ranges', () => {
     beforeEach(() => putAll({ a: '3', aa: '2', b: '1', c: '0' }));
 
-    it('a prefix, a half-open range, and everything from a key on', async () => {
+    it('can be a prefix, a half-open range or an open-ended range', async () => {
       expect(keys(await store.get(prefix(at('a'))))).toEqual(['a', 'aa']);
       expect(keys(await store.get(range(at('a'), at('b'))))).toEqual(['a', 'aa']);
       const { kvs } = await store.get(fromKey(at('b')));
       expect(kvs.slice(0, 2).map(({ key }) => bare(key))).toEqual(['b', 'c']);
     });
 
-    it('a prefix ends where its last byte is not 0xff, and the empty prefix is everything', async () => {
+    it('a prefix can end in 0xff, and the empty prefix matches every key', async () => {
       const ff = new Uint8Array([...Buffer.from(root), 255]);
       await store.put(new Uint8Array([...ff, 1]), 'x');
       expect((await store.get(prefix(ff))).count).toBe(1);
@@ -171,7 +173,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(await store.get(range(at('b'), at('a')))).toMatchObject({ kvs: [], count: 0 });
     });
 
-    it('a limit cuts the answer, says so, and still counts everything', async () => {
+    it('a limit truncates the result and sets more, but count covers the whole range', async () => {
       expect(await store.get(all(), { limit: 2 })).toMatchObject({ count: 4, more: true });
       expect(keys(await store.get(all(), { limit: 2 }))).toEqual(['a', 'aa']);
       expect(await store.get(all(), { limit: 4 })).toMatchObject({ count: 4, more: false });
@@ -204,13 +206,13 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(keys(await store.get(all(), { sort: ['value', 'ascend'], limit: 1 }))).toEqual(['c']);
     });
 
-    it('leaves out the values, or everything but the count', async () => {
+    it('returns only the keys or only the count on request', async () => {
       const { kvs } = await store.get(all(), { keysOnly: true });
       expect(kvs.map(({ value }) => value.length)).toEqual([0, 0, 0, 0]);
       expect(await store.get(all(), { countOnly: true })).toMatchObject({ kvs: [], count: 4 });
     });
 
-    it('filters by the bounds of creation and modification, inclusively', async () => {
+    it('filters by inclusive bounds on the create and mod revisions', async () => {
       const [a, aa, b, c] = (await store.get(all())).kvs;
       await store.put(at('a'), 'new');
       const found = async (options: Parameters<Store['get']>[1]): Promise<string[]> =>
@@ -225,14 +227,14 @@ export function storeContract(start: () => Promise<Backend>): void {
       ]);
     });
 
-    it('the newest ticket but mine: sort, limit and bound together', async () => {
+    it('combines sort, limit and a revision bound to find the preceding ticket', async () => {
       const { kvs } = await store.get(all());
       const mine = kvs.at(-1)!.createRevision;
       const options = { maxCreateRevision: mine, sort: ['create', 'descend'], limit: 2 } as const;
       expect(keys(await store.get(all(), options))).toEqual(['c', 'b']);
     });
 
-    it('is read as it was at a revision, by one member or by all', async () => {
+    it('can be read at an old revision, with linearizable or serializable reads', async () => {
       const { header } = await store.get(all());
       await store.remove(at('a'));
       await store.put(at('b'), 'changed');
@@ -243,7 +245,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(pairs(await store.get(all()))).toEqual(['aa=2', 'b=changed', 'c=0']);
     });
 
-    it('a revision that is not there yet is refused by name', async () => {
+    it('a future revision is rejected with FUTURE_REVISION', async () => {
       const { header } = await store.get(all());
       await expect(store.get(all(), { revision: header.revision + 1_000n })).rejects.toMatchObject({
         code: 'FUTURE_REVISION',
@@ -252,7 +254,7 @@ export function storeContract(start: () => Promise<Backend>): void {
   });
 
   describe('transactions', () => {
-    it('run one branch, all at one revision, and return each result in order', async () => {
+    it('run one branch in a single revision, and return the results in order', async () => {
       const before = await putAll({ a: '1' });
       const answer = await store.txn({
         if: [compare.value(at('a'), '=', '1')],
@@ -263,13 +265,13 @@ export function storeContract(start: () => Promise<Backend>): void {
       const [puts, gets, removes] = answer.responses;
       expect(answer.header.revision).toBe(before + 1n);
       expect(toText(puts.prevKv!.value)).toBe('1');
-      expect(pairs(gets)).toEqual(['a=2']); // an operation sees those before it
+      expect(pairs(gets)).toEqual(['a=2']); // an operation sees the earlier operations
       expect(removes.deleted).toBe(0);
       const { kvs } = await store.get(all());
       expect(kvs.map(({ modRevision }) => modRevision)).toEqual([before + 1n, before + 1n]);
     });
 
-    it('run the other branch if one comparison does not hold', async () => {
+    it('run the else branch if any comparison fails', async () => {
       await putAll({ a: '1' });
       const answer = await store.txn({
         if: [compare.value(at('a'), '=', '1'), compare.createRevision(at('b'), '!=', 0n)],
@@ -281,17 +283,17 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(keys(await store.get(all()))).toEqual(['a']);
     });
 
-    it('without comparisons always run the first branch, and may be empty', async () => {
+    it('without comparisons always run the then branch, and may be empty', async () => {
       expect(await store.txn({})).toMatchObject({ succeeded: true, responses: [] });
       expect(await store.txn({ then: [get(at('a'))] })).toMatchObject({ succeeded: true });
     });
 
-    it('that only read make no revision', async () => {
+    it('create no revision if they only read', async () => {
       const before = await putAll({ a: '1' });
       expect((await store.txn({ then: [get(at('a'))] })).header.revision).toBe(before);
     });
 
-    it('nest, and every comparison sees the state before the whole', async () => {
+    it('can be nested, and every comparison sees the state before the outermost transaction', async () => {
       await putAll({ a: '1' });
       const answer = await store.txn({
         then: [
@@ -320,7 +322,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(keys(await store.get(all()))).toEqual(['a', 'inner', 'new']);
     });
 
-    it('that are refused leave nothing behind: a key written twice', async () => {
+    it('that write a key twice are rejected and change nothing', async () => {
       const twice = store.txn({ then: [put(at('a'), '1'), put(at('a'), '2')] });
       await expect(twice).rejects.toMatchObject({ code: 'INVALID_REQUEST' });
       const overlap = store.txn({ then: [put(at('a'), '1'), remove(all())] });
@@ -330,7 +332,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect((await store.get(all())).count).toBe(0);
     });
 
-    it('may remove a key twice, and write one in both branches', async () => {
+    it('can delete a key twice, and write the same key in both branches', async () => {
       await putAll({ a: '1' });
       await store.txn({ then: [remove(at('a')), remove(all())] });
       await store.txn({
@@ -341,7 +343,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(pairs(await store.get(all()))).toEqual(['a=1']);
     });
 
-    it('take 128 operations and not one more', async () => {
+    it('accept at most 128 operations', async () => {
       const puts = (count: number): ReturnType<typeof put>[] =>
         Array.from({ length: count }, (_, i) => put(at(`k${i}`), ''));
       await expect(store.txn({ then: puts(129) })).rejects.toMatchObject({ code: 'INVALID_REQUEST' });
@@ -350,7 +352,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect((await store.get(all())).count).toBe(128);
     });
 
-    it('with a dead lease in the branch that runs are refused as a whole; in the other they pass', async () => {
+    it('are rejected entirely for an unknown lease, but only if it is in the branch that runs', async () => {
       const onDead = put(at('leased'), '', { lease: 12_345n });
       await expect(store.txn({ then: [put(at('a'), ''), onDead] })).rejects.toMatchObject({
         code: 'NOT_FOUND',
@@ -361,7 +363,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect((await store.get(all())).count).toBe(1);
     });
 
-    it('are sent as values, too', async () => {
+    it('can be sent as operation objects with do()', async () => {
       await store.do(put(at('a'), '1'));
       expect(pairs(await store.do(get(all())))).toEqual(['a=1']);
       expect(await store.do(txn({ then: [remove(at('a'))] }))).toMatchObject({ succeeded: true });
@@ -374,7 +376,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       (await store.txn({ if: condition })).succeeded;
 
     it.each(['version', 'createRevision', 'modRevision', 'lease'] as const)(
-      'of %s: equal, not equal, less, greater',
+      'of %s support equal, not equal, less and greater',
       async (target) => {
         const { id } = await store.lease.grant({ ttlSeconds: 60 });
         await store.put(at('k'), '1', { lease: id });
@@ -394,7 +396,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       },
     );
 
-    it('of values, byte by byte', async () => {
+    it('of values use byte order', async () => {
       await putAll({ k: 'b' });
       const table: Record<CompareResult, boolean[]> = { '=': [], '!=': [], '<': [], '>': [] };
       for (const result of results)
@@ -408,14 +410,14 @@ export function storeContract(start: () => Promise<Backend>): void {
       });
     });
 
-    it('an absent key has version, revisions and lease 0, and no value at all', async () => {
+    it('a missing key has version, revisions and lease 0, and fails every value comparison', async () => {
       for (const target of ['version', 'createRevision', 'modRevision', 'lease'] as const)
         expect(await holds([compare[target](at('absent'), '=', 0n)])).toBe(true);
       for (const result of results)
         expect(await holds([compare.value(at('absent'), result, '')])).toBe(false);
     });
 
-    it('over a range hold if they hold for every key of it', async () => {
+    it('over a range succeed only if they hold for every key in it', async () => {
       const last = await putAll({ a: 'x', b: 'x', c: 'y' });
       expect(await holds([compare.value(range(at('a'), at('c')), '=', 'x')])).toBe(true);
       expect(await holds([compare.value(all(), '=', 'x')])).toBe(false);
@@ -424,7 +426,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(await holds([compare.createRevision(fromKey(at('a')), '>', 0n)])).toBe(true);
     });
 
-    it('over an empty range are those of an absent key', async () => {
+    it('treat an empty range like a missing key', async () => {
       expect(await holds([compare.createRevision(all(), '=', 0n)])).toBe(true);
       expect(await holds([compare.createRevision(all(), '>', 0n)])).toBe(false);
       expect(await holds([compare.value(all(), '=', 'x')])).toBe(false);
@@ -432,7 +434,7 @@ export function storeContract(start: () => Promise<Backend>): void {
   });
 
   describe('leases', () => {
-    it('take their keys with them, all in one revision', async () => {
+    it('delete their keys in one revision when revoked', async () => {
       const { id, ttlSeconds, sentAt } = await store.lease.grant({ ttlSeconds: 60 });
       expect(ttlSeconds).toBe(60);
       expect(sentAt).toBeLessThanOrEqual(systemRuntime.now());
@@ -444,7 +446,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(keys(await store.get(all()))).toEqual(['stays']);
     });
 
-    it('tell their time and their keys, and are listed', async () => {
+    it('report their TTL and keys, and are listed', async () => {
       const { id } = await store.lease.grant({ ttlSeconds: 60 });
       for (const key of ['b', 'a']) await store.put(at(key), '', { lease: id });
       const status = await store.lease.timeToLive(id, { keys: true });
@@ -458,7 +460,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect((await store.lease.list()).leases).not.toContain(id);
     });
 
-    it('that do not exist have no time, and cannot be revoked, renewed or attached to', async () => {
+    it('that do not exist have a TTL of -1, and cannot be revoked, renewed or attached to a key', async () => {
       const dead = 987_654_321n;
       expect((await store.lease.timeToLive(dead)).ttlSeconds).toBe(-1);
       const missing = { code: 'NOT_FOUND' };
@@ -467,7 +469,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       await expect(store.put(at('k'), '', { lease: dead })).rejects.toMatchObject(missing);
     });
 
-    it('have the id asked for, once', async () => {
+    it('get the requested id, which cannot be granted twice', async () => {
       const id = 4_611_686_018_427_387_905n; // not a safe integer
       expect((await store.lease.grant({ id, ttlSeconds: 60 })).id).toBe(id);
       await expect(store.lease.grant({ id, ttlSeconds: 60 })).rejects.toMatchObject({
@@ -476,7 +478,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       await store.lease.revoke(id);
     });
 
-    it('last at least as long as the server thinks sensible', async () => {
+    it("last at least the server's minimum TTL", async () => {
       const { id, ttlSeconds } = await store.lease.grant({ ttlSeconds: 1 });
       expect(ttlSeconds).toBe(2);
       await store.lease.revoke(id);
@@ -491,7 +493,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       await store.lease.revoke(id);
     });
 
-    it('are kept alive past their time, and end when nobody does', async () => {
+    it('outlive their TTL while kept alive, and expire otherwise', async () => {
       const ttlSeconds = 5; // outlasts a stall of this process
       const kept = await store.lease.grant({ ttlSeconds });
       const left = await store.lease.grant({ ttlSeconds });
@@ -510,7 +512,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       await expect(keeping).rejects.toMatchObject({ code: 'NOT_FOUND' });
     });
 
-    it('are not renewed any more after a break, and not after an abort, which throws its reason', async () => {
+    it('stop being renewed on break, or on an abort, which throws its reason', async () => {
       const { id } = await store.lease.grant({ ttlSeconds: 60 });
       for await (const renewal of store.lease.keepAlive(id)) {
         expect(renewal.ttlSeconds).toBe(60);
@@ -528,7 +530,7 @@ export function storeContract(start: () => Promise<Backend>): void {
   });
 
   describe('watches', () => {
-    /** Reads notices until `enough`. */
+    /** Reads notices until `enough` returns true. */
     const read = async (
       options: WatchOptions,
       enough: (notices: readonly WatchNotice[]) => boolean,
@@ -549,7 +551,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       (notices: readonly WatchNotice[]): boolean =>
         eventsOf(notices).length >= count;
 
-    it('say from where they see everything, then show each event of their range, and no other', async () => {
+    it('report their start revision, then every event in their range and no others', async () => {
       const { header } = await store.put(at('before'), '');
       const notices = await read({}, seen(3), async () => {
         await store.put(at('a'), '1');
@@ -566,7 +568,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       );
     });
 
-    it('start at a revision of the past, and of the future', async () => {
+    it('can start at a past or future revision', async () => {
       const last = await putAll({ a: '1', b: '2', c: '3' });
       const past = await read({ startRevision: last - 1n }, seen(2));
       expect(story(eventsOf(past))).toEqual(['b=2', 'c=3']);
@@ -574,17 +576,17 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(story(eventsOf(future))).toEqual(['e=5']);
     });
 
-    it('deliver a revision as a whole', async () => {
+    it('deliver a revision in one notice', async () => {
       const { header } = await store.txn({ then: [put(at('a'), '1'), put(at('b'), '2'), put(at('c'), '3')] });
       const notices = await read({ startRevision: header.revision }, seen(1));
       expect(notices.filter(({ kind }) => kind === 'events')).toMatchObject([{ revision: header.revision }]);
       expect(story(eventsOf(notices))).toEqual(['a=1', 'b=2', 'c=3']);
     });
 
-    it('deliver a revision as a whole also when it is larger than a message', async () => {
+    it('deliver each revision in one notice, even if the events exceed the message size', async () => {
       const value = 'v'.repeat(400_000);
       const start = (await store.get(all())).header.revision + 1n;
-      // Three revisions of about a megabyte: more than the server puts into one message.
+      // Three revisions of about 1 MB each, which is more than the server sends in one message.
       for (const round of ['x', 'y', 'z'])
         await store.txn({
           then: [put(at(`${round}1`), value), put(at(`${round}2`), value), put(at(`${round}3`), value)],
@@ -594,7 +596,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(sizes).toEqual([3, 3, 3]);
     });
 
-    it('show the pair before on request', async () => {
+    it('include the previous key-value on request', async () => {
       await putAll({ a: 'old' });
       const notices = await read({ prevKv: true }, seen(2), async () => {
         await store.put(at('a'), 'new');
@@ -603,7 +605,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(eventsOf(notices).map(({ prevKv }) => toText(prevKv!.value))).toEqual(['old', 'new']);
     });
 
-    it('leave out puts, or deletes', async () => {
+    it('filter out puts or deletes on request', async () => {
       const work = async (): Promise<void> => {
         await store.put(at('a'), '1');
         await store.remove(at('a'));
@@ -616,7 +618,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(story(eventsOf(puts))).toEqual(['a=1', 'b=2']);
     });
 
-    it('show the end of a lease as the removal of its keys, in one revision', async () => {
+    it('report a revoked lease as the deletion of its keys in one revision', async () => {
       const { id } = await store.lease.grant({ ttlSeconds: 60 });
       for (const key of ['a', 'b']) await store.put(at(key), '', { lease: id });
       const notices = await read({}, seen(2), () => store.lease.revoke(id));
@@ -624,22 +626,22 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(story(eventsOf(notices))).toEqual(['-a', '-b']);
     });
 
-    it('throw what is compacted away, with the oldest revision left', async () => {
+    it('throw COMPACTED for a compacted start revision, with the oldest available revision', async () => {
       const first = await putAll({ a: '1' });
       const last = await putAll({ a: '2', b: '3' });
       await store.compact(last);
       const reading = read({ startRevision: first }, seen(1));
       await expect(reading).rejects.toMatchObject({ code: 'COMPACTED', compactRevision: last });
-      const notices = await read({ startRevision: last }, seen(1)); // the revision named is still there
+      const notices = await read({ startRevision: last }, seen(1)); // the reported revision is still available
       expect(story(eventsOf(notices))).toEqual(['b=3']);
     });
 
-    it('give signs of life on request', async () => {
+    it('deliver progress notices on request', async () => {
       const notices = await read({ progress: true }, (all) => all.some(({ kind }) => kind === 'progress'));
       expect(notices.map(({ kind }) => kind)).toEqual(['created', 'progress']);
     });
 
-    it('end with the reason of an abort, also before the first event', async () => {
+    it('reject with the abort reason, even before the first event', async () => {
       const reason = new Error('enough');
       const abort = new AbortController();
       const reading = read(
@@ -651,7 +653,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       await expect(read({ signal: AbortSignal.abort(reason) }, () => false)).rejects.toBe(reason);
     });
 
-    it('end quietly by break, and others on the connection go on', async () => {
+    it('stop without an error on break, and other watches on the connection continue', async () => {
       const reading = read({}, seen(2), async () => {
         await read({}, ([notice]) => notice?.kind === 'created');
         await putAll({ a: '1', b: '2' });
@@ -659,7 +661,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(story(eventsOf(await reading))).toEqual(['a=1', 'b=2']);
     });
 
-    it('send nothing before they are read', async () => {
+    it('send no request before the first read', async () => {
       const watch = store.watch(all());
       await putAll({ unseen: '' });
       const first = await watch.next();
@@ -669,8 +671,8 @@ export function storeContract(start: () => Promise<Backend>): void {
       await watch.return();
     });
 
-    it('lose nothing to a reader who is slower than the writer', async () => {
-      const writes = 1_500; // more than are kept for a slow reader
+    it('lose no events if the reader is slower than the writer', async () => {
+      const writes = 1_500; // more than the buffer for a slow reader holds
       const seenValues: number[] = [];
       const watch = store.watch(at('n'));
       await watch.next();
@@ -686,7 +688,7 @@ export function storeContract(start: () => Promise<Backend>): void {
   });
 
   describe('compaction', () => {
-    it('keeps the present and the revision named, and refuses what is older', async () => {
+    it('keeps the given revision and later ones, and rejects reads of older revisions', async () => {
       const old = await putAll({ a: '1', b: '1' });
       const kept = await putAll({ a: '2' });
       await putAll({ a: '3' });
@@ -696,7 +698,7 @@ export function storeContract(start: () => Promise<Backend>): void {
       expect(pairs(await store.get(all()))).toEqual(['a=3', 'b=1']);
     });
 
-    it('of what is compacted already, or not there yet, is refused', async () => {
+    it('is rejected for a revision that is already compacted or in the future', async () => {
       const last = await putAll({ a: '1', b: '2' });
       await store.compact(last);
       await expect(store.compact(last)).rejects.toMatchObject({ code: 'COMPACTED' });
@@ -705,7 +707,7 @@ export function storeContract(start: () => Promise<Backend>): void {
   });
 
   describe('before any I/O', () => {
-    it('bad arguments are refused by name', async () => {
+    it('invalid arguments are rejected with TypeError or RangeError', async () => {
       await expect(store.put('', 'x')).rejects.toThrow(TypeError);
       await expect(store.get('')).rejects.toThrow(TypeError);
       await expect(store.get(all(), { limit: -1 })).rejects.toThrow(RangeError);
@@ -725,7 +727,7 @@ export function storeContract(start: () => Promise<Backend>): void {
   });
 
   describe('once closed', () => {
-    it('refuses calls, and ends its watches and keep-alives, with ClosedError', async () => {
+    it('rejects calls, and fails its watches and keep-alives, with ClosedError', async () => {
       const other = new Store(backend.transport(), { runtime: systemRuntime });
       const { id } = await other.lease.grant({ ttlSeconds: 60 });
       const renewals = other.lease.keepAlive(id);

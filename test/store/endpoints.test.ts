@@ -3,11 +3,11 @@ import { Endpoints, endpointText } from '../../src/store/request/endpoints.js';
 import { ManualRuntime } from './manual-runtime.js';
 
 describe('endpoints', () => {
-  it('need at least one', () => {
+  it('must not be empty', () => {
     expect(() => new Endpoints(new ManualRuntime(), [])).toThrow(TypeError);
   });
 
-  it('are chosen by chance at first, to spread the clients', () => {
+  it('start at a random endpoint, to spread clients across members', () => {
     const runtime = new ManualRuntime();
     const first = [0, 0.34, 0.999].map((chance) => {
       runtime.chance = chance;
@@ -16,7 +16,7 @@ describe('endpoints', () => {
     expect(first).toEqual(['a', 'b', 'c']);
   });
 
-  it('pass over one that failed, longer each time in a row, and return to it after a success #store-14', async () => {
+  it('skip a failed endpoint for longer after each consecutive failure, until it succeeds again #store-14', async () => {
     const runtime = new ManualRuntime();
     const endpoints = new Endpoints(runtime, ['a', 'b']);
     endpoints.failed('a');
@@ -31,7 +31,7 @@ describe('endpoints', () => {
     expect(endpoints.pick()).toBe('a');
   });
 
-  it('do not pass over one for more than 10 s, however often it failed', async () => {
+  it('skip an endpoint for at most 10 s, however often it failed', async () => {
     const runtime = new ManualRuntime();
     const endpoints = new Endpoints(runtime, ['a', 'b']);
     for (let i = 0; i < 5_000; i++) endpoints.failed('a');
@@ -41,7 +41,7 @@ describe('endpoints', () => {
     expect(endpoints.pick()).toBe('a');
   });
 
-  it('forget the failures of one that has answered since', async () => {
+  it('reset the failure count of an endpoint after a success', async () => {
     const runtime = new ManualRuntime();
     const endpoints = new Endpoints(runtime, ['a', 'b']);
     for (let i = 0; i < 5; i++) endpoints.failed('a');
@@ -57,7 +57,7 @@ describe('endpoints', () => {
     [['a'], ['a', 'a']],
     [['a', 'b'], []],
   ])(
-    'tell of the failure of the only one, once in two seconds, whatever it answers in between: %j #store-15',
+    'report the failure of a sole endpoint at most once every 2 s, even with successes in between: %j #store-15',
     async (names, told) => {
       const runtime = new ManualRuntime();
       const endpoints = new Endpoints(runtime, names);
@@ -72,7 +72,7 @@ describe('endpoints', () => {
     },
   );
 
-  it('ignore what they do not know', () => {
+  it('ignore unknown endpoints', () => {
     const endpoints = new Endpoints(new ManualRuntime(), ['a']);
     endpoints.failed('elsewhere');
     endpoints.succeeded('elsewhere');
@@ -86,6 +86,6 @@ it.each([
   ['etcd://user:p/a@s:s@host', '"etcd://...@host"'],
   ['http://a:1,http://user:password@b:1', '"http://...@b:1"'],
   ['http//host', '"http//host"'],
-])('of the address %s a message shows %s', (endpoint, shown) => {
+])('a message shows the address %s as %s', (endpoint, shown) => {
   expect(endpointText(endpoint)).toBe(shown);
 });

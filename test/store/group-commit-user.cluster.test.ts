@@ -4,19 +4,19 @@ import { describe, expect, it } from 'vitest';
 import { AuthError, type Conclave } from '../../src/index.js';
 import { Secured } from '../project/security/fixture.js';
 
-/** How many revisions the tickets of many locks have that are taken at once. */
+/** Acquires 20 locks concurrently and returns the number of distinct revisions of their tickets. */
 async function revisionsOf(conclave: Conclave): Promise<number> {
   await conclave.mutex(randomUUID()).acquire();
   const holds = await Promise.all(Array.from({ length: 20 }, () => conclave.mutex(randomUUID()).acquire()));
   return new Set(holds.map(({ fencingToken }) => fencingToken)).size;
 }
 
-describe('with a login, locks that are taken at once', () => {
-  it('share commits on an etcd that checks permissions in them, and none is had without one', async () => {
+describe('with a login, concurrent lock acquisitions', () => {
+  it('share commits on an etcd that checks permissions in nested transactions, and none bypasses the check', async () => {
     await using etcd = await Secured.start({ version: '3.6' });
     await etcd.user('whole', { readwrite: ['whole/'] });
     const whole = await etcd.as('whole');
-    // Until etcd has told its version, each has a commit of its own.
+    // Each acquisition has its own commit until the client knows the etcd version.
     await expect.poll(() => revisionsOf(whole)).toBeLessThan(10);
 
     await etcd.user('part', { readwrite: ['part/session/', 'part/lock/mine/'] });
@@ -35,7 +35,7 @@ describe('with a login, locks that are taken at once', () => {
       if (result.status === 'rejected') expect(result.reason).toBeInstanceOf(AuthError);
   });
 
-  it('have commits of their own on an older one', async () => {
+  it('use separate commits on an older etcd', async () => {
     await using etcd = await Secured.start();
     await etcd.user('whole', { readwrite: ['whole/'] });
     const whole = await etcd.as('whole');

@@ -50,13 +50,13 @@ const transactions: fc.Arbitrary<TxnOp> = fc.letrec<{ txn: TxnOp; op: Op }>((tie
     .map((parts) => txn(parts)),
   op: fc.oneof({ maxDepth: 2 }, { weight: 5, arbitrary: steps }, { weight: 1, arbitrary: tie('txn') }),
 })).txn;
-/** Each of them at once, one after the other. */
+/** The rounds run sequentially. The transactions within a round run concurrently. */
 const rounds = fc.array(fc.array(transactions, { minLength: 1, maxLength: 12 }), {
   minLength: 1,
   maxLength: 4,
 });
 
-/** What may go as one commit is answered as it would be one by one, whatever the store is. */
+/** Tests that batched transactions get the same responses as sequential ones, on every backend. */
 export function groupCommitContract(start: () => Promise<Backend>, numRuns: number): void {
   let backend: Backend;
   let transport: RecordingTransport;
@@ -73,7 +73,7 @@ export function groupCommitContract(start: () => Promise<Backend>, numRuns: numb
     await backend[Symbol.asyncDispose]();
   });
 
-  it('answers any transactions that come at once as if they had come one by one', async () => {
+  it('responds to arbitrary concurrent transactions as if they had run sequentially', async () => {
     let members = 0;
     transport.onCall = (method, request) => {
       const ops = method === 'txn' ? (request as TxnOp).then : [];
@@ -94,7 +94,10 @@ export function groupCommitContract(start: () => Promise<Backend>, numRuns: numb
   });
 }
 
-/** Nothing for what the store refuses for a fault of its own, which must harm no other. */
+/**
+ * Returns undefined if etcd rejects the transaction itself. That rejection must not affect other
+ * transactions.
+ */
 async function answerTo(store: Store, op: TxnOp): Promise<Answer<TxnResult> | undefined> {
   try {
     return await store.commit(op);
@@ -106,7 +109,9 @@ async function answerTo(store: Store, op: TxnOp): Promise<Answer<TxnResult> | un
 
 type Done = { readonly answer: Answer<TxnResult> };
 
-/** Of one revision first what has made it: the others may have seen it. */
+/**
+ * Sorts by revision. Within a revision, writes come first, because the other transactions may have seen them.
+ */
 function inOrder({ answer: a }: Done, { answer: b }: Done): number {
   return Number(a.header.revision - b.header.revision) || Number(hasWritten(b)) - Number(hasWritten(a));
 }
@@ -116,10 +121,10 @@ function hasWritten(result: OpResult): boolean {
   return result.kind === 'put' || (result.kind === 'remove' && result.deleted > 0);
 }
 
-/** Another store, which gets one transaction at a time. */
+/** A reference engine that runs one transaction at a time. */
 class OneByOne {
   readonly #engine = new Engine({ runtime: systemRuntime });
-  /** By its own revisions those of the store that it stands for. */
+  /** Maps the reference engine's revisions to the revisions of the backend under test. */
   readonly #revisions = new Map<bigint, bigint>();
 
   answer(op: TxnOp, revision: bigint): unknown {
@@ -129,7 +134,7 @@ class OneByOne {
   }
 }
 
-/** To be compared, and read. */
+/** Converts a result to a form that is easy to compare and read. */
 function plain(result: OpResult, revisionOf: (revision: bigint) => bigint | undefined): unknown {
   const pair = ({ key, value, createRevision, modRevision, version }: KeyValue): string =>
     `${toText(key)}=${toText(value)} (${revisionOf(createRevision)}, ${revisionOf(modRevision)}, ${version})`;

@@ -43,7 +43,7 @@ type Outcome = Answer<TxnResult>;
 const writing = (key: string, ...others: readonly Op[]): TxnOp => txn({ then: [put(key, ''), ...others] });
 const removing = (key: string): TxnOp => txn({ then: [remove(key)] });
 
-/** One commit, which is under way, and behind it all of these. */
+/** Starts one commit, leaves it in flight, and queues `ops` behind it. */
 async function gathered(
   ops: readonly TxnOp[],
   options?: CommitOptions,
@@ -71,12 +71,12 @@ const succeeded = (...ops: readonly Op[]): TxnResult => ({
   }),
 });
 
-/** As a store of which all conditions hold, at this revision. */
+/** Responds at this revision as if every comparison succeeded. */
 function answer(call: ScriptedCall | undefined, revision = 1n): void {
   call!.answer({ ...succeeded(...(call!.request as TxnOp).then), header: header(revision) });
 }
 
-/** What was sent after the first commit: of each request what it writes first in each part. */
+/** For each request after the first commit, lists the first key that each of its transactions writes. */
 const sentTogether = (): string[][] => transport.calls.slice(1).map(partsOf);
 
 function partsOf({ request }: ScriptedCall): string[] {
@@ -92,8 +92,8 @@ async function answerAll(): Promise<void> {
   await settled();
 }
 
-describe('a transaction of the library', () => {
-  it('is sent at once, and as it is, if none is under way', async () => {
+describe('an internal transaction', () => {
+  it('is sent immediately and unchanged if no commit is in flight', async () => {
     for (const op of [writing('a'), writing('b')]) {
       const answered = store.commit(op);
       expect(transport.calls.at(-1)!.request).toBe(op);
@@ -102,7 +102,7 @@ describe('a transaction of the library', () => {
     }
   });
 
-  it('waits for the one under way, and goes as one with all that have come meanwhile', async () => {
+  it('waits for the in-flight commit, then is batched with all transactions that arrived in the meantime', async () => {
     const names = Array.from({ length: 64 }, (_, i) => `key${i}`);
     const { first, others } = await gathered(names.map((name) => writing(name, get(name))));
 
@@ -116,7 +116,7 @@ describe('a transaction of the library', () => {
     expect(transport.calls).toHaveLength(2);
   });
 
-  it('waits for 20 ms at most: a silent etcd holds up one commit', async () => {
+  it('waits at most 20 ms, so that an unresponsive etcd does not block later commits', async () => {
     await gathered([writing('a')]);
     await runtime.advance(19);
     expect(transport.calls).toHaveLength(1);
@@ -130,7 +130,7 @@ describe('a transaction of the library', () => {
     await later;
   });
 
-  it('goes some turns of the event loop later than others if thousands wait: none of these takes long', async () => {
+  it('may be sent in a later event loop turn if the backlog is large, so that each turn stays short', async () => {
     const turns: (() => void)[] = [];
     Object.assign(runtime, { afterArrivals: (callback: () => void) => void turns.push(callback) });
     const names = Array.from({ length: 1_000 }, (_, i) => `key${i}`);
@@ -153,7 +153,7 @@ describe('a transaction of the library', () => {
     await Promise.all(others);
   });
 
-  it('that somebody waits for does not wait itself, as long as there are few of them', async () => {
+  it('is sent immediately if it is urgent and few urgent transactions are in flight', async () => {
     await gathered([]);
     const names = Array.from({ length: 6 }, (_, i) => `lock${i}`);
     const releases = names.map((name) => store.commit(removing(name), { isUrgent: true }));
@@ -166,7 +166,7 @@ describe('a transaction of the library', () => {
     await Promise.all(releases);
   });
 
-  it('that only reads, or reads the past, does not wait', async () => {
+  it('does not wait if it is read-only or reads an old revision', async () => {
     await gathered([]);
     const others = [txn({ then: [get('a')] }), writing('b', get('b', { revision: 5n }))];
     const answers = others.map((op) => store.commit(op));
@@ -180,24 +180,27 @@ describe('a transaction of the library', () => {
     ['3.4.41', 2],
     ['3.5.28', 1],
     ['3.7.0', 1],
-  ])('in the name of a user shares commits if etcd checks their parts: %s', async (version, requests) => {
-    Object.assign(transport, { hasUser: true });
-    const first = store.commit(writing('a')); // the version is not known yet
-    expect(transport.calls.map(({ method }) => method)).toEqual(['status', 'txn']);
-    transport.calls[0]!.answer({ version });
-    answer(transport.calls[1]);
-    await first;
+  ])(
+    'with a login is batched only if etcd checks permissions in nested transactions: %s',
+    async (version, requests) => {
+      Object.assign(transport, { hasUser: true });
+      const first = store.commit(writing('a')); // the version is not known yet
+      expect(transport.calls.map(({ method }) => method)).toEqual(['status', 'txn']);
+      transport.calls[0]!.answer({ version });
+      answer(transport.calls[1]);
+      await first;
 
-    transport.calls.length = 0;
-    const others = [store.commit(writing('b')), store.commit(writing('c'))];
-    await settled();
-    expect(transport.calls).toHaveLength(requests);
-    await answerAll();
-    await answerAll();
-    await Promise.all(others);
-  });
+      transport.calls.length = 0;
+      const others = [store.commit(writing('b')), store.commit(writing('c'))];
+      await settled();
+      expect(transport.calls).toHaveLength(requests);
+      await answerAll();
+      await answerAll();
+      await Promise.all(others);
+    },
+  );
 
-  it('asks again for the version if there was no answer', async () => {
+  it('requests the etcd version again if the first request failed', async () => {
     Object.assign(transport, { hasUser: true });
     for (let i = 0; i < 2; i++) {
       const answered = store.commit(writing('a'));
@@ -208,7 +211,7 @@ describe('a transaction of the library', () => {
     expect(transport.calls.map(({ method }) => method)).toEqual(['status', 'txn', 'status', 'txn']);
   });
 
-  it('goes alone where a connection is still to be opened: each is told whether it was sent', async () => {
+  it('is not batched while disconnected, so that each caller learns whether its request was sent', async () => {
     Object.assign(transport, { isConnected: () => false });
     await gathered([writing('a'), writing('b')]);
     await runtime.advance(20);
@@ -217,7 +220,7 @@ describe('a transaction of the library', () => {
   });
 });
 
-describe('transactions in one commit', () => {
+describe('batched transactions', () => {
   it.each<[string, TxnOp, TxnOp]>([
     ['two that write a key', writing('k'), txn({ then: [remove('k')] })],
     ['one that reads what the other writes', writing('k'), writing('x', get('k'))],
@@ -242,14 +245,14 @@ describe('transactions in one commit', () => {
       txn({ then: [put('x', '')], else: [txn({ else: [put('k', '')] })] }),
       writing('k'),
     ],
-  ])('are never %s: they are sent one after the other #store-17', async (_, a, b) => {
+  ])('never include %s, which go in separate requests #store-17', async (_, a, b) => {
     await gathered([a, b, writing('~')]);
     await answerFirst();
     expect(transport.calls).toHaveLength(3);
     await answerAll();
   });
 
-  it('may read and compare the same', async () => {
+  it('can read and compare the same keys', async () => {
     const guarded = (key: string): TxnOp =>
       txn({ if: [compare.modRevision('session', '=', 5n)], then: [put(key, ''), get(prefix('s'))] });
     await gathered([guarded('a'), guarded('b')]);
@@ -258,14 +261,14 @@ describe('transactions in one commit', () => {
     await answerAll();
   });
 
-  it('are never two that are to be apart, such as two tickets of a line #store-18', async () => {
+  it('never include two that must stay apart, such as two tickets in one wait queue #store-18', async () => {
     await gathered([writing('line/1'), writing('line/2')], { apart: [{ range: prefix('line/') }] });
     await answerFirst();
     expect(sentTogether()).toEqual([['line/1'], ['line/2']]);
     await answerAll();
   });
 
-  it('do not overtake one another if they conflict', async () => {
+  it('keep their order if they conflict', async () => {
     await gathered([
       writing('a'),
       writing('b', get('a')),
@@ -278,7 +281,7 @@ describe('transactions in one commit', () => {
     await answerAll();
   });
 
-  it('are as many as etcd takes: the longest of them has room below all', async () => {
+  it("stay within etcd's operation limit, which counts the batch plus its longest transaction", async () => {
     const long = txn({ then: Array.from({ length: 60 }, (_, i) => put(`long${i}`, '')) });
     await gathered([long, ...Array.from({ length: 100 }, (_, i) => writing(`key${i}`))]);
     await answerFirst();
@@ -286,7 +289,7 @@ describe('transactions in one commit', () => {
     await answerAll();
   });
 
-  it('are no more than what fits well into a request', async () => {
+  it('stay well within the request size limit', async () => {
     const large = (key: string): TxnOp => txn({ then: [put(key, 'x'.repeat(200_000))] });
     await gathered(['a', 'b', 'c', 'd', 'e'].map(large));
     await answerFirst();
@@ -294,7 +297,7 @@ describe('transactions in one commit', () => {
     await answerAll();
   });
 
-  it('are answered one by one if the whole was refused: only one of them may be at fault', async () => {
+  it('are resent individually if the batch is rejected, because only one of them may be at fault', async () => {
     const { others } = await gathered([writing('a'), writing('b'), writing('c')]);
     await answerFirst();
     const notFound = new TransportError('not-found', 'etcdserver: requested lease not found');
@@ -314,7 +317,7 @@ describe('transactions in one commit', () => {
     await expect(others[2]).resolves.toMatchObject({ header: header(6n) });
   });
 
-  it('are in doubt together, each by its own name, and none is sent again', async () => {
+  it('each fail with their own OUTCOME_UNKNOWN error if the response is lost, and are not resent', async () => {
     const { others } = await gathered([writing('a'), writing('b')]);
     await answerFirst();
     transport.calls[1]!.fail(unavailable());
@@ -326,7 +329,7 @@ describe('transactions in one commit', () => {
     expect(transport.calls).toHaveLength(2);
   });
 
-  it('are tried again if they surely were not done, each for as long as it has time', async () => {
+  it('are retried until their own timeouts if they were definitely not applied', async () => {
     const { others } = await gathered([writing('a')], { timeoutMs: 100 });
     const patient = store.commit(writing('b'), { timeoutMs: 10_000 });
     await answerFirst();
@@ -341,10 +344,10 @@ describe('transactions in one commit', () => {
   });
 });
 
-describe('a transaction that is given up', () => {
+describe('an abandoned transaction', () => {
   const why = new Error('enough');
 
-  it('while it waits is not sent, and its caller is told so', async () => {
+  it('is not sent if it was still queued, and its caller gets an error', async () => {
     const over = new AbortController();
     const { others } = await gathered([writing('a')], { signal: over.signal });
     const short = store.commit(writing('b'), { timeoutMs: 10 });
@@ -355,7 +358,7 @@ describe('a transaction that is given up', () => {
     expect(transport.calls).toHaveLength(1);
   });
 
-  it('once it was sent leaves the others alone; the request ends when nobody waits for it', async () => {
+  it('does not affect the rest of a sent batch, which is aborted when no caller is waiting', async () => {
     const over = new AbortController();
     const { others } = await gathered([writing('a')], { signal: over.signal });
     const patient = store.commit(writing('b'), { timeoutMs: 1_000 });
@@ -371,7 +374,7 @@ describe('a transaction that is given up', () => {
     expect(signal.aborted).toBe(true);
   });
 
-  it('by the end of the connection was surely not done if it waited', async () => {
+  it('fails with CLOSED, not OUTCOME_UNKNOWN, if it was still queued when the store closed', async () => {
     const { first, others } = await gathered([writing('a')]);
     const ends = [
       expect(first).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' }),
@@ -388,7 +391,7 @@ describe("etcd's quota", () => {
   const noSpace = new TransportError('resource-exhausted', 'etcdserver: mvcc: database space exceeded');
   const probe = (call: ScriptedCall | undefined): readonly Op[] => (call!.request as TxnOp).else;
 
-  it('counts what is put deeper, by a put beside it that is never done', async () => {
+  it('applies to nested puts, through a top-level put that never runs', async () => {
     const nested = txn({ then: [txn({ else: [put('deep', 'value')] })] });
     const answered = store.commit(nested);
     expect(transport.calls[0]!.request).toEqual(txn({ then: [nested], else: [put('deep', '')] }));
@@ -396,14 +399,14 @@ describe("etcd's quota", () => {
     await expect(answered).resolves.toMatchObject({ responses: [{ kind: 'txn' }] });
   });
 
-  it('is not asked for what only deletes', async () => {
+  it('is not checked for a batch that only deletes', async () => {
     await gathered([removing('a'), removing('b')]);
     await answerFirst();
     expect(probe(transport.calls[1])).toEqual([]);
     await answerAll();
   });
 
-  it('once it is exceeded keeps what deletes and what puts apart, until a put is done', async () => {
+  it('causes deletes and puts to be batched separately once exceeded, until a put succeeds', async () => {
     const mixed = [writing('a'), removing('b'), writing('c'), removing('d')];
     const { others } = await gathered(mixed);
     await answerFirst();

@@ -7,7 +7,10 @@ import { patience } from '../support/rig/patience.js';
 
 const ttlMs = 6_000;
 
-/** Keeps the lease that it is told of until it hears "close", and counts its renewals where the main thread sees them. */
+/**
+ * The worker renews the lease that it receives until it gets "close", and counts the renewals in shared
+ * memory.
+ */
 const program = `
   const { once } = require('node:events');
   const { parentPort, workerData } = require('node:worker_threads');
@@ -47,7 +50,7 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-it('a lease is kept alive by a worker thread while the main thread stands still', async () => {
+it('a worker thread keeps a lease alive while the main thread is blocked', async () => {
   const renewals = new Int32Array(new SharedArrayBuffer(4));
   const dist = new URL('../../dist/', import.meta.url).href;
   const workerData = { dist, endpoint: cluster.endpoints[0], ttlMs, renewals };

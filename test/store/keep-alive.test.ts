@@ -7,7 +7,7 @@ import { TransportError } from '../../src/store/transport.js';
 import { ManualRuntime } from './manual-runtime.js';
 import { header, type KeepAliveStream, ScriptedTransport } from './scripted-transport.js';
 
-/** Of 6 s: renewed every 2 s, silent after 1 s. */
+/** A 6 s lease is renewed every 2 s, and a renewal times out after 1 s. */
 const ttlMs = 6_000;
 let runtime: ManualRuntime;
 let transport: ScriptedTransport;
@@ -70,7 +70,7 @@ function keep(id: bigint, ttl = ttlMs): Kept {
 const stream = (): KeepAliveStream => transport.keepAliveStreams.at(-1)!;
 const asked = (): string[] => transport.keepAliveStreams.map(({ endpoint }) => endpoint);
 
-describe('a lease that is kept', () => {
+describe('a lease that is kept alive', () => {
   it('is renewed every third of its TTL, all on one stream', async () => {
     const kept = keep(1n);
     expect(transport.keepAliveStreams).toEqual([]);
@@ -83,7 +83,7 @@ describe('a lease that is kept', () => {
     expect(asked()).toEqual(['a']);
   });
 
-  it('is proved from the time of the send, on both clocks, however late the answer', async () => {
+  it('counts as renewed from the send time on both clocks, however late the response is', async () => {
     const kept = keep(1n);
     await runtime.advance(2_000);
     const wall = runtime.wallNow();
@@ -93,7 +93,7 @@ describe('a lease that is kept', () => {
     expect(kept.renewals).toEqual([{ sentAt: 2_000, sentAtWall: wall, ttlSeconds: 6 }]);
   });
 
-  it('has its answers matched to its own sends, first in first out #store-19', async () => {
+  it('has its responses matched to its own requests in FIFO order #store-19', async () => {
     const [one, two] = [keep(1n), keep(2n)];
     one.lease.renewNow();
     await runtime.advance(100);
@@ -109,7 +109,7 @@ describe('a lease that is kept', () => {
     expect(one.renewals, 'an answer to nothing proves nothing').toHaveLength(2);
   });
 
-  it('is renewed by the TTL the store last said', async () => {
+  it('is renewed according to the TTL that etcd last reported', async () => {
     const kept = keep(1n);
     kept.lease.renewNow();
     stream().renewed(1n, 60);
@@ -125,17 +125,17 @@ describe('a lease that is kept', () => {
     expect(transport.resets, 'a sixth of it is silence').toEqual(['a']);
   });
 
-  it('is kept once per connection', () => {
+  it('can be added only once per connection', () => {
     keep(1n);
     expect(() => keep(1n)).toThrow(AlreadyExistsError);
   });
 
-  it.each([0, -1, NaN, Infinity])('has no TTL of %d ms', (bad) => {
+  it.each([0, -1, NaN, Infinity])('cannot have a TTL of %d ms', (bad) => {
     expect(() => keep(1n, bad)).toThrow(RangeError);
     expect(runtime.pendingTimers).toBe(0);
   });
 
-  it('is gone when the store says so, and that is the last of it', async () => {
+  it('is reported as gone when etcd returns a TTL of 0, and is never renewed again', async () => {
     const kept = keep(1n);
     const other = keep(2n);
     kept.lease.renewNow();
@@ -148,7 +148,7 @@ describe('a lease that is kept', () => {
     expect(other.goneCount).toBe(0);
   });
 
-  it('is not sent once it may not be renewed, and not asked again #store-20', async () => {
+  it('is not renewed or checked again once mayRenew returns false #store-20', async () => {
     const [kept, other] = [keep(1n), keep(2n)];
     kept.mayRenew = () => false;
     await runtime.advance(2_000);
@@ -159,7 +159,7 @@ describe('a lease that is kept', () => {
     expect(other.asked).toBe(2);
   });
 
-  it('that is stopped is neither sent nor told anything; the last one ends stream and timer', async () => {
+  it('gets no renewals or callbacks after stop(), and stopping the last lease closes the stream and timer', async () => {
     const [one, two] = [keep(1n), keep(2n)];
     one.lease.renewNow();
     one.lease.stop();
@@ -175,7 +175,7 @@ describe('a lease that is kept', () => {
     expect(runtime.pendingTimers).toBe(0);
   });
 
-  it('can be kept again after it was stopped; what belongs to its first life counts for nothing', () => {
+  it('can be added again after stop(), and its earlier handle and responses are ignored', () => {
     const first = keep(1n);
     keep(2n);
     first.lease.renewNow();
@@ -188,7 +188,7 @@ describe('a lease that is kept', () => {
     expect(stream().leases).toEqual([1n]);
   });
 
-  it('may stop itself and others from inside its own callbacks', async () => {
+  it('can stop itself and other leases from inside its callbacks', async () => {
     const [one, two, three] = [keep(1n), keep(2n), keep(3n)];
     one.mayRenew = () => {
       two.lease.stop();
@@ -206,7 +206,7 @@ describe('a lease that is kept', () => {
     expect(stream().isClosed).toBe(true);
   });
 
-  it('may be the last and end everything from inside its own question', async () => {
+  it('can close the keep-alive from inside mayRenew', async () => {
     const kept = keep(1n);
     kept.mayRenew = () => {
       keepAlive.close();
@@ -224,7 +224,7 @@ describe('a stream', () => {
     [2_000, 500],
     [60_000, 10_000],
   ])(
-    'that leaves a lease of %d ms unanswered for %d ms is replaced on another endpoint, at once #store-21',
+    'is replaced immediately on another endpoint if a lease of %d ms gets no response for %d ms #store-21',
     async (ttl, silence) => {
       runtime.chance = 0.999;
       transport.onReset = () => stream().end(); // as a real transport does
@@ -239,7 +239,7 @@ describe('a stream', () => {
     },
   );
 
-  it('is alive as long as anything is answered on it, however many leases wait #store-22', async () => {
+  it('stays open as long as responses keep arriving, however many renewals are pending #store-22', async () => {
     for (let id = 1n; id <= 100n; id++) keep(id, 3_000);
     await runtime.advance(1_000);
     for (const lease of stream().leases) {
@@ -249,7 +249,7 @@ describe('a stream', () => {
     expect([asked(), transport.resets]).toEqual([['a'], []]);
   });
 
-  it('that replaces another begins with the lease that has the least time left', async () => {
+  it('that replaces another stream first renews the lease that expires soonest', async () => {
     keep(1n, 60_000);
     keep(2n, 6_000);
     await runtime.advance(2_000);
@@ -260,7 +260,7 @@ describe('a stream', () => {
     expect(stream().leases).toEqual([3n, 2n, 1n]);
   });
 
-  it('that ends since a renewal is refused costs only that lease, and only if it is refused again and again', async () => {
+  it('that fails because a renewal is denied drops only that lease, and only after repeated denials', async () => {
     const [foreign, own] = [keep(1n), keep(2n)];
     const refusal = new TransportError('permission-denied', 'etcdserver: permission denied');
     await runtime.advance(ttlMs / 3);
@@ -281,7 +281,7 @@ describe('a stream', () => {
     expect(new Set(asked()), 'the member is not to blame').toEqual(new Set(['a']));
   });
 
-  it('that ends again and again since two leases are refused is opened again after pauses #store-23', async () => {
+  it('that keeps failing because two leases are denied is reopened with backoff #store-23', async () => {
     const [one, two] = [keep(1n), keep(2n)];
     const refusal = new TransportError('permission-denied', 'etcdserver: permission denied');
     await runtime.advance(ttlMs / 3);
@@ -293,7 +293,7 @@ describe('a stream', () => {
     for (const { refusals } of [one, two]) expect(refusals[0]).toMatchObject({ code: 'AUTH' });
   });
 
-  it('that a proxy forbids is opened elsewhere: no lease is to blame', async () => {
+  it('that a proxy forbids is reopened on another endpoint, without dropping a lease', async () => {
     const kept = keep(1n);
     kept.lease.renewNow();
     stream().end(
@@ -307,7 +307,7 @@ describe('a stream', () => {
     expect(stream().leases).toEqual([1n]);
   });
 
-  it('that ended is replaced at once the first time, then after pauses, and all leases are sent again #store-24', async () => {
+  it('that fails is replaced immediately, then with backoff, and all leases are renewed again #store-24', async () => {
     runtime.chance = 0.5;
     const kept = keep(1n);
     kept.lease.renewNow();
@@ -326,7 +326,7 @@ describe('a stream', () => {
     expect(asked(), 'an answer makes the next failure the first').toHaveLength(4);
   });
 
-  it('is replaced at most every half second on average, however long the store is away', async () => {
+  it('is replaced at a bounded rate, however long etcd is unavailable', async () => {
     runtime.chance = 0.5;
     keep(1n).lease.renewNow();
     const onKeepAliveStream = transport.keepAliveStream.bind(transport);
@@ -340,7 +340,7 @@ describe('a stream', () => {
     expect(transport.keepAliveStreams.length).toBeLessThan(260);
   });
 
-  it('that is not the current one proves nothing #store-25', async () => {
+  it('is ignored after it has been replaced #store-25', async () => {
     const kept = keep(1n);
     kept.lease.renewNow();
     const old = stream();
@@ -354,7 +354,7 @@ describe('a stream', () => {
     expect(kept.renewals).toHaveLength(1);
   });
 
-  it('does not match its answers to sends on the one before #store-26', async () => {
+  it('does not match its responses to requests sent on the previous stream #store-26', async () => {
     const kept = keep(1n);
     kept.lease.renewNow();
     await runtime.advance(100);
@@ -364,7 +364,7 @@ describe('a stream', () => {
     expect(kept.renewals.map(({ sentAt }) => sentAt)).toEqual([100]);
   });
 
-  it('answered by a member with an old raft term is left; nothing it said counts #store-27', async () => {
+  it('to a member with an old raft term is replaced, and its responses are ignored #store-27', async () => {
     highWater.observe(header(0n, 5n));
     let doubts = 0;
     highWater.onStaleResponse = () => doubts++;
@@ -380,7 +380,7 @@ describe('a stream', () => {
     expect(one.renewals).toHaveLength(1);
   });
 
-  it('with an answer in the last moment is not judged', async () => {
+  it('does not time out if a response arrives at the last moment', async () => {
     keep(1n);
     await runtime.advance(2_999);
     stream().renewed(1n, 6);
@@ -389,8 +389,8 @@ describe('a stream', () => {
   });
 });
 
-describe('a process that stood still', () => {
-  it('reads the answers that lie in the socket before it judges the stream #store-28', async () => {
+describe('a process that was paused', () => {
+  it('reads the responses buffered in the socket before it times out the stream #store-28', async () => {
     const kept = keep(1n);
     await runtime.advance(2_000);
     runtime.standStill(3_000);
@@ -403,7 +403,7 @@ describe('a process that stood still', () => {
     expect(stream().leases, 'and renews what is overdue').toHaveLength(2);
   });
 
-  it('judges it soon after', async () => {
+  it('times out the stream soon after resuming if no response arrives', async () => {
     keep(1n);
     await runtime.advance(2_000);
     runtime.standStill(3_000);
@@ -411,7 +411,7 @@ describe('a process that stood still', () => {
     expect(transport.resets).toEqual(['a']);
   });
 
-  it('does not judge it when it is asked for a renewal first', async () => {
+  it('does not time out the stream if renewNow() is called first', async () => {
     const kept = keep(1n);
     await runtime.advance(2_000);
     runtime.standStill(3_000);
@@ -431,7 +431,7 @@ describe('a process that stood still', () => {
   });
 });
 
-it('keeps 1,000 leases on one stream, in time', async () => {
+it('renews 1,000 leases on one stream on schedule', async () => {
   const all = Array.from({ length: 1_000 }, (_, i) => keep(BigInt(i + 1)));
   for (let round = 1; round <= 3; round++) {
     await runtime.advance(2_000);
@@ -443,7 +443,7 @@ it('keeps 1,000 leases on one stream, in time', async () => {
   expect(new Set(all.map((kept) => kept.asked)), 'each is visited once per renewal').toEqual(new Set([3]));
 });
 
-it('asks no more of an etcd that is slow than it answers, and leaves nobody out #store-29', async () => {
+it('limits pending renewals when etcd is slow, and starves no lease #store-29', async () => {
   const all = Array.from({ length: 1_000 }, (_, i) => keep(BigInt(i + 1), 3_000));
   let answered = 0;
   await runtime.advance(1_000);
@@ -455,11 +455,11 @@ it('asks no more of an etcd that is slow than it answers, and leaves nobody out 
     }
     expect(stream().leases.length - answered).toBeLessThanOrEqual(1_000);
   }
-  // 500 a second: each every two seconds.
+  // At 500 renewals per second, each lease is renewed every two seconds.
   for (const { renewals } of all) expect(renewals.length).toBeGreaterThanOrEqual(28);
 });
 
-it('keeps nothing after its close', async () => {
+it('renews nothing after close()', async () => {
   const kept = keep(1n);
   kept.lease.renewNow();
   keepAlive.close();

@@ -34,7 +34,7 @@ const exists = (): TransportError =>
 const granted = { id: 1_000n, ttlSeconds: 5 };
 
 describe('a grant', () => {
-  it('chooses the id, and counts from when the request was written', async () => {
+  it('chooses the id, and counts the TTL from when the request was sent', async () => {
     await runtime.advance(100);
     const lease = store.lease.grant({ ttlSeconds: 5 });
     expect(last().request).toEqual(granted);
@@ -43,7 +43,7 @@ describe('a grant', () => {
     expect(await lease).toMatchObject({ ...granted, sentAt: 100, sentAtWall: 1_000_100 });
   });
 
-  it('whose answer is lost is asked for again by the same id; "exists" then means granted, from the first send', async () => {
+  it('is retried with the same id after a lost response, and treats "already exists" as granted at the first send', async () => {
     const lease = store.lease.grant({ ttlSeconds: 1 });
     await runtime.advance(300);
     last().fail(unavailable());
@@ -58,23 +58,23 @@ describe('a grant', () => {
     expect(await lease).toMatchObject({ id: 1_000n, ttlSeconds: 2, sentAt: 0, sentAtWall: 1_000_000 });
   });
 
-  it('counts from the first send also when the second one granted it', async () => {
+  it('counts the TTL from the first send, even if the retry granted the lease', async () => {
     const lease = store.lease.grant({ ttlSeconds: 5 });
-    await runtime.advance(2_500); // silent for half of the time
+    await runtime.advance(2_500); // no response for half of the timeout
     await runtime.advance(300);
     expect(transport.calls.map(({ endpoint }) => endpoint)).toEqual(['a', 'b']);
     last().answer(granted);
     expect(await lease).toMatchObject({ ...granted, sentAt: 0 });
   });
 
-  it('of an id that somebody else has is refused', async () => {
+  it('is rejected if the id is already in use', async () => {
     const lease = store.lease.grant({ ttlSeconds: 5, id: 7n });
     last().fail(exists());
     await expect(lease).rejects.toBeInstanceOf(AlreadyExistsError);
     expect(transport.calls).toHaveLength(1);
   });
 
-  it('stays unknown when it was sent once and the next attempt could not be #store-30', async () => {
+  it('has an unknown outcome if it was sent once and no retry could be sent #store-30', async () => {
     const lease = store.lease.grant({ ttlSeconds: 5 });
     const ended = expect(lease).rejects.toBeInstanceOf(OutcomeUnknownError);
     runtime.chance = 0.5;
@@ -85,7 +85,7 @@ describe('a grant', () => {
     expect(transport.calls.length).toBeGreaterThan(2);
   });
 
-  it('stays unknown when it exists, but for how long cannot be asked', async () => {
+  it('has an unknown outcome if the lease exists but its TTL cannot be read', async () => {
     const lease = store.lease.grant({ ttlSeconds: 5 });
     const ended = expect(lease).rejects.toBeInstanceOf(OutcomeUnknownError);
     runtime.chance = 0.5;
@@ -98,7 +98,7 @@ describe('a grant', () => {
     expect(runtime.pendingTimers, 'within its limit').toBe(0);
   });
 
-  it('that has run out before it was known is not handed out #store-31', async () => {
+  it('fails if the lease expired before the grant was confirmed #store-31', async () => {
     const lease = store.lease.grant({ ttlSeconds: 1 });
     last().fail(unavailable());
     await runtime.advance(0);
@@ -108,7 +108,7 @@ describe('a grant', () => {
     await expect(lease).rejects.toBeInstanceOf(NotFoundError);
   });
 
-  it('that is silent everywhere is unknown at the limit', async () => {
+  it('has an unknown outcome at the timeout if no endpoint responds', async () => {
     const lease = store.lease.grant({ ttlSeconds: 5 }, { timeoutMs: 2_000 });
     const ended = expect(lease).rejects.toBeInstanceOf(OutcomeUnknownError);
     await runtime.advance(2_000);
@@ -116,7 +116,7 @@ describe('a grant', () => {
     expect(transport.calls).toHaveLength(2);
   });
 
-  it('ends with the reason of its signal, whatever that is', async () => {
+  it('rejects with the abort reason, whatever its type', async () => {
     const abort = new AbortController();
     const lease = store.lease.grant({ ttlSeconds: 5 }, { signal: abort.signal });
     abort.abort('enough');
@@ -124,27 +124,27 @@ describe('a grant', () => {
     expect(getEventListeners(abort.signal, 'abort')).toEqual([]);
   });
 
-  it.each([0, -1, 0.5, NaN, Infinity, 9_000_000_001])('refuses a TTL of %d s', async (ttlSeconds) => {
+  it.each([0, -1, 0.5, NaN, Infinity, 9_000_000_001])('rejects a TTL of %d s', async (ttlSeconds) => {
     await expect(store.lease.grant({ ttlSeconds })).rejects.toBeInstanceOf(RangeError);
     expect(transport.calls).toEqual([]);
   });
 
   it.each([0n, -1n, 2n ** 63n])(
-    'refuses the id %d: of 0 the server would grant another one each time',
+    'rejects the id %d (with 0, the server would grant a new lease on each retry)',
     async (id) => {
       await expect(store.lease.grant({ ttlSeconds: 5, id })).rejects.toBeInstanceOf(RangeError);
       expect(transport.calls).toEqual([]);
     },
   );
 
-  it.each([NaN, -1])('refuses the limit %d', async (timeoutMs) => {
+  it.each([NaN, -1])('rejects the timeout %d', async (timeoutMs) => {
     await expect(store.lease.grant({ ttlSeconds: 5 }, { timeoutMs })).rejects.toBeInstanceOf(RangeError);
     expect(transport.calls).toEqual([]);
   });
 });
 
 describe('keep-alive as an iterable', () => {
-  it('renews at once and then every third, yields each renewal, and ends with NotFoundError when the lease is gone', async () => {
+  it('renews immediately and then every third of the TTL, yields each renewal, and throws NotFoundError when the lease is gone', async () => {
     const renewals = store.lease.keepAlive(7n);
     expect(transport.keepAliveStreams).toEqual([]);
     const first = renewals.next();
@@ -159,7 +159,7 @@ describe('keep-alive as an iterable', () => {
     expect(runtime.pendingTimers).toBe(0);
   });
 
-  it('stops renewing at break', async () => {
+  it('stops renewing on break', async () => {
     const renewals = store.lease.keepAlive(7n);
     const first = renewals.next();
     transport.keepAliveStreams[0]!.renewed(7n, 6);
@@ -169,7 +169,7 @@ describe('keep-alive as an iterable', () => {
     expect(runtime.pendingTimers).toBe(0);
   });
 
-  it('throws the reason of its signal, and what was not read yet is dropped', async () => {
+  it('throws the abort reason and drops unread renewals', async () => {
     const abort = new AbortController();
     const renewals = store.lease.keepAlive(7n, { signal: abort.signal });
     const first = renewals.next();
@@ -184,7 +184,7 @@ describe('keep-alive as an iterable', () => {
     expect(stream!.isClosed).toBe(true);
   });
 
-  it('ends with ClosedError when the store closes, and does not begin after that', async () => {
+  it('throws ClosedError when the store closes, and cannot start afterward', async () => {
     const next = store.lease.keepAlive(7n).next();
     await store.close();
     await expect(next).rejects.toBeInstanceOf(ClosedError);
@@ -193,7 +193,7 @@ describe('keep-alive as an iterable', () => {
     expect(transport.keepAliveStreams).toHaveLength(1);
   });
 
-  it('of a lease that is kept already is refused', async () => {
+  it('is rejected for a lease that is already being kept alive', async () => {
     const first = store.lease.keepAlive(7n);
     const next = first.next();
     await expect(store.lease.keepAlive(7n).next()).rejects.toBeInstanceOf(AlreadyExistsError);
@@ -203,8 +203,8 @@ describe('keep-alive as an iterable', () => {
   });
 });
 
-describe('keep-alive once', () => {
-  it('renews once and leaves nothing behind', async () => {
+describe('keepAliveOnce', () => {
+  it('renews once and leaves no stream or timer behind', async () => {
     const renewal = store.lease.keepAliveOnce(7n);
     transport.keepAliveStreams[0]!.renewed(7n, 6);
     expect(await renewal).toMatchObject({ ttlSeconds: 6 });
@@ -212,7 +212,7 @@ describe('keep-alive once', () => {
     expect(runtime.pendingTimers).toBe(0);
   });
 
-  it('tries another endpoint after half a second of silence', async () => {
+  it('tries another endpoint after 500 ms without a response', async () => {
     const renewal = store.lease.keepAliveOnce(7n);
     await runtime.advance(500);
     expect(transport.keepAliveStreams.map(({ endpoint }) => endpoint)).toEqual(['a', 'b']);
@@ -220,13 +220,13 @@ describe('keep-alive once', () => {
     expect(await renewal).toMatchObject({ sentAt: 500 });
   });
 
-  it('of a lease that does not exist is NotFoundError', async () => {
+  it('rejects with NotFoundError for a lease that does not exist', async () => {
     const renewal = store.lease.keepAliveOnce(7n);
     transport.keepAliveStreams[0]!.renewed(7n, 0);
     await expect(renewal).rejects.toBeInstanceOf(NotFoundError);
   });
 
-  it('that nobody answers is UnavailableError at its limit', async () => {
+  it('rejects with UnavailableError at its timeout if no endpoint responds', async () => {
     const ended = expect(store.lease.keepAliveOnce(7n, { timeoutMs: 900 })).rejects.toBeInstanceOf(
       UnavailableError,
     );
@@ -236,7 +236,7 @@ describe('keep-alive once', () => {
   });
 
   it.each(['enough', new WaitTimeoutError('mine', 1)])(
-    'ends with the reason of its signal, %o',
+    'rejects with the abort reason, %o',
     async (reason) => {
       const abort = new AbortController();
       const renewal = store.lease.keepAliveOnce(7n, { signal: abort.signal });

@@ -1,14 +1,20 @@
 import { type Conclave, connect, isConclaveError, prefix, toText } from '../../src/index.js';
 
-/** Everything below is written by `Writers`, and nothing else in the store: each revision is one put of one key. */
+/**
+ * `Writers` writes only under this prefix, and nothing else writes to etcd, so each revision is one put of
+ * one key.
+ */
 const root = 'long/';
 const keyCount = 64;
 const writersPerClient = 20;
 
-/** Clients that put as fast as they can, each pair `key=value` once, and know what was acknowledged at which revision. */
+/**
+ * Clients that write as fast as they can, each `key=value` pair once, and record the revision of each
+ * acknowledged write.
+ */
 export class Writers implements AsyncDisposable {
   readonly acknowledged: Map<bigint, string> = new Map();
-  /** Sent, and not answered: there at one revision or at none. */
+  /** Writes that were sent but got no response. Each was applied at most once. */
   readonly uncertain: Set<string> = new Set();
   readonly #clients: readonly Conclave[];
   #written = 0;
@@ -52,22 +58,22 @@ export class Writers implements AsyncDisposable {
   }
 }
 
-/** What a reader was told to be compacted, and what it went on from. */
+/** A range of revisions that a reader missed because of a compaction, and the state from which it resumed. */
 export interface Skip {
-  /** The first revision that it did not see. */
+  /** The first revision that the reader missed. */
   readonly from: bigint;
-  /** The last one: what it has read instead is the store at this revision. */
+  /** The last revision that the reader missed. It read `state` at this revision instead. */
   readonly to: bigint;
   readonly state: ReadonlyMap<string, string>;
 }
 
-/** Watches all of it, from a revision on, and keeps what it was shown. */
+/** Watches the whole prefix from a given revision and records the events. */
 export class Reader implements AsyncDisposable {
   readonly seen: Map<bigint, string> = new Map();
   readonly skips: Skip[] = [];
-  /** What cannot be, if it was shown: a revision out of turn, or of more than one event. */
+  /** Impossible observations: a revision out of order, or a revision with more than one event. */
   readonly nonsense: string[] = [];
-  /** Rejects if the watch ends for another reason than a compaction. */
+  /** Rejects if the watch fails for any reason other than a compaction. */
   readonly ended: Promise<void>;
   readonly #client: Conclave;
   readonly #stop = new AbortController();
@@ -79,24 +85,24 @@ export class Reader implements AsyncDisposable {
     this.#client = client;
     this.#next = from;
     this.ended = this.#read();
-    this.ended.catch(() => {}); // whoever waits for it hears of it
+    this.ended.catch(() => {}); // callers that await `ended` still get the error
   }
 
   static async start(endpoints: readonly string[], from: bigint): Promise<Reader> {
     return new Reader(await connect({ endpoints, dialTimeoutMs: 20_000 }), from);
   }
 
-  /** The first revision that it has not seen. */
+  /** The first revision that the reader has not seen. */
   get next(): bigint {
     return this.#next;
   }
 
-  /** The member that it watches. */
+  /** The endpoint of the member that the reader watches. */
   get endpoint(): string {
     return this.#client.store.endpoint;
   }
 
-  /** From now on it takes nothing, so that the watch stops reading. */
+  /** Stops consuming events, so that the watch stops reading. */
   fallAsleep(): void {
     this.#sleep = new Promise((resolve) => (this.#wake = resolve));
   }

@@ -11,7 +11,10 @@ const stages = 8;
 const guardMs = 400_000;
 const patience = { timeout: 60_000, interval: 20 };
 
-/** Three members, writers, two readers that always read and one that sleeps for a while; and what is done to them. */
+/**
+ * A three-member cluster with writers, two continuous readers and one reader that pauses, plus methods that
+ * inject faults.
+ */
 class LongRun implements AsyncDisposable {
   readonly #cluster: Cluster;
   readonly #admin: Conclave;
@@ -50,14 +53,19 @@ class LongRun implements AsyncDisposable {
     return [...this.#readers, this.#sleeper];
   }
 
-  /** Writes a stage's share, and keeps writing until each of these has finished. */
+  /**
+   * Writes one stage's share of the revisions, and keeps writing until all the given faults have finished.
+   */
   async stage(...meanwhile: readonly (() => Promise<void>)[]): Promise<void> {
     const faults = Promise.allSettled(meanwhile.map((each) => each()));
     await this.#writers.write(revisions / stages, faults);
     for (const each of await faults) if (each.status === 'rejected') throw each.reason;
   }
 
-  /** SIGKILL for the member that one of the readers watches, and after a while another start. */
+  /**
+   * Sends SIGKILL to the member that the given reader watches, and restarts it once the other members are
+   * healthy.
+   */
   async kill(reader: number): Promise<void> {
     const member = this.#memberOf(reader);
     await this.#cluster.kill(member);
@@ -66,7 +74,10 @@ class LongRun implements AsyncDisposable {
     this.#faults.kills += 1;
   }
 
-  /** SIGSTOP for the member that one of the readers watches, for as long as that reader sees nothing new; then SIGCONT. */
+  /**
+   * Sends SIGSTOP to the member that the given reader watches, then SIGCONT once the reader has made progress
+   * on another member.
+   */
   async stop(reader: number): Promise<void> {
     const member = this.#memberOf(reader);
     this.#cluster.stop(member);
@@ -78,7 +89,7 @@ class LongRun implements AsyncDisposable {
     this.#faults.stops += 1;
   }
 
-  /** Takes away all that these have seen, and nothing else. */
+  /** Compacts exactly the revisions that all the given readers have seen. */
   async compact(below: readonly Reader[] = this.readers): Promise<void> {
     const revision = below.reduce((least, { next }) => (next < least ? next : least), this.#readers[0].next);
     await vi.waitFor(() => this.#compactAt(revision), patience);
@@ -90,10 +101,10 @@ class LongRun implements AsyncDisposable {
     this.#sleeper.fallAsleep();
   }
 
-  /** Takes away what the sleeper has not seen yet, but everybody else. */
+  /** Compacts revisions that every reader except the sleeper has seen. */
   async compactAboveTheSleeper(): Promise<void> {
     const asleep = this.#sleeper.next;
-    const beyond = asleep + 5_000n; // far more than what has reached it already
+    const beyond = asleep + 5_000n; // far beyond what the sleeper has already received
     await vi.waitFor(() => {
       for (const { next } of this.#readers) expect(next).toBeGreaterThan(beyond);
     }, patience);
@@ -105,7 +116,7 @@ class LongRun implements AsyncDisposable {
     await vi.waitFor(() => expect(this.#sleeper.skips).toHaveLength(1), patience);
   }
 
-  /** Waits for everybody, and holds what they were shown against what was acknowledged. */
+  /** Waits for all readers to catch up, and checks their events against the acknowledged writes. */
   async judge(): Promise<void> {
     const { header } = await this.#admin.store.get('nothing');
     await this.#untilAt(this.readers, header.revision);
@@ -120,11 +131,11 @@ class LongRun implements AsyncDisposable {
     expect(differences(acknowledged, one.seen)).toEqual([]);
     const unheard = [...one.seen].filter(([revision]) => !acknowledged.has(revision));
     expect(unheard.filter(([, pair]) => !uncertain.has(pair))).toEqual([]);
-    expect(new Set(one.seen.values()).size).toBe(one.seen.size); // no put was done twice
+    expect(new Set(one.seen.values()).size).toBe(one.seen.size); // no put was applied twice
 
     const [skip] = this.#sleeper.skips;
     expect(this.#sleeper.skips).toHaveLength(1);
-    expect(skip!.from).toBeLessThan(skip!.to); // or there was nothing that it could not have been shown
+    expect(skip!.from).toBeLessThan(skip!.to); // otherwise the compaction hid nothing from the sleeper
     expect(skip!.state).toEqual(stateAt(one.seen, skip!.to));
     expect(differences(this.#sleeper.seen, one.seen)).toEqual([]);
     expect(this.#sleeper.seen.size).toBe(one.seen.size - Number(skip!.to - skip!.from + 1n));
@@ -141,7 +152,7 @@ class LongRun implements AsyncDisposable {
     await this.#cluster.dispose();
   }
 
-  /** What the store still has, as somebody who has just come is shown it. */
+  /** Checks that a new reader sees all the history that etcd still has. */
   async #replay(seen: ReadonlyMap<bigint, string>, last: bigint): Promise<void> {
     await using late = await Reader.start(this.#cluster.endpoints, this.#compacted);
     await this.#untilAt([late], last);
@@ -157,7 +168,7 @@ class LongRun implements AsyncDisposable {
     await Promise.race([waiting, ...readers.map(({ ended }) => ended)]);
   }
 
-  /** One that nobody has answered may have been done. */
+  /** Ignores COMPACTED, because an earlier attempt that got no response may have been applied. */
   async #compactAt(revision: bigint): Promise<void> {
     await this.#admin.store.compact(revision).catch((error: unknown) => {
       if (!isConclaveError(error, 'COMPACTED')) throw error;
@@ -169,20 +180,23 @@ class LongRun implements AsyncDisposable {
   }
 }
 
-/** What the one was shown and the other was not, or otherwise. */
+/** Lists the entries of `some` that are missing or different in `all`. */
 function differences(some: ReadonlyMap<bigint, string>, all: ReadonlyMap<bigint, string>): string[] {
   return [...some].flatMap(([revision, pair]) =>
     all.get(revision) === pair ? [] : [`${revision}: ${pair}, not ${String(all.get(revision))}`],
   );
 }
 
-/** Each put replaces the one before of its key. */
+/** Computes the state at revision `last`. Each put replaces the previous value of its key. */
 function stateAt(seen: ReadonlyMap<bigint, string>, last: bigint): Map<string, string> {
   const pairs = [...seen].filter(([revision]) => revision <= last).map(([, pair]) => pair.split('='));
   return new Map(pairs.map(([key = '', value = '']) => [key, value]));
 }
 
-/** An old etcd may lose events if a member is killed while it compacts: there they come one after the other. */
+/**
+ * An old etcd may lose events if a member is killed during a compaction, so those faults run sequentially on
+ * it.
+ */
 const courses = { installed: apart, '3.6': together } satisfies Partial<Record<EtcdVersion, unknown>>;
 
 describe.each(['installed', '3.6'] as const)(
@@ -190,7 +204,7 @@ describe.each(['installed', '3.6'] as const)(
   (version) => {
     beforeEach(skipWithout(version));
 
-    it(`shows each once and in order, or says that it is compacted, on ${nameOf(version)}`, async () => {
+    it(`delivers each revision once and in order, or reports a compaction, on ${nameOf(version)}`, async () => {
       const started = performance.now();
       await using run = await LongRun.start(version);
       await courses[version](run);
@@ -201,7 +215,7 @@ describe.each(['installed', '3.6'] as const)(
   guardMs,
 );
 
-/** First kills and stops, then compactions. */
+/** Runs the kills and stops first, then the compactions. */
 async function apart(run: LongRun): Promise<void> {
   for (const reader of [0, 1]) {
     await run.stage(() => run.kill(reader));

@@ -5,14 +5,14 @@ interface Alarm {
   readonly ring: () => void;
 }
 
-/** Runs everything that waits for nothing but a turn of this process. */
+/** Resolves after one turn of the event loop, when all pending microtasks have run. */
 export const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** A Runtime whose clocks move, and whose chance falls, only as a test says. */
+/** A Runtime whose clocks and randomness the test controls. */
 export class ManualRuntime implements Runtime {
-  /** What `random` returns: 0 for no pause at all, close to 1 for the longest. */
+  /** The value that `random` returns: 0 for no backoff, close to 1 for the longest backoff. */
   chance = 0;
-  /** How far the wall clock is ahead of the other. */
+  /** How far the wall clock is ahead of the monotonic clock. */
   wallOffsetMs = 1_000_000;
   #now = 0;
   #nextId = 1_000n;
@@ -47,7 +47,9 @@ export class ManualRuntime implements Runtime {
 
   probe(): void {}
 
-  /** Moves the clock; each timer rings at its time, and what follows from it happens before the next one. */
+  /**
+   * Advances the clock. Each timer fires at its due time, and its effects run before the next timer fires.
+   */
   async advance(ms: number): Promise<void> {
     const end = this.#now + ms;
     await settled();
@@ -60,7 +62,10 @@ export class ManualRuntime implements Runtime {
     this.#now = end;
   }
 
-  /** The clock goes on while this process stands still: whatever falls due rings late, at the next `advance`. */
+  /**
+   * Simulates a process pause. The clock advances, and timers that become due fire late, in the next
+   * `advance`.
+   */
   standStill(ms: number): void {
     this.#now += ms;
   }

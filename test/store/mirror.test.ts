@@ -7,7 +7,7 @@ import { put } from '../../src/store/model/operations.js';
 import type { Store } from '../../src/store/store.js';
 import { World } from '../../src/testing/index.js';
 
-/** A range at a revision, by the revisions at which its keys were put. */
+/** Builds the state of a range at `revision`, with one key for each revision in `puts`. */
 function stateAt(revision: bigint, ...puts: readonly bigint[]): RangeState {
   return { revision, kvs: puts.map(pair) };
 }
@@ -36,7 +36,10 @@ async function* silence(_: bigint, signal: AbortSignal): AsyncGenerator<object> 
   yield {};
 }
 
-/** What a mirror tells if its reads are answered with these states, and its watches do what the test says; then it fails. */
+/**
+ * Runs a mirror against scripted reads and watches until it fails. Returns the states that it yielded and the
+ * start revisions of its watches.
+ */
 async function told(
   world: World,
   reads: readonly RangeState[],
@@ -71,7 +74,7 @@ async function told(
 
 describe('a mirror of a range', () => {
   // guarantees.md: election-compaction
-  it('watches again where it stands if its watch is late, and leaves out nothing #store-32', async () => {
+  it('restarts a lagging watch from its current revision and skips no state #store-32', async () => {
     await using world = await World.open();
     async function* again(): AsyncGenerator<object> {
       await Promise.resolve();
@@ -83,10 +86,10 @@ describe('a mirror of a range', () => {
 
     expect(starts.slice(0, 2)).toEqual([6n, 6n]);
     expect(states).toEqual(['5: 5', '7: ', '8: 8']);
-    expect(world.now()).toBe(30_000); // within two reads
+    expect(world.now()).toBe(30_000); // within two resync intervals
   });
 
-  it('reads again if watching again has not helped', async () => {
+  it('reloads the range if restarting the watch does not help', async () => {
     await using world = await World.open();
     const reads = [stateAt(5n, 5n), stateAt(9n)];
 
@@ -97,10 +100,10 @@ describe('a mirror of a range', () => {
   });
 
   // guarantees.md: election-compaction
-  it('reads again if what it was told cannot be #store-33', async () => {
+  it('reloads the range if the watch events are inconsistent with a read #store-33', async () => {
     await using world = await World.open();
     async function* first(_: bigint, signal: AbortSignal): AsyncGenerator<object> {
-      yield putAt(10n); // and not a word of the other key, which was deleted before
+      yield putAt(10n); // omits the earlier deletion of the other key
       yield* silence(0n, signal);
     }
     const reads = [stateAt(5n, 5n), stateAt(9n), stateAt(9n), stateAt(12n, 10n)];
@@ -111,7 +114,7 @@ describe('a mirror of a range', () => {
     expect(world.now()).toBe(30_000);
   });
 
-  it('watches from where a read has found nothing new, if others have written much since #store-34', async () => {
+  it('moves its watch forward to a read that found no change, after many unrelated writes #store-34', async () => {
     await using world = await World.open();
     const reads = [stateAt(5n, 5n), stateAt(10_004n, 5n), stateAt(10_005n, 5n)];
 
@@ -121,7 +124,7 @@ describe('a mirror of a range', () => {
   });
 
   it.each(['first', 'second'])(
-    'tells what came and went as the %s read looked, also if others have written much since #store-35',
+    'reports a key that was created and deleted around the %s resync, even after many unrelated writes #store-35',
     async (which) => {
       await using world = await World.open();
       const client = await world.client();
@@ -139,7 +142,7 @@ describe('a mirror of a range', () => {
     },
   );
 
-  it('with latestOnly tells what the first read shows that the watch has not told', async () => {
+  it('with latestOnly reports a change that the watch missed at the first resync', async () => {
     await using world = await World.open();
 
     const { states } = await told(world, [stateAt(5n, 5n), stateAt(9n)], [silence], { latestOnly: true });
@@ -148,7 +151,7 @@ describe('a mirror of a range', () => {
     expect(world.now()).toBe(15_000);
   });
 
-  it('tells only what comes after the state that is known', async () => {
+  it('reports only the changes after the known state', async () => {
     await using world = await World.open();
     async function* next(): AsyncGenerator<object> {
       await Promise.resolve();
@@ -169,21 +172,24 @@ describe('a mirror of a range', () => {
     ['another key', undefined, stateAt(9n, 5n, 8n), false],
     ['that a key is gone', undefined, stateAt(9n), false],
     ['that a key was gone before the change that was told', 10n, stateAt(9n), false],
-  ])('is confirmed or not by a read that shows %s', async (_, put, shown, isConfirmed) => {
-    await using world = await World.open();
-    const confirmed: number[] = [];
-    async function* watch(): AsyncGenerator<object> {
-      if (put !== undefined) yield putAt(put);
-      await sleep(world.peer().runtime, 16_000);
-      throw new Error('enough');
-    }
+  ])(
+    'calls onConfirmed only for a consistent read, given a read that shows %s',
+    async (_, put, shown, isConfirmed) => {
+      await using world = await World.open();
+      const confirmed: number[] = [];
+      async function* watch(): AsyncGenerator<object> {
+        if (put !== undefined) yield putAt(put);
+        await sleep(world.peer().runtime, 16_000);
+        throw new Error('enough');
+      }
 
-    await told(world, [stateAt(5n, 5n), shown], [watch], { onConfirmed: (at) => confirmed.push(at) });
+      await told(world, [stateAt(5n, 5n), shown], [watch], { onConfirmed: (at) => confirmed.push(at) });
 
-    expect(confirmed).toEqual(isConfirmed ? [15_000] : []);
-  });
+      expect(confirmed).toEqual(isConfirmed ? [15_000] : []);
+    },
+  );
 
-  it('ends with AuthError when a permission is withdrawn, for the read or for the watch', async () => {
+  it('fails with AuthError when permission for the read or the watch is revoked', async () => {
     await using world = await World.open();
     const { runtime } = world.peer();
     const refused = new AuthError('permission denied');

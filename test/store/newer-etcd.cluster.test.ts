@@ -5,7 +5,10 @@ import { connect, prefix } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { nextRenewal } from './next-renewal.js';
 
-/** What etcd does since 3.4.38, 3.5.22 and 3.6.2 at the latest; the etcd of the other tests is older. */
+/**
+ * Covers behavior that etcd has had since 3.4.38, 3.5.22 and 3.6.2 at the latest. The other tests use an
+ * older etcd.
+ */
 describe.each(['3.5', '3.6'] as const)('etcd %s', (version) => {
   let cluster: Cluster;
   let retries: unknown[];
@@ -26,18 +29,18 @@ describe.each(['3.5', '3.6'] as const)('etcd %s', (version) => {
 
   afterAll(() => cluster.dispose());
 
-  it('keeps the connection of a watch that waits for a revision to come, while nothing is written', async () => {
+  it('keeps the connection of a watch on a future revision while nothing is written', async () => {
     await using conclave = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 5_000 });
     const { header } = await conclave.store.get('k');
     const watch = conclave.store.watch('k', { startRevision: header.revision + 5n });
     const told = watch.next();
     expect((await told).value).toMatchObject({ kind: 'created' });
-    await delay(4_000); // nine heartbeats: a stream that answers none of them is left after three
+    await delay(4_000); // nine heartbeats; a stream is abandoned after three without a response
     expect(retries).toEqual([]);
     await watch.return();
   });
 
-  it('ends only the renewal of a lease whose keys this user may not write', async () => {
+  it('stops renewing only the lease whose keys the user may not write', async () => {
     const endpoints = cluster.endpoints;
     await using admin = await connect({ endpoints });
     const { auth } = admin.store;

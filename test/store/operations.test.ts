@@ -20,17 +20,17 @@ import { errorMatching } from '../support/error-matching.js';
 const bytes = (...values: number[]): Uint8Array => new Uint8Array(values);
 
 describe('a range', () => {
-  it('of a prefix ends at the prefix with its last byte + 1; 0xff carries', () => {
+  it('of a prefix ends at the prefix with its last byte incremented, carrying over 0xff', () => {
     expect(prefix('/test/')).toEqual({ key: toBytes('/test/'), end: toBytes('/test0') });
     expect(prefix(bytes(1, 0xff, 0xff))).toEqual({ key: bytes(1, 0xff, 0xff), end: bytes(2) });
     expect(prefix(bytes(0xff, 0xff))).toEqual({ key: bytes(0xff, 0xff), end: bytes(0) });
   });
 
-  it('of the empty prefix is all keys', () => {
+  it('of the empty prefix covers all keys', () => {
     expect(prefix('')).toEqual({ key: bytes(0), end: bytes(0) });
   });
 
-  it('leaves the bytes of a Buffer alone, and does not change with it', () => {
+  it('copies a Buffer and does not modify it', () => {
     const key = Buffer.from('jobs/');
     const built = [prefix(key), range(key, 'x'), fromKey(key), toRange(key), toRange({ key })];
     expect(key.toString()).toBe('jobs/');
@@ -50,11 +50,11 @@ describe('a range', () => {
     7,
     'a\uD800',
     { key: bytes(1), end: 7 },
-  ])('refuses %o', (target) => {
+  ])('rejects %o', (target) => {
     expect(() => toRange(target as RangeLike)).toThrow(TypeError);
   });
 
-  it('refuses an empty start or end', () => {
+  it('rejects an empty start or end', () => {
     expect(() => range('', 'b')).toThrow(errorMatching(TypeError, 'key'));
     expect(() => range('a', '')).toThrow(errorMatching(TypeError, 'end'));
     expect(() => fromKey('')).toThrow(TypeError);
@@ -80,14 +80,14 @@ describe('an operation', () => {
     expect(txn({})).toEqual({ kind: 'txn', if: [], then: [], else: [] });
   });
 
-  it('keeps the value as it was when the operation was built', () => {
+  it('copies its value when it is built', () => {
     const value = Buffer.from('one');
     const op = put('a', value);
     value.write('two');
     expect(op.value).toEqual(toBytes('one'));
   });
 
-  it.each([NaN, -1, 0.5, Infinity, 2 ** 53])('get refuses the limit %d', (limit) => {
+  it.each([NaN, -1, 0.5, Infinity, 2 ** 53])('get rejects the limit %d', (limit) => {
     expect(() => get('a', { limit })).toThrow(RangeError);
   });
 
@@ -100,7 +100,7 @@ describe('an operation', () => {
     [{ maxCreateRevision: -1n }, RangeError],
     [{ sort: ['size', 'ascend'] as unknown as ['key', 'ascend'] }, TypeError],
     [{ sort: ['key', 'down'] as unknown as ['key', 'ascend'] }, TypeError],
-  ])('get refuses %o', (options, error) => {
+  ])('get rejects %o', (options, error) => {
     expect(() => get('a', options)).toThrow(error);
   });
 
@@ -108,11 +108,11 @@ describe('an operation', () => {
     ['v', { ignoreValue: true }],
     ['v', { ignoreLease: true, lease: 7n }],
     ['v', { lease: 7 as unknown as bigint }],
-  ])('put refuses the value "%s" with %o', (value, options) => {
+  ])('put rejects the value "%s" with %o', (value, options) => {
     expect(() => put('a', value, options)).toThrow(TypeError);
   });
 
-  it('put takes an empty value, but no empty key', () => {
+  it('put accepts an empty value but not an empty key', () => {
     expect(put('a', '').value).toEqual(bytes());
     expect(() => put('', 'v')).toThrow(errorMatching(TypeError, 'key'));
     expect(() => put('a', undefined as unknown as string)).toThrow(TypeError);
@@ -120,25 +120,25 @@ describe('an operation', () => {
 });
 
 describe('a number', () => {
-  const tooLarge = 2n ** 64n + 1n; // 1, on the wire
+  const tooLarge = 2n ** 64n + 1n; // would be encoded as 1
   it.each([
     ['revision of get', () => get('k', { revision: tooLarge })],
     ['bound of get', () => get('k', { maxModRevision: 2n ** 63n })],
     ['lease of put', () => put('k', '', { lease: tooLarge })],
     ['operand', () => compare.modRevision('k', '=', tooLarge)],
     ['negative operand', () => compare.version('k', '>', -(2n ** 63n) - 1n)],
-  ])('that would be another one on the wire is refused as a %s', (_, build) => {
+  ])('that would overflow on the wire is rejected as a %s', (_, build) => {
     expect(build).toThrow(RangeError);
   });
 
-  it('may be as large as the store takes', () => {
+  it('can be as large as etcd allows', () => {
     expect(compare.lease('k', '=', 2n ** 63n - 1n).operand).toBe(2n ** 63n - 1n);
   });
 });
 
 describe('a comparison', () => {
   it.each(['==', '', 'Equal', '>=', undefined])(
-    'refuses the result %o, which etcd3 would take for "="',
+    'rejects the operator %o, which etcd3 would treat as "="',
     (bad) => {
       const result = bad as CompareResult;
       expect(() => compare.version('a', result, 0n)).toThrow(TypeError);
@@ -146,7 +146,7 @@ describe('a comparison', () => {
     },
   );
 
-  it('of numbers takes a bigint only, of a value bytes only', () => {
+  it('requires a bigint for a numeric target and bytes for a value', () => {
     expect(() => compare.createRevision('a', '=', 0 as unknown as bigint)).toThrow(TypeError);
     expect(() => compare.value('a', '=', 0n as unknown as string)).toThrow(TypeError);
   });

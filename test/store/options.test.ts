@@ -28,18 +28,18 @@ const calls: Record<string, (options: never) => Promise<unknown>> = {
   'lease.keepAlive': (options) => conclave.store.lease.keepAlive(1n, options).next(),
 };
 
-it.each(Object.entries(calls))('store.%s refuses an option it does not know, by name', async (name, call) => {
+it.each(Object.entries(calls))('store.%s rejects an unknown option and names it', async (name, call) => {
   const failure = call({ timeoutMS: 5 } as never);
   await expect(failure).rejects.toBeInstanceOf(TypeError);
   await expect(failure).rejects.toThrow(`store.${name}`.replace('store.lease', 'lease'));
   await expect(failure).rejects.toThrow('"timeoutMS"');
 });
 
-it('store.txn refuses a misspelt branch, which would be empty', async () => {
+it('store.txn rejects a misspelled branch instead of treating it as empty', async () => {
   await expect(conclave.store.txn({ than: [] } as never)).rejects.toThrow(errorMatching(TypeError, '"than"'));
 });
 
-it.each(['revoke', 'timeToLive', 'keepAliveOnce'] as const)('lease.%s takes a bigint', async (method) => {
+it.each(['revoke', 'timeToLive', 'keepAliveOnce'] as const)('lease.%s requires a bigint', async (method) => {
   await expect(conclave.store.lease[method](5 as never)).rejects.toThrow(
     errorMatching(TypeError, /lease.*bigint/),
   );

@@ -8,7 +8,7 @@ import { etcdVersions, nameOf, skipWithout } from '../support/rig/etcd-version.j
 import { guardMs, patience } from '../support/rig/patience.js';
 import { nextRenewal } from './next-renewal.js';
 
-/** The tests wait for a renewal, which comes after a third of it. */
+/** The tests wait for a renewal, which happens after a third of this TTL. */
 const sessionTtlMs = 9_000;
 
 describe.each(etcdVersions.map((version) => ({ version, name: nameOf(version) })))('$name', ({ version }) => {
@@ -20,7 +20,7 @@ describe.each(etcdVersions.map((version) => ({ version, name: nameOf(version) })
   afterEach(() => cluster?.dispose());
 
   it.each(['empty', 'restored'])(
-    'a process goes on after etcd was started with an %s data folder',
+    'a process recovers after etcd restarts with its data directory %s',
     async (data) => {
       const { endpoints } = cluster!;
       const folder = cluster!.directory(0);
@@ -51,7 +51,7 @@ describe.each(etcdVersions.map((version) => ({ version, name: nameOf(version) })
     },
   );
 
-  it('takes a transaction of nothing through its log, whoever asks', async () => {
+  it('sends an empty transaction through its raft log, even for a read-only user', async () => {
     const { endpoints } = cluster!;
     await using admin = await connect({ endpoints });
     for (const name of ['root', 'app']) {
@@ -87,7 +87,7 @@ describe('one address for several members', () => {
     for (const cluster of clusters) await cluster.dispose();
   });
 
-  it('leads to another one when the first has no leader', async () => {
+  it('reconnects to another member when the first has no leader', async () => {
     const [bad, good] = clusters as [Cluster, Cluster];
     await Promise.all([bad.kill(1), bad.kill(2)]);
     let connections = 0;

@@ -17,7 +17,7 @@ let told: unknown[];
 let requests: (readonly [Method, Calls[Method]['request']])[];
 const onTold = (message: unknown): void => void told.push(message);
 
-/** An etcd that was started with an empty data folder, at the same address. */
+/** Simulates an etcd that restarts at the same address with an empty data directory. */
 async function makeAnew({ raftTerm = 2n, writes = 0 } = {}): Promise<Engine> {
   const engine = new Engine({ runtime });
   engine.raftTerm = raftTerm;
@@ -32,7 +32,7 @@ async function moveTo(engine: Engine): Promise<void> {
   await before.close();
 }
 
-/** The state after these requests, with all leases and revisions. */
+/** Builds an engine with the state after these requests, including all leases and revisions. */
 function engineAfter(snapshot: typeof requests): Engine {
   const engine = new Engine({ runtime });
   engine.raftTerm = 7n;
@@ -77,16 +77,16 @@ async function soon<T>(promise: Promise<T>, limitMs = sessionTtlMs): Promise<T> 
   return promise;
 }
 
-describe('after etcd was made anew', () => {
+describe('after etcd is re-created', () => {
   // guarantees.md: etcd-restore
   it.each([
     { raftTerm: 2n, writes: 0 },
     { raftTerm: 7n, writes: 0 },
     { raftTerm: 2n, writes: 500 },
-  ])('a lock can be taken, and is kept: %o #store-36', async (anew) => {
+  ])('a lock can be acquired and stays held: %o #store-36', async (anew) => {
     const lost = await soon(conclave.mutex('m').acquire());
     await makeAnew(anew);
-    await runtime.advance(sessionTtlMs / 2); // the next renewal tells
+    await runtime.advance(sessionTtlMs / 2); // the next renewal detects the change
     const held = await soon(conclave.mutex('m').acquire({ timeoutMs: 4_900 }));
     expect(lost.isHeld(), 'what was held there is lost').toBe(false);
     await runtime.advance(5 * sessionTtlMs);
@@ -94,7 +94,7 @@ describe('after etcd was made anew', () => {
     expect(told).toHaveLength(1);
   });
 
-  it('live configuration shows what is there', async () => {
+  it("live configuration reflects the new cluster's data", async () => {
     const limit = conclave.config('limit', { fallback: 1 });
     await soon(limit.set(5));
     await soon(limit.ready());
@@ -112,7 +112,7 @@ describe('after etcd was made anew', () => {
   });
 
   it.each([0, 500])(
-    'live configuration shows what is there, also if it was stored at the same revision, %i before the present #store-37',
+    "live configuration reflects the new cluster's data, even at an identical mod revision %i revisions ago #store-37",
     async (writesSince) => {
       const limit = conclave.config('limit', { fallback: 1 });
       const limits = conclave.settings('limits');
@@ -131,7 +131,7 @@ describe('after etcd was made anew', () => {
     },
   );
 
-  it('a watch says so, and one that begins now sees what follows', async () => {
+  it('an existing watch fails with COMPACTED, and a new watch sees later events', async () => {
     const watch = conclave.store.watch('k');
     await watch.next();
     const next = watch.next();
@@ -146,7 +146,7 @@ describe('after etcd was made anew', () => {
     await again.return();
   });
 
-  it('values that this process has set can be set again', async () => {
+  it('values that this process set earlier can be set again', async () => {
     const limit = conclave.config('limit', { fallback: 1 });
     await soon(limit.set(5));
     await makeAnew();
@@ -156,7 +156,7 @@ describe('after etcd was made anew', () => {
     expect(await soon(counter.add(1n))).toBe(1n);
   });
 
-  it('a number is not taken for another one of the same revision #store-38', async () => {
+  it('a counter is not confused with a different value at the same revision #store-38', async () => {
     const counter = conclave.counter('c');
     await soon(counter.add(1n));
     const { kvs } = await conclave.store.get(prefix(''));
@@ -173,7 +173,7 @@ describe('after etcd was made anew', () => {
     const stop = new AbortController();
     const working = queue.work((job) => void done.push(job.value), { signal: stop.signal });
     for (let i = 1; i <= 50; i++) await soon(queue.enqueue(i));
-    await runtime.advance(60_000); // those who search begin at later revisions
+    await runtime.advance(60_000); // by now, job scans start at later revisions
     const other = Conclave.over(new MemoryTransport(await makeAnew()), { runtime });
     await soon(other.queue<number>('jobs').enqueue(51));
     await runtime.advance(3 * sessionTtlMs);
@@ -184,7 +184,7 @@ describe('after etcd was made anew', () => {
   });
 
   it.each(['below', 'at', 'above'])(
-    'one who waits in a line goes on, if etcd is %s where it was #store-40',
+    'a waiter proceeds if the new revision is %s the old one #store-40',
     async (where) => {
       const gate = conclave.gate('g');
       await soon(gate.close());
@@ -197,12 +197,12 @@ describe('after etcd was made anew', () => {
   );
 });
 
-describe('after etcd was restored so soon that the lease of this process goes on', () => {
+describe("after etcd is restored quickly enough that the process's lease survives", () => {
   const writeMore = async (): Promise<void> => {
     for (let i = 0; i < 20; i++) await soon(conclave.store.put('k', String(i)));
   };
 
-  it('others get what it had given back since #store-41', async () => {
+  it('other clients can acquire a lock that the process released after the snapshot #store-41', async () => {
     const hold = await soon(conclave.mutex('m').acquire());
     const snapshot = [...requests];
     await soon(hold.release());
@@ -214,7 +214,7 @@ describe('after etcd was restored so soon that the lease of this process goes on
     await soon(other.close());
   });
 
-  it('it makes changes, from the first one on #store-42', async () => {
+  it("the process's writes are applied, starting with the first #store-42", async () => {
     const counter = conclave.counter('c');
     await soon(counter.add(1n));
     const snapshot = [...requests];
@@ -224,7 +224,7 @@ describe('after etcd was restored so soon that the lease of this process goes on
     expect(await soon(counter.add(1n))).toBe(101n);
   });
 
-  it('it hears that a place in a line is lost which it had taken since', async () => {
+  it('the process detects the loss of a ticket that it created after the snapshot', async () => {
     await soon(conclave.mutex('other').acquire());
     const snapshot = [...requests];
     await writeMore();

@@ -18,9 +18,9 @@ type Row = readonly [
   write: ErrorCode,
 ];
 
-/** What servers and grpc-js say, and what it means for the request. */
+/** Errors from servers and grpc-js, and what each means for the request. */
 const sent: readonly Row[] = [
-  // The server did not look at the request.
+  // The server did not process the request.
   ['unknown', 'etcdserver: too many requests', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
   ['resource-exhausted', 'etcdserver: too many requests', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
   ['unavailable', 'etcdserver: rpc not supported for learner', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
@@ -34,7 +34,7 @@ const sent: readonly Row[] = [
   ['unauthenticated', 'etcdserver: invalid auth token', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
   ['invalid-argument', 'etcdserver: revision of auth store is old', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
 
-  // It may have.
+  // The server may have processed the request.
   [
     'resource-exhausted',
     'etcdserver: mvcc: database space exceeded',
@@ -69,7 +69,7 @@ const sent: readonly Row[] = [
   ['aborted', '', 'unknown', 'UNAVAILABLE', 'OUTCOME_UNKNOWN'],
   ['data-loss', 'etcdserver: corrupt cluster', 'unknown', 'UNAVAILABLE', 'OUTCOME_UNKNOWN'],
 
-  // It did, and said no.
+  // The server processed the request and rejected it.
   [
     'resource-exhausted',
     'grpc: received message larger than max (3000123 vs. 2097152)',
@@ -126,7 +126,7 @@ const sent: readonly Row[] = [
   ['unimplemented', 'unknown service', 'refused', 'UNSUPPORTED', 'UNSUPPORTED'],
 ];
 
-/** Nothing of the request left this process. */
+/** Errors for which no part of the request left this process. */
 const unsent: readonly Row[] = [
   [
     'unavailable',
@@ -140,7 +140,7 @@ const unsent: readonly Row[] = [
   ['cancelled', 'canceled by the caller', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
   ['deadline-exceeded', 'authentication took too long', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
   ['internal', 'etcdserver: internal', 'not-done', 'UNAVAILABLE', 'UNAVAILABLE'],
-  // The login before the request was refused: the request did not leave, and would not the next time either.
+  // The login before the request was rejected. The request was not sent, and a retry would fail the same way.
   [
     'invalid-argument',
     'etcdserver: authentication failed, invalid user ID or password',
@@ -154,7 +154,7 @@ const unsent: readonly Row[] = [
 
 const check = (rows: readonly Row[], neverSent: boolean): void => {
   it.each(rows)(
-    '%s "%s" means %s: a read ends as %s, a mutation as %s #store-43',
+    '%s "%s" means %s: a read fails with %s, a mutation with %s #store-43',
     (status, detail, outcome, read, write) => {
       const error = new TransportError(status, detail, { neverSent });
       expect(outcomeOf(error)).toBe(outcome);
@@ -170,16 +170,16 @@ const check = (rows: readonly Row[], neverSent: boolean): void => {
   );
 };
 
-describe('the answer of a server #store-44', () => check(sent, false));
+describe('an error response from the server #store-44', () => check(sent, false));
 describe('a failure before the request was sent #store-45', () => check(unsent, true));
 
-describe('a certificate that is not accepted', () => {
+describe('a rejected certificate', () => {
   it.each([
     'No connection established. Last error: self-signed certificate',
     'No connection established. Last error: unable to verify the first certificate',
     "Hostname/IP does not match certificate's altnames: Host: localhost",
     'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
-  ])('is an AuthError that says what to look at: %s', (detail) => {
+  ])('is an AuthError that names the option to check: %s', (detail) => {
     const error = new TransportError('unavailable', detail, { neverSent: true });
     expect(toConclaveError(error, 'get "a"', false)).toMatchObject({
       code: 'AUTH',
@@ -188,16 +188,16 @@ describe('a certificate that is not accepted', () => {
     });
   });
 
-  it('is not suspected in what a server says about a request', () => {
+  it('is not inferred from the error of a request that was sent', () => {
     const error = new TransportError('unavailable', 'certificate');
     expect(toConclaveError(error, 'put "a"', true).code).toBe('OUTCOME_UNKNOWN');
   });
 });
 
-describe('a store over its quota #store-46', () => {
+describe('an etcd that is over quota #store-46', () => {
   const error = new TransportError('resource-exhausted', 'etcdserver: mvcc: database space exceeded');
 
-  it('leaves a mutation unknown, with the quota as its cause', () => {
+  it("makes a mutation's outcome unknown, with the quota error as the cause", () => {
     const ours = toConclaveError(error, 'put "a"', true);
     expect(ours).toBeInstanceOf(OutcomeUnknownError);
     expect(ours.cause).toMatchObject({ code: 'RESOURCE_EXHAUSTED', cause: error });
@@ -214,7 +214,7 @@ describe('an endpoint #store-47', () => {
     ['resource-exhausted', 'etcdserver: mvcc: database space exceeded', false],
     ['unknown', 'etcdserver: too many requests', false],
     ['not-found', 'etcdserver: requested lease not found', false],
-  ])('that answers %s "%s" is to blame: %s', (status, detail, isBlamed) => {
+  ])('that responds with %s "%s" is penalized: %s', (status, detail, isBlamed) => {
     expect(blamesEndpoint(new TransportError(status, detail))).toBe(isBlamed);
   });
 });

@@ -5,7 +5,7 @@ import { Store } from '../../src/store/store.js';
 import { ManualRuntime, settled } from './manual-runtime.js';
 import { ScriptedTransport } from './scripted-transport.js';
 
-it('thousands of reads are one transaction in each turn of the event loop, first come, first served #store-48', async () => {
+it('a backlog of reads is sent as one transaction per event loop turn, in FIFO order #store-48', async () => {
   const turns: (() => void)[] = [];
   const runtime = Object.assign(new ManualRuntime(), {
     afterArrivals: (callback: () => void) => void turns.push(callback),
@@ -33,7 +33,7 @@ it('thousands of reads are one transaction in each turn of the event loop, first
     sent.push(transport.calls.length);
   }
 
-  expect(sent).toEqual([1, 2, 3]); // of 120 reads at most
+  expect(sent).toEqual([1, 2, 3]); // at most 120 reads each
   expect(answered).toEqual(Array.from({ length: 100 }, (_, i) => i));
   await store.close();
 });

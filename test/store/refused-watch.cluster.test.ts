@@ -5,7 +5,7 @@ import { EtcdTransport } from '../../src/etcd/transport.js';
 import { Store } from '../../src/store/store.js';
 import { Cluster } from '../support/rig/cluster.js';
 
-it('ends a watch that etcd refuses, and only that', async () => {
+it('fails only the watch that etcd rejects', async () => {
   await using cluster = await Cluster.start({ rootPassword: 'secret' });
   await cluster.etcdctl('user', 'add', 'alice:pw');
   await cluster.etcdctl('role', 'add', 'reader');
@@ -31,7 +31,7 @@ it('ends a watch that etcd refuses, and only that', async () => {
   }
 });
 
-it('refuses a wrong password at once, to calls and to watches', async () => {
+it('fails calls and watches immediately if the password is wrong', async () => {
   await using cluster = await Cluster.start({ rootPassword: 'secret' });
   const transport = new EtcdTransport({
     endpoints: cluster.endpoints,

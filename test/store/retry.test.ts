@@ -5,7 +5,7 @@ import { ManualRuntime, settled } from './manual-runtime.js';
 
 const error = new Error('no');
 
-/** The times of the attempts, all of which fail, within a minute. */
+/** Returns the times of all attempts within one minute. Every attempt fails. */
 async function attempts(runtime: ManualRuntime, options: Partial<RetryOptions>): Promise<number[]> {
   const times: number[] = [];
   const attempt = (): Promise<never> => {
@@ -17,8 +17,8 @@ async function attempts(runtime: ManualRuntime, options: Partial<RetryOptions>):
   return times;
 }
 
-describe('a repetition', () => {
-  it('ends with the first success', async () => {
+describe('retry', () => {
+  it('stops at the first success', async () => {
     const runtime = new ManualRuntime();
     let count = 0;
     const result = retry(runtime, () => (++count < 3 ? Promise.reject(error) : Promise.resolve(count)), {
@@ -29,7 +29,7 @@ describe('a repetition', () => {
     expect(runtime.pendingTimers).toBe(0);
   });
 
-  it('goes on when an attempt asks for it, whatever else may be tried again', async () => {
+  it('retries an attempt that throws tryAgain, even without shouldRetry', async () => {
     const runtime = new ManualRuntime();
     const ends = [tryAgain, tryAgain, error];
     const result = retry(runtime, () => Promise.reject(ends.shift()));
@@ -39,7 +39,7 @@ describe('a repetition', () => {
     expect(ends).toEqual([]);
   });
 
-  it('pauses twice as long each time, up to a limit, times chance', async () => {
+  it('backs off exponentially with jitter, up to maxDelayMs', async () => {
     const runtime = new ManualRuntime();
     runtime.chance = 0.5;
     const times = await attempts(runtime, {
@@ -50,7 +50,7 @@ describe('a repetition', () => {
     expect(times).toEqual([0, 50, 150, 350, 750, 1_250, 1_750]);
   });
 
-  it('never pauses past its end', async () => {
+  it('never backs off past its deadline', async () => {
     const runtime = new ManualRuntime();
     runtime.chance = 0.5;
     const times = await attempts(runtime, {
@@ -62,7 +62,7 @@ describe('a repetition', () => {
   });
 
   it.each([error, new TypeError('fetch'), 'text', undefined, null, 0])(
-    'that is not wanted rejects with the error as it is: %o',
+    'rejects with the unchanged error if shouldRetry returns false: %o',
     async (thrown) => {
       const told: unknown[] = [];
       const again = (...args: unknown[]): boolean => told.push(...args) < 0;
@@ -73,7 +73,7 @@ describe('a repetition', () => {
     },
   );
 
-  it('that `again` ends with a better error rejects with that', async () => {
+  it('rejects with the error that shouldRetry throws', async () => {
     const again = (): never => {
       throw new RangeError('better');
     };
@@ -82,7 +82,7 @@ describe('a repetition', () => {
     ).rejects.toThrow('better');
   });
 
-  it('ends its pause with the reason of its signal, and cuts off no attempt', async () => {
+  it('interrupts a backoff with the abort reason, but lets a running attempt finish', async () => {
     const runtime = new ManualRuntime();
     runtime.chance = 0.5;
     const abort = new AbortController();

@@ -35,7 +35,7 @@ export function put(key: string, modRevision: bigint): StoreEvent {
   };
 }
 
-/** A request that waits for the test to decide its fate. */
+/** A request that stays pending until the test resolves or fails it. */
 export class ScriptedCall {
   readonly endpoint: string;
   readonly method: Method;
@@ -66,7 +66,10 @@ export class ScriptedCall {
   }
 }
 
-/** A stream whose messages and end are up to the test; like a careless transport it delivers even after its close. */
+/**
+ * A stream whose messages and end the test controls. Like a faulty transport, it delivers messages even after
+ * it is closed.
+ */
 export class ScriptedStream<Command, Message> implements Stream<Command> {
   readonly endpoint: string;
   readonly commands: Command[] = [];
@@ -100,7 +103,7 @@ export class WatchStream extends ScriptedStream<WatchCommand, WatchMessage> {
     return this.commands.filter((command) => command.kind === 'create');
   }
 
-  /** The id under which the latest watch of `key` was created here. */
+  /** Returns the id of the latest watch on `key` that was created on this stream. */
   idOf(key: string): bigint {
     return this.creates.findLast(({ range }) => new TextDecoder().decode(range.key) === key)!.watchId;
   }
@@ -122,12 +125,12 @@ export class WatchStream extends ScriptedStream<WatchCommand, WatchMessage> {
     this.say({ watchId: this.idOf(key), created: true, header: header(revision) });
   }
 
-  /** One message with a put of `key` at each of the revisions. */
+  /** Delivers one message with a put of `key` at each of the given revisions. */
   puts(key: string, ...revisions: readonly bigint[]): void {
     this.say({ watchId: this.idOf(key), events: revisions.map((revision) => put(key, revision)) });
   }
 
-  /** As etcd 3.4.23 refuses a creation: without its id. It answers creations in their order. */
+  /** Rejects a watch creation without its id, as etcd 3.4.23 does. etcd responds to creations in order. */
   refuse(cancelReason: string): void {
     this.say({ watchId: -1n, created: true, canceled: true, cancelReason });
   }
@@ -143,7 +146,7 @@ export class KeepAliveStream extends ScriptedStream<KeepAliveCommand, KeepAliveM
   }
 }
 
-/** A network of which the test decides what each endpoint answers, and when. */
+/** A transport for which the test decides how and when each endpoint responds. */
 export class ScriptedTransport implements Transport {
   readonly endpoints: readonly string[];
   readonly calls: ScriptedCall[] = [];
@@ -151,11 +154,11 @@ export class ScriptedTransport implements Transport {
   readonly keepAliveStreams: KeepAliveStream[] = [];
   readonly resets: string[] = [];
   isClosed = false;
-  /** Decides at once what the test does not want to decide call by call. */
+  /** Called synchronously for each call, so that a test can respond automatically. */
   onCall: (call: ScriptedCall) => void = () => {};
-  /** Whether a request that is cancelled had left this process. */
+  /** Whether a canceled request counts as sent. */
   sends = true;
-  /** What else happens at a reset: a real transport ends the streams of the endpoint before it returns. */
+  /** Called on each reset. A real transport ends the endpoint's streams before `reset` returns. */
   onReset: (endpoint: string) => void = () => {};
 
   constructor(...endpoints: readonly string[]) {

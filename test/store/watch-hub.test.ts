@@ -83,7 +83,7 @@ function watch(key: string, startRevision = 0n): Seen {
   return seen as Seen;
 }
 
-/** The next stream, after the present one has broken. */
+/** Breaks the current stream and waits for its replacement. */
 async function brokenAndBack(): Promise<void> {
   stream().end();
   await runtime.advance(0);
@@ -93,11 +93,11 @@ const startOf = (key: string): bigint | undefined =>
   stream().creates.findLast(({ watchId }) => watchId === stream().idOf(key))?.startRevision;
 
 describe('a watch', () => {
-  it('is never called from inside open', () => {
+  it('never calls its listener synchronously from open()', () => {
     expect(watch('k').log).toEqual([]);
   });
 
-  it('resumes after the last event, never after a header or a sign of life #store-49', async () => {
+  it('resumes after the last event, not after a header or progress notification #store-49', async () => {
     const { log } = watch('k');
     stream().created('k', 10n);
     stream().puts('k', 12n);
@@ -112,7 +112,7 @@ describe('a watch', () => {
     expect(asked()).toEqual(['a', 'b', 'c']);
   });
 
-  it('from now resumes after the revision it was created at #store-50', async () => {
+  it('without a start revision resumes after the revision at which it was created #store-50', async () => {
     const { watch: opened } = watch('k');
     expect([startOf('k'), opened.nextRevision]).toEqual([0n, 0n]);
     await brokenAndBack();
@@ -122,14 +122,14 @@ describe('a watch', () => {
     expect([startOf('k'), opened.nextRevision]).toEqual([11n, 11n]);
   });
 
-  it('from a revision resumes there as long as nothing came, whatever the member has #store-51', async () => {
+  it("with a start revision resumes there until an event arrives, regardless of the member's revision #store-51", async () => {
     watch('k', 5n);
     stream().created('k', 10n);
     await brokenAndBack();
     expect(startOf('k')).toBe(5n);
   });
 
-  it('is told that it was created once', async () => {
+  it('reports its creation only once', async () => {
     const { log } = watch('k');
     await brokenAndBack();
     stream().created('k', 10n);
@@ -138,7 +138,7 @@ describe('a watch', () => {
     expect(log).toEqual(['created 10']);
   });
 
-  it('takes a revision of any size', () => {
+  it('handles a revision of any size', () => {
     const { log, events } = watch('k');
     stream().created('k', 10n);
     stream().say({
@@ -149,14 +149,14 @@ describe('a watch', () => {
     expect(events).toHaveLength(200_000);
   });
 
-  it('sees several revisions of one message one by one #store-52', () => {
+  it('delivers the revisions of one message separately #store-52', () => {
     const { log } = watch('k');
     stream().created('k', 10n);
     stream().puts('k', 11n, 11n, 12n, 15n);
     expect(log).toEqual(['created 10', 11n, 12n, 15n]);
   });
 
-  it('does not see again what it has seen, nor what came before its start #store-53', async () => {
+  it('drops duplicate events and events from before its start #store-53', async () => {
     const { log } = watch('k');
     stream().created('k', 10n);
     stream().puts('k', 10n, 11n);
@@ -167,7 +167,7 @@ describe('a watch', () => {
     expect(log).toEqual(['created 10', 11n, 12n]);
   });
 
-  it('does not hear an old stream, nor an old life of itself #store-54', async () => {
+  it('ignores messages from an old stream or for its old watch id #store-54', async () => {
     const { log } = watch('k');
     const old = stream();
     old.created('k', 10n);
@@ -188,7 +188,7 @@ describe('a watch', () => {
     expect(stream().idOf('k')).not.toBe(old.idOf('k'));
   });
 
-  it('ends with CompactedError if what it should see is gone', () => {
+  it('fails with CompactedError if its start revision is compacted', () => {
     const [gone, other] = [watch('k', 3n), watch('other')];
     stream().say({ watchId: stream().idOf('k'), canceled: true, compactRevision: 20n });
     expect(gone.error).toBeInstanceOf(CompactedError);
@@ -202,7 +202,7 @@ describe('a watch', () => {
     expect(asked()).toEqual(['a']);
   });
 
-  it('that is cancelled tells the server, and hears nothing any more', () => {
+  it('notifies the server when canceled, and delivers nothing afterward', () => {
     const [one, other] = [watch('k'), watch('other')];
     const watchId = stream().idOf('k');
     one.watch.cancel();
@@ -217,7 +217,7 @@ describe('a watch', () => {
     expect(other.log).toEqual(['ended']);
   });
 
-  it('that cancels itself at an event does not see the rest of the message, and knows where to go on #store-55', () => {
+  it('that cancels itself in an event callback skips the rest of the message and keeps its next revision #store-55', () => {
     const seen = watch('k');
     stream().created('k', 10n);
     seen.onEvents = () => seen.watch.cancel();
@@ -226,14 +226,14 @@ describe('a watch', () => {
     expect(seen.watch.nextRevision).toBe(12n);
   });
 
-  it('that cancels itself when created sees no event', () => {
+  it('that cancels itself in the created callback receives no events', () => {
     const seen = watch('k');
     seen.onCreated = () => seen.watch.cancel();
     stream().say({ watchId: stream().idOf('k'), created: true, header: header(9n), events: [put('k', 10n)] });
     expect(seen.log).toEqual(['created 9']);
   });
 
-  it('hears no sign of life before it was created', () => {
+  it('ignores progress notifications before it is created', () => {
     const { log } = watch('k');
     stream().say({ header: header(7n) });
     stream().created('k', 7n);
@@ -243,7 +243,7 @@ describe('a watch', () => {
 });
 
 describe('a stream', () => {
-  it('carries all watches, and is closed with its timers when the last has gone', () => {
+  it('carries all watches, and is closed with its timers when the last watch is canceled', () => {
     const [one, two] = [watch('one'), watch('two')];
     expect(asked()).toEqual(['a']);
     one.watch.cancel();
@@ -255,7 +255,7 @@ describe('a stream', () => {
     expect(asked()).toEqual(['a', 'a']);
   });
 
-  it('is not opened any more for watches that were cancelled meanwhile', async () => {
+  it('is not reopened if its watches were canceled during the backoff', async () => {
     runtime.chance = 0.999;
     const one = watch('one');
     stream().end();
@@ -266,7 +266,7 @@ describe('a stream', () => {
     two.watch.cancel();
   });
 
-  it('that ends is replaced on another endpoint, after a pause that grows and stays under a second', async () => {
+  it('that fails is replaced on another endpoint, with exponential backoff below one second', async () => {
     runtime.chance = 0.5;
     watch('k');
     for (const pauseMs of [20, 40, 80, 160, 320, 500, 500]) {
@@ -284,7 +284,7 @@ describe('a stream', () => {
     expect(asked(), 'a success makes the pause short again').toHaveLength(9);
   });
 
-  it('that ends during the creation of its watches loses none of them', async () => {
+  it('that fails while its watches are being created loses none of them', async () => {
     const seen = [watch('one'), watch('two', 5n)];
     stream().created('one', 10n);
     await brokenAndBack();
@@ -294,14 +294,14 @@ describe('a stream', () => {
     expect(seen.map(({ log }) => log)).toEqual([['created 10'], ['created 10', 6n]]);
   });
 
-  it('that could not be trusted ends every watch with AuthError', () => {
+  it('with an untrusted certificate fails every watch with AuthError', () => {
     const seen = [watch('one'), watch('two')];
     stream().end(neverSent('No connection established. Last error: self-signed certificate'));
     for (const { error } of seen) expect(error).toBeInstanceOf(AuthError);
     expect(runtime.pendingTimers).toBe(0);
   });
 
-  it('whose login was refused ends every watch with AuthError', () => {
+  it('with a rejected login fails every watch with AuthError', () => {
     const seen = watch('one');
     stream().end(
       neverSent('etcdserver: authentication failed, invalid user ID or password', 'invalid-argument'),
@@ -320,7 +320,7 @@ describe('a stream', () => {
 describe('the heartbeat', () => {
   const heartbeats = (): number => stream().commands.filter(({ kind }) => kind === 'progress').length;
 
-  it('asks a quiet stream once, and replaces it after two more seconds of silence #store-56', async () => {
+  it('probes an idle stream once, and replaces it after two more seconds without a message #store-56', async () => {
     watch('k');
     stream().created('k', 10n);
     await runtime.advance(999);
@@ -333,7 +333,7 @@ describe('the heartbeat', () => {
     expect([transport.resets, asked()]).toEqual([['a'], ['a', 'b']]);
   });
 
-  it('replaces a silent stream within 4 s of its last message, whenever that came #store-57', async () => {
+  it('replaces an unresponsive stream within 4 s of its last message, whenever that arrived #store-57', async () => {
     for (const quietMs of [1, 500, 999, 1_000, 1_500]) {
       const before = asked().length;
       const { watch: opened } = watch('k');
@@ -346,7 +346,7 @@ describe('the heartbeat', () => {
     }
   });
 
-  it('counts one silence as one failure, though the reset ends the stream too', async () => {
+  it('counts a timeout as one failure, even though the reset also ends the stream', async () => {
     runtime.chance = 0.5;
     watch('k');
     transport.onReset = () => stream().end();
@@ -357,7 +357,7 @@ describe('the heartbeat', () => {
     expect(asked()).toEqual(['a', 'b']);
   });
 
-  it('lets a stream live that answers, and asks a busy one nothing', async () => {
+  it('keeps a stream that responds, and does not probe a busy stream', async () => {
     const { log } = watch('k');
     stream().created('k', 10n);
     for (let second = 0; second < 10; second++) {
@@ -377,31 +377,28 @@ describe('the heartbeat', () => {
   it.each([
     ['creates', false],
     ['refuses', true],
-  ])(
-    'lets a stream live on which etcd %s a watch, though it does not say how far it is',
-    async (_, canceled) => {
-      watch('k', 20n); // it begins in the future
-      stream().created('k', 10n);
-      let answered = stream().commands.length;
-      for (let tenths = 0; tenths < 600; tenths++) {
-        await runtime.advance(100);
-        for (const command of stream().commands.slice(answered)) {
-          if (command.kind === 'create')
-            stream().say({ watchId: canceled ? -1n : command.watchId, created: true, canceled });
-          if (command.kind === 'cancel') stream().say({ watchId: command.watchId, canceled: true });
-        }
-        answered = stream().commands.length;
+  ])('keeps a stream on which etcd %s a probe watch but ignores progress requests', async (_, canceled) => {
+    watch('k', 20n); // starts at a future revision
+    stream().created('k', 10n);
+    let answered = stream().commands.length;
+    for (let tenths = 0; tenths < 600; tenths++) {
+      await runtime.advance(100);
+      for (const command of stream().commands.slice(answered)) {
+        if (command.kind === 'create')
+          stream().say({ watchId: canceled ? -1n : command.watchId, created: true, canceled });
+        if (command.kind === 'cancel') stream().say({ watchId: command.watchId, canceled: true });
       }
-      expect([asked(), transport.resets]).toEqual([['a'], []]);
-      expect(stream().commands.length, 'at most one a second').toBeLessThanOrEqual(61);
-      const questions = stream().creates.slice(1);
-      expect(questions.length).toBeGreaterThan(10);
-      for (const { range, exclude, startRevision } of questions)
-        expect([toText(range.key), exclude, startRevision]).toEqual(['k', ['put', 'delete'], 0n]);
-    },
-  );
+      answered = stream().commands.length;
+    }
+    expect([asked(), transport.resets]).toEqual([['a'], []]);
+    expect(stream().commands.length, 'at most one a second').toBeLessThanOrEqual(61);
+    const questions = stream().creates.slice(1);
+    expect(questions.length).toBeGreaterThan(10);
+    for (const { range, exclude, startRevision } of questions)
+      expect([toText(range.key), exclude, startRevision]).toEqual(['k', ['put', 'delete'], 0n]);
+  });
 
-  it('of a process that stood still asks again before it judges #store-58', async () => {
+  it('probes again after a process pause before it times out the stream #store-58', async () => {
     watch('k');
     stream().created('k', 10n);
     await runtime.advance(1_000);
@@ -413,7 +410,7 @@ describe('the heartbeat', () => {
     expect(transport.resets).toEqual([]);
   });
 
-  it('gives each stream twice the time of the silent one before it, and half of it after each sign of life #store-59', async () => {
+  it('doubles its timeout after each unresponsive stream, and halves it after each message #store-59', async () => {
     const silentAfter = async (): Promise<number> => {
       const { length } = asked();
       stream().created('k', 10n);
@@ -430,7 +427,7 @@ describe('the heartbeat', () => {
     expect(await silentAfter()).toBe(2_000);
   });
 
-  it('of a process that stood still judges once the second question is not answered either', async () => {
+  it('times out the stream after a process pause if the second probe also gets no response', async () => {
     watch('k');
     await runtime.advance(1_000);
     runtime.standStill(10_000);
@@ -439,8 +436,8 @@ describe('the heartbeat', () => {
   });
 });
 
-describe('a creation that is refused', () => {
-  it('is tried again once on a new stream, since only the token may have expired; then AuthError for that watch alone #store-60', async () => {
+describe('a rejected watch creation', () => {
+  it('is retried once on a new stream in case the token expired, then fails only that watch with AuthError #store-60', async () => {
     const [bad, good] = [watch('secret'), watch('open')];
     stream().refuse('etcdserver: permission denied');
     stream().created('open', 10n);
@@ -456,13 +453,13 @@ describe('a creation that is refused', () => {
     expect(asked()).toHaveLength(2);
   });
 
-  it('belongs to the oldest one not answered, since etcd does not say to which #store-61', async () => {
+  it('is attributed to the oldest pending creation, because etcd omits the watch id #store-61', async () => {
     const [one, two, three] = [watch('one'), watch('two'), watch('three')];
     const four = watch('four');
     two.watch.cancel();
     for (let round = 0; round < 2; round++) {
       stream().created('one', 10n);
-      if (stream().creates.length === 4) stream().refuse('etcdserver: permission denied'); // two, cancelled meanwhile
+      if (stream().creates.length === 4) stream().refuse('etcdserver: permission denied'); // for `two`, which was canceled in the meantime
       stream().refuse('etcdserver: permission denied');
       stream().created('four', 10n);
       await runtime.advance(0);
@@ -479,7 +476,7 @@ describe('a creation that is refused', () => {
     expect(one.log).toEqual(['created 10', 'progress 11']);
   });
 
-  it('is understood with its id as well', async () => {
+  it('is also recognized if it includes the watch id', async () => {
     const [one, two] = [watch('one'), watch('two')];
     for (let round = 0; round < 2; round++) {
       const watchId = stream().idOf('two');
@@ -489,7 +486,7 @@ describe('a creation that is refused', () => {
     expect([one.log, two.log]).toEqual([[], ['ended']]);
   });
 
-  it('goes on if the new stream takes it, and may be refused again later', async () => {
+  it('recovers if the new stream accepts it, and is retried again after a later rejection', async () => {
     const seen = watch('k');
     for (let i = 0; i < 3; i++) {
       stream().refuse('etcdserver: invalid auth token');
@@ -504,7 +501,7 @@ describe('a creation that is refused', () => {
     'etcdserver: invalid auth token',
     'rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old',
   ])(
-    'for its token (%s) is tried again and again: users and roles may be changing all the time',
+    'is retried indefinitely for a stale token (%s), because users and roles may keep changing',
     async (why) => {
       const seen = watch('k');
       for (let i = 0; i < 20; i++) {
@@ -517,7 +514,7 @@ describe('a creation that is refused', () => {
     },
   );
 
-  it('for its token again and again waits longer each time, up to a second', async () => {
+  it('backs off exponentially, up to one second, after repeated token errors', async () => {
     runtime.chance = 1;
     watch('k');
     for (const ceilingMs of [20, 40, 80, 160, 320, 640, 1_000, 1_000]) {
@@ -530,7 +527,7 @@ describe('a creation that is refused', () => {
     }
   });
 
-  it('for another reason says that reason', async () => {
+  it('includes any other reason in its error', async () => {
     const seen = watch('k');
     stream().refuse('mystery');
     await runtime.advance(0);
@@ -542,7 +539,7 @@ describe('a creation that is refused', () => {
     expect(stream().isClosed).toBe(true);
   });
 
-  it('costs two streams in all, however many watches are refused', async () => {
+  it('uses two streams in total, however many watches are rejected', async () => {
     const seen = Array.from({ length: 50 }, (_, i) => watch(`secret${i}`));
     for (let round = 0; round < 2; round++) {
       const current = stream();
@@ -555,7 +552,7 @@ describe('a creation that is refused', () => {
 });
 
 describe('closing', () => {
-  it('ends every watch with ClosedError, once, and opens none after that', () => {
+  it('fails every watch once with ClosedError, and rejects new watches', () => {
     const seen = [watch('one'), watch('two')];
     hub.close();
     hub.close();
@@ -564,7 +561,7 @@ describe('closing', () => {
     expect(stream().isClosed).toBe(true);
   });
 
-  it('during a pause leaves no timer', () => {
+  it('during a backoff leaves no timer', () => {
     runtime.chance = 0.5;
     watch('k');
     stream().end();
@@ -573,8 +570,8 @@ describe('closing', () => {
   });
 });
 
-describe('from inside its callbacks a watch', () => {
-  it('that ended may open the next, which outlives the cause', async () => {
+describe('from inside its callbacks, a watch', () => {
+  it('that failed can open a new watch, which is not affected by the same failure', async () => {
     const next: Seen[] = [];
     for (const key of ['one', 'two', 'three']) {
       const seen = watch(key);
@@ -591,14 +588,14 @@ describe('from inside its callbacks a watch', () => {
     expect(stream().isClosed).toBe(true);
   });
 
-  it('that ended may cancel another that would be told next', () => {
+  it('that failed can cancel another watch before that one is notified', () => {
     const [one, two] = [watch('one'), watch('two')];
     one.onEnded = () => two.watch.cancel();
     hub.close();
     expect([one.log, two.log]).toEqual([['ended'], []]);
   });
 
-  it('that is the last and ends may open the next on the same stream', () => {
+  it('that failed as the last watch can open a new one on the same stream', () => {
     const seen = watch('k');
     let next: Seen | undefined;
     seen.onEnded = () => (next = watch('k', 20n));
@@ -608,7 +605,7 @@ describe('from inside its callbacks a watch', () => {
     expect(next?.log).toEqual(['created 30']);
   });
 
-  it('may close the hub', () => {
+  it('can close the hub', () => {
     const [one, two] = [watch('one'), watch('two')];
     stream().created('one', 10n);
     stream().created('two', 10n);
@@ -620,7 +617,7 @@ describe('from inside its callbacks a watch', () => {
     ]);
   });
 
-  it('may open and cancel others at a sign of life', () => {
+  it('can open and cancel other watches on a progress notification', () => {
     const [one, two] = [watch('one'), watch('two')];
     stream().created('one', 10n);
     stream().created('two', 10n);
@@ -634,7 +631,7 @@ describe('from inside its callbacks a watch', () => {
     expect(opened).toBe(1);
   });
 
-  it('may cancel the last watch and open another', () => {
+  it('can cancel the last watch and open another', () => {
     const seen = watch('k');
     stream().created('k', 10n);
     seen.onEvents = () => {
@@ -647,11 +644,11 @@ describe('from inside its callbacks a watch', () => {
   });
 });
 
-it('carries 10,000 watches, and brings them all to a new stream', async () => {
+it('carries 10,000 watches and moves them all to a new stream', async () => {
   const all = Array.from({ length: 10_000 }, (_, i) => watch(`k${i}`, 1n));
   await brokenAndBack();
   expect(stream().creates, 'leases are renewed beside it').toHaveLength(500);
-  all[9_999]!.watch.cancel(); // before its turn
+  all[9_999]!.watch.cancel(); // before it is re-created
   for (let answered = 0; answered < 9_999; answered++) {
     const { watchId } = stream().commands[answered] as WatchRequest;
     stream().say({ watchId, created: true, events: [put('k', 2n)] });
@@ -661,7 +658,7 @@ it('carries 10,000 watches, and brings them all to a new stream', async () => {
   for (const { watch: opened } of all) opened.cancel();
 });
 
-describe('a watch that was quiet while others wrote', () => {
+describe('a watch that was idle while other keys were written', () => {
   const startOf = async (key: string): Promise<bigint | undefined> => {
     await brokenAndBack();
     return stream().creates.find(({ range }) => toText(range.key) === key)?.startRevision;
@@ -676,19 +673,19 @@ describe('a watch that was quiet while others wrote', () => {
     ['3.5.8', 20_001n],
     ['3.6.0', 20_001n],
   ])(
-    'begins after what it has missed, if etcd %s can be relied on to have told all #store-62',
+    'resumes from the reported progress only if etcd %s reports progress in order #store-62',
     async (version, start) => {
       versionIs(version);
       watch('k');
       stream().created('k', 10n);
       saysItIsAt(20_000n);
-      await runtime.advance(1_000); // asks for the version
+      await runtime.advance(1_000); // requests the etcd version
       saysItIsAt(20_000n);
       expect(await startOf('k')).toBe(start);
     },
   );
 
-  it('begins where it was if etcd may have said so before it knew of the watch #store-63', async () => {
+  it('keeps its start revision if the progress notification may predate its creation #store-63', async () => {
     versionIs('3.6.0');
     watch('old');
     stream().created('old', 10n);
@@ -701,7 +698,7 @@ describe('a watch that was quiet while others wrote', () => {
     expect(await startOf('new')).toBe(15_000n);
   });
 
-  it('is asked for on a busy stream, too', async () => {
+  it('triggers a progress request even on a busy stream', async () => {
     versionIs('3.6.0');
     watch('busy');
     stream().created('busy', 10n);

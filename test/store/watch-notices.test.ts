@@ -25,7 +25,7 @@ type Watching = AsyncGenerator<WatchNotice, void, undefined>;
 
 const stream = (): WatchStream => transport.watchStreams.at(-1)!;
 
-/** Starts it, and takes its first notice. */
+/** Starts the watch and consumes its `created` notice. */
 async function started(watching: Watching): Promise<Watching> {
   const first = watching.next();
   stream().created('k', 10n);
@@ -46,7 +46,7 @@ const revisions = (from: number, to: number): bigint[] =>
   Array.from({ length: to - from + 1 }, (_, i) => BigInt(from + i));
 
 describe('a watch as an iterable', () => {
-  it('sends nothing before the first next', async () => {
+  it('sends nothing before the first next()', async () => {
     const watching = store.watch('k');
     await settled();
     expect(transport.watchStreams).toEqual([]);
@@ -54,7 +54,7 @@ describe('a watch as an iterable', () => {
     await watching.return();
   });
 
-  it('yields changes as they come, and cancels at break', async () => {
+  it('yields changes as they arrive, and cancels the watch on break', async () => {
     const watching = await started(
       store.watch('k', { startRevision: 3n, prevKv: true, exclude: ['delete'] }),
     );
@@ -65,7 +65,7 @@ describe('a watch as an iterable', () => {
     expect(stream().isClosed).toBe(true);
   });
 
-  it('says it was created once, however many streams it takes', async () => {
+  it('yields `created` only once across reconnects', async () => {
     const watching = await started(store.watch('k'));
     stream().end();
     await runtime.advance(0);
@@ -75,7 +75,7 @@ describe('a watch as an iterable', () => {
     await watching.return();
   });
 
-  it('yields signs of life only when asked to', async () => {
+  it('yields progress notices only on request', async () => {
     const quiet = await started(store.watch('k'));
     stream().say({ header: header(11n) });
     stream().puts('k', 12n);
@@ -88,7 +88,7 @@ describe('a watch as an iterable', () => {
     await lively.return();
   });
 
-  it('throws why it ended, after what came before', async () => {
+  it('throws its error after yielding the earlier events', async () => {
     const watching = await started(store.watch('k'));
     stream().puts('k', 11n);
     stream().say({ watchId: stream().idOf('k'), canceled: true, compactRevision: 20n });
@@ -99,7 +99,7 @@ describe('a watch as an iterable', () => {
     expect(await watching.next()).toEqual({ done: true, value: undefined });
   });
 
-  it('throws the reason of its signal at once, though more could be read', async () => {
+  it('throws the abort reason immediately, even if notices are buffered', async () => {
     const abort = new AbortController();
     const watching = await started(store.watch('k', { signal: abort.signal }));
     stream().puts('k', 11n, 12n, 13n);
@@ -110,12 +110,12 @@ describe('a watch as an iterable', () => {
     expect(getEventListeners(abort.signal, 'abort')).toEqual([]);
   });
 
-  it('sends nothing if its signal has aborted before', async () => {
+  it('sends nothing if its signal is already aborted', async () => {
     await expect(store.watch('k', { signal: AbortSignal.abort('no') }).next()).rejects.toBe('no');
     expect(transport.watchStreams).toEqual([]);
   });
 
-  it('ends with ClosedError when the store closes, and does not start after that', async () => {
+  it('throws ClosedError when the store closes, and cannot start afterward', async () => {
     const watching = await started(store.watch('k'));
     const next = watching.next();
     await store.close();
@@ -123,7 +123,7 @@ describe('a watch as an iterable', () => {
     await expect(store.watch('k').next()).rejects.toBeInstanceOf(ClosedError);
   });
 
-  it.each([-1n, 5, '5', null])('refuses the start revision %o', async (bad) => {
+  it.each([-1n, 5, '5', null])('rejects the start revision %o', async (bad) => {
     const startRevision = bad as bigint;
     await expect(store.watch('k', { startRevision }).next()).rejects.toThrow(/startRevision/);
     const listener = { created: () => {}, events: () => {}, ended: () => {} };
@@ -132,8 +132,8 @@ describe('a watch as an iterable', () => {
   });
 });
 
-describe('a reader that is slow', () => {
-  it('makes the watch stop at 1,000 notices, and go on without loss or repetition once it has caught up', async () => {
+describe('a slow reader', () => {
+  it('pauses the watch at 1,000 buffered notices, and resumes it without loss or duplicates after catching up', async () => {
     const watching = await started(store.watch('k'));
     stream().puts('k', ...revisions(11, 1_500));
     expect(stream().isClosed, 'nothing is read any more').toBe(true);
@@ -151,7 +151,7 @@ describe('a reader that is slow', () => {
     await watching.return();
   });
 
-  it('is not sent for more before it has read all that waits', async () => {
+  it('does not resume the watch until it has drained the buffer', async () => {
     const watching = await started(store.watch('k'));
     stream().puts('k', 11n);
     expect(await take(watching, 1)).toEqual([11n]);
@@ -164,7 +164,7 @@ describe('a reader that is slow', () => {
     await watching.return();
   });
 
-  it('does not pile up signs of life either', async () => {
+  it('does not accumulate unbounded progress notices', async () => {
     const watching = await started(store.watch('k', { progress: true }));
     for (let i = 0; i < 5_000; i++) stream().say({ header: header(11n) });
     expect(stream().isClosed).toBe(true);
@@ -178,7 +178,7 @@ describe('a reader that is slow', () => {
     await watching.return();
   });
 
-  it('learns of a close that came while the watch had stopped', async () => {
+  it('gets ClosedError if the store closed while the watch was paused', async () => {
     const watching = await started(store.watch('k'));
     stream().puts('k', ...revisions(11, 1_100));
     await store.close();

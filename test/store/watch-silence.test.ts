@@ -2,44 +2,47 @@ import { expect, it } from 'vitest';
 import { put } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 
-/** A pause of up to 20 ms before the next connection. */
+/** The maximum backoff before reconnecting. */
 const reconnectMs = 20;
 
 it.each([
   { sessionTtlMs: 5_000, limitMs: 5_000 / 3 },
   { sessionTtlMs: 9_000, limitMs: 9_000 / 3 },
   { sessionTtlMs: 30_000, limitMs: 3_000 },
-  // Sooner than a busy member answers is too soon.
+  // The timeout has a lower bound, so that a busy member has time to respond.
   { sessionTtlMs: 2_000, limitMs: 1_600 },
-])('a member whose watches fall silent is left within $limitMs ms', async ({ sessionTtlMs, limitMs }) => {
-  for (let seed = 1; seed <= 10; seed++) {
-    await using world = await World.open({ seed });
-    const client = await world.client({ sessionTtlMs });
-    await world.run(client.mutex('m').acquire());
-    const watching = async (): Promise<void> => {
-      for await (const notice of client.store.watch('app')) if (notice.kind === 'events') return;
-    };
-    const told = watching();
-    await world.advance(1_000 + 137 * seed);
-    const creations = (): string[] =>
-      world
-        .calls(client)
-        .filter(({ method }) => method === 'watch')
-        .map(({ endpoint }) => endpoint);
-    const silentMember = creations().at(-1)!;
-    world.silence(silentMember);
-    const began = world.now();
-    while (creations().at(-1) === silentMember && world.now() < began + 10_000) await world.advance(5);
-    expect(creations().at(-1)).not.toBe(silentMember);
-    expect(world.now() - began).toBeLessThanOrEqual(limitMs + reconnectMs + 5);
-    world.wake(silentMember);
-    await client.store.put('app', '');
-    await world.run(told);
-    await client.store.remove('app');
-  }
-});
+])(
+  'the client leaves a member whose watches are unresponsive within $limitMs ms',
+  async ({ sessionTtlMs, limitMs }) => {
+    for (let seed = 1; seed <= 10; seed++) {
+      await using world = await World.open({ seed });
+      const client = await world.client({ sessionTtlMs });
+      await world.run(client.mutex('m').acquire());
+      const watching = async (): Promise<void> => {
+        for await (const notice of client.store.watch('app')) if (notice.kind === 'events') return;
+      };
+      const told = watching();
+      await world.advance(1_000 + 137 * seed);
+      const creations = (): string[] =>
+        world
+          .calls(client)
+          .filter(({ method }) => method === 'watch')
+          .map(({ endpoint }) => endpoint);
+      const silentMember = creations().at(-1)!;
+      world.silence(silentMember);
+      const began = world.now();
+      while (creations().at(-1) === silentMember && world.now() < began + 10_000) await world.advance(5);
+      expect(creations().at(-1)).not.toBe(silentMember);
+      expect(world.now() - began).toBeLessThanOrEqual(limitMs + reconnectMs + 5);
+      world.wake(silentMember);
+      await client.store.put('app', '');
+      await world.run(told);
+      await client.store.remove('app');
+    }
+  },
+);
 
-it('a member is not left because a watch waits for a revision that nobody writes #store-64', async () => {
+it('the client does not leave a member because a watch waits for a future revision #store-64', async () => {
   await using world = await World.open();
   const client = await world.client();
   const watch = client.store.watch('app', { startRevision: world.revision + 1n });
@@ -52,7 +55,7 @@ it('a member is not left because a watch waits for a revision that nobody writes
   await watch.return();
 });
 
-it.each([1, 10, 20])('a watch recovers that etcd needs %i s to catch up with', async (seconds) => {
+it.each([1, 10, 20])('a watch recovers when etcd needs %i s to catch it up', async (seconds) => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 5_000 });
   const watch = client.store.watch('app', { startRevision: 1n });

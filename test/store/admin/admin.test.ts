@@ -13,7 +13,7 @@ import { header, ScriptedTransport } from '../scripted-transport.js';
 
 type Ask = (store: Store) => Promise<unknown>;
 
-/** Every method, with arguments that are right and, where there are any, some that are wrong. */
+/** Every admin method, with a valid call and, where applicable, some calls with invalid arguments. */
 const rows: readonly (readonly [name: string, right: Ask, ...wrong: Ask[]])[] = [
   [
     'cluster.list',
@@ -136,14 +136,14 @@ const rows: readonly (readonly [name: string, right: Ask, ...wrong: Ask[]])[] = 
 
 const methods = rows.map(([name, right, ...wrong]) => ({ name, right, wrong }));
 
-/** A request that somebody has to answer. */
+/** A request that the scripted cluster received. */
 interface Asked {
   readonly endpoint: string;
   readonly method: AdminMethod;
   readonly requireLeader: boolean;
 }
 
-/** An etcd of which the test says what it answers. */
+/** A fake etcd cluster whose responses the test defines. */
 class ScriptedCluster extends ScriptedTransport {
   readonly asked: Asked[] = [];
   readonly admitted: string[] = [];
@@ -184,7 +184,7 @@ function scripted(...endpoints: readonly string[]): {
 }
 
 describe.each(methods)('$name', ({ name, right, wrong }) => {
-  it('is unsupported on the embedded engine, before its arguments are looked at', async () => {
+  it('is unsupported on the embedded engine, regardless of its arguments', async () => {
     const runtime = new ManualRuntime();
     const store = new Store(new MemoryTransport(new Engine({ runtime })), { runtime });
     for (const call of [right, ...wrong]) {
@@ -197,7 +197,7 @@ describe.each(methods)('$name', ({ name, right, wrong }) => {
 });
 
 describe.each(methods.filter(({ wrong }) => wrong.length > 0))('$name', ({ wrong }) => {
-  it('refuses wrong arguments before it sends anything', async () => {
+  it('rejects invalid arguments before sending a request', async () => {
     const { cluster, store } = scripted('http://a:1');
     for (const call of wrong) {
       const error = await failure(call(store));
@@ -209,9 +209,9 @@ describe.each(methods.filter(({ wrong }) => wrong.length > 0))('$name', ({ wrong
 
 const changing = /add|remove|promote|update|enable|disable|change|grant|revoke|disarm|defragment/;
 
-describe('a change', () => {
+describe('a mutating call', () => {
   it.each(methods.filter(({ name }) => changing.test(name)))(
-    '$name whose answer is lost ends unknown, and is not sent again',
+    '$name fails with OutcomeUnknownError if its response is lost, and is not resent',
     async ({ name, right }) => {
       const { cluster, store } = scripted('http://a:1', 'http://b:1');
       cluster.answer = ({ method }) => {
@@ -225,7 +225,7 @@ describe('a change', () => {
 });
 
 describe('defragment', () => {
-  it('takes as long as it takes, and goes to one member, also with options that say nothing', async () => {
+  it('has no timeout and goes to one member, even if its options are explicitly undefined', async () => {
     const { cluster, store, runtime } = scripted('http://a:1', 'http://b:1');
     let finish: (answer: unknown) => void = () => {};
     cluster.answer = () => new Promise((resolve) => (finish = resolve));
@@ -237,8 +237,8 @@ describe('defragment', () => {
   });
 });
 
-describe('a question', () => {
-  it('that one member does not answer goes to the next', async () => {
+describe('a read-only call', () => {
+  it('fails over to the next member if one is unreachable', async () => {
     const { cluster, store, runtime } = scripted('http://a:1', 'http://b:1');
     cluster.answer = ({ endpoint }) => {
       if (endpoint === 'http://a:1') throw new TransportError('unavailable', 'connection lost');
@@ -250,7 +250,7 @@ describe('a question', () => {
     expect(cluster.asked.map(({ endpoint }) => endpoint)).toEqual(['http://a:1', 'http://b:1']);
   });
 
-  it('to one member is not asked of another', async () => {
+  it('does not fail over if it targets one member', async () => {
     const { cluster, store, runtime } = scripted('http://a:1', 'http://b:1');
     cluster.answer = () => {
       throw new TransportError('unavailable', 'connection lost', { neverSent: true });
@@ -263,7 +263,7 @@ describe('a question', () => {
     expect(new Set(cluster.asked.map(({ endpoint }) => endpoint))).toEqual(new Set(['http://b:1']));
   });
 
-  it('about one member is answered by one that knows no leader', async () => {
+  it("does not require a leader if it reads a member's local state", async () => {
     const { cluster, store } = scripted('http://a:1');
     await store.maintenance.status();
     await store.maintenance.hash();
@@ -272,7 +272,7 @@ describe('a question', () => {
     expect(cluster.asked.map(({ requireLeader }) => requireLeader)).toEqual([false, false, false, true]);
   });
 
-  it('ends with its signal, by the reason', async () => {
+  it('rejects with the abort reason when its signal aborts', async () => {
     const { cluster, store } = scripted('http://a:1');
     cluster.answer = () => new Promise(() => {});
     const stop = new AbortController();
@@ -286,7 +286,7 @@ describe('cluster.remove', () => {
   const [a, b, c] = ['http://a:1', 'http://b:1', 'http://c:1'];
   const silent = new Promise(() => {});
 
-  /** A client whose calls go to `a`, the endpoint of member 1. */
+  /** Creates a client whose calls go to `a`, the endpoint of member 1. */
   function removing(statuses: Record<string, unknown>, onRemove = (): unknown => ({ members: [] })) {
     const all = scripted(...Object.keys(statuses));
     all.cluster.answer = ({ endpoint, method }) =>
@@ -295,7 +295,7 @@ describe('cluster.remove', () => {
     return all;
   }
 
-  it('goes to another member than the one it removes #store-65', async () => {
+  it('is sent to a member other than the one it removes #store-65', async () => {
     const { cluster, store } = removing({ [a]: statusOf(1n), [b]: statusOf(2n) });
     await store.cluster.remove(1n);
     expect(cluster.endpointsOf('cluster.remove')).toEqual([b]);
@@ -358,7 +358,7 @@ describe('cluster.remove', () => {
 });
 
 describe('moveLeader', () => {
-  it('asks the leader, and looks for it again when it has changed meanwhile', async () => {
+  it('calls the leader, and finds it again if leadership changed concurrently', async () => {
     const { cluster, store, runtime } = scripted('http://a:1', 'http://b:1');
     let leader = 'http://a:1';
     cluster.answer = ({ endpoint, method }) => {
@@ -394,7 +394,7 @@ describe('sync', () => {
     return all;
   }
 
-  it('never uses learners, and members that have not started', async () => {
+  it('never uses learners or members that have not started', async () => {
     const { store } = synced([
       member(1n, 'http://b:1', 'http://b:2'),
       { ...member(2n, 'http://c:1'), isLearner: true },
@@ -408,14 +408,14 @@ describe('sync', () => {
     expect(store.endpoints).toContain(store.endpoint);
   });
 
-  it('keeps a member that is down, if another one answers', async () => {
+  it('keeps a member that is down if another member responds', async () => {
     const { store, runtime } = synced([member(1n, 'http://b:1'), member(2n, 'http://c:1')], ['http://b:1']);
     const syncing = store.cluster.sync();
     await runtime.advance(2_000);
     expect(await syncing).toMatchObject({ endpoints: ['http://b:1', 'http://c:1'], ignored: [] });
   });
 
-  it('changes nothing when nobody answers, or nothing is advertised', async () => {
+  it('changes nothing if no member responds or no endpoint is advertised', async () => {
     const { store, runtime } = synced([member(1n, 'http://b:1')], ['http://b:1']);
     const syncing = store.cluster.sync();
     await runtime.advance(2_000);
@@ -427,7 +427,7 @@ describe('sync', () => {
     expect(await empty.store.cluster.sync()).toMatchObject({ endpoints: ['http://a:1'], ignored: [] });
   });
 
-  it('takes no other cluster that answers for its own future #store-1', async () => {
+  it('does not adopt the revision or raft term of another cluster that responds #store-1', async () => {
     const { cluster, store } = synced([member(1n, 'http://a:1', 'http://b:1')]);
     const { answer } = cluster;
     cluster.answer = (asked) =>
@@ -442,7 +442,7 @@ describe('sync', () => {
     await reading;
   });
 
-  it('does not go over to another scheme, or to what is no address', async () => {
+  it('ignores endpoints that use another scheme or are invalid', async () => {
     const { store } = synced([member(1n, 'https://b:1', 'http://unusable:1', 'http://c:1')]);
     expect(await store.cluster.sync()).toMatchObject({
       endpoints: ['http://c:1'],
@@ -454,7 +454,7 @@ describe('sync', () => {
   });
 });
 
-it('has nothing that await would take for a promise', async () => {
+it('exposes no thenable objects', async () => {
   const { store } = scripted('http://a:1');
   const { cluster, auth, maintenance } = store;
   for (const each of [cluster, auth, auth.users, auth.roles, maintenance, await maintenance.status()])

@@ -14,11 +14,11 @@ function complaintOf(bytes: Uint8Array, pieceBytes: number): string | undefined 
   return check.verify();
 }
 
-describe.each([1, 7, 31, 32, 33, 512, 1_550, 10_000])('in pieces of %i bytes', (pieceBytes) => {
-  it('a snapshot is accepted', () => expect(complaintOf(whole, pieceBytes)).toBeUndefined());
+describe.each([1, 7, 31, 32, 33, 512, 1_550, 10_000])('in chunks of %i bytes', (pieceBytes) => {
+  it('a valid snapshot is accepted', () => expect(complaintOf(whole, pieceBytes)).toBeUndefined());
 
   it.each([0, 511, database.length - 1, database.length, whole.length - 1])(
-    'a bit that has flipped in byte %i is seen',
+    'a flipped bit in byte %i is detected',
     (at) => {
       const damaged = Buffer.from(whole);
       damaged[at]! ^= 0x10;
@@ -26,11 +26,11 @@ describe.each([1, 7, 31, 32, 33, 512, 1_550, 10_000])('in pieces of %i bytes', (
     },
   );
 
-  it('one that ends early is seen', () => {
+  it('a truncated snapshot is detected', () => {
     expect(complaintOf(whole.subarray(0, -32), pieceBytes)).toMatch(/\b1536\b/);
     expect(complaintOf(whole.subarray(0, -1), pieceBytes)).toMatch(/\b1567\b/);
     expect(complaintOf(whole.subarray(0, -512), pieceBytes)).toMatch(/checksum/);
   });
 });
 
-it('nothing at all is no snapshot', () => expect(complaintOf(new Uint8Array(), 1)).toMatch(/\b0\b/));
+it('an empty snapshot is rejected', () => expect(complaintOf(new Uint8Array(), 1)).toMatch(/\b0\b/));

@@ -52,12 +52,12 @@ const broken = (): TransportError => new TransportError('unavailable', 'connecti
 const files = (): string[] => readdirSync(directory);
 
 describe('a snapshot', () => {
-  it('is the bytes that have come', async () => {
+  it('contains exactly the bytes that were received', async () => {
     await storeOver(() => pieces(whole), 'a').maintenance.snapshot(path);
     expect(readFileSync(path).equals(whole)).toBe(true);
   });
 
-  it('with a bit that has flipped is refused, and leaves nothing behind', async () => {
+  it('is rejected if a bit is flipped, and leaves no file behind', async () => {
     const damaged = Buffer.from(whole);
     damaged[1_000]! ^= 1;
     const saving = storeOver(() => pieces(damaged), 'a').maintenance.snapshot(path);
@@ -66,7 +66,7 @@ describe('a snapshot', () => {
     expect(files()).toEqual([]);
   });
 
-  it('that ends early, as if all had come, is refused', async () => {
+  it('is rejected if the stream ends early without an error', async () => {
     const cut = storeOver(() => pieces(whole.subarray(0, 2_048)), 'a').maintenance.snapshot(path);
     await expect(cut).rejects.toThrow(errorMatching(UnavailableError, /checksum.*\b2048\b/));
     expect(files()).toEqual([]);
@@ -88,7 +88,7 @@ describe('a snapshot', () => {
     expect(Math.max(...ahead)).toBe(0);
   });
 
-  it('begins anew on the next member when one breaks off, and nowhere else when it was chosen', async () => {
+  it('restarts on the next member after a lost connection, unless an endpoint was specified', async () => {
     const asked: string[] = [];
     const source: Source = async function* (endpoint) {
       asked.push(endpoint);
@@ -109,7 +109,7 @@ describe('a snapshot', () => {
     expect(readFileSync(path).equals(whole), 'the old one stays').toBe(true);
   });
 
-  it('of a member that falls silent is given up', async () => {
+  it('fails if the member stops sending', async () => {
     const source: Source = async function* (_, signal) {
       yield* pieces(whole.subarray(0, 512));
       await new Promise((_resolve, reject) => {
@@ -127,7 +127,7 @@ describe('a snapshot', () => {
     expect(files()).toEqual([]);
   });
 
-  it('that takes longer than it may is given up', async () => {
+  it('fails if it exceeds timeoutMs', async () => {
     const source: Source = async function* (_, signal) {
       yield* pieces(whole.subarray(0, 512));
       await new Promise((_resolve, reject) => {

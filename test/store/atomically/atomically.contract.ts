@@ -4,7 +4,10 @@ import { atomically, isConclaveError, prefix, range, toText, type Transaction } 
 import { Store } from '../../../src/store/store.js';
 import type { Backend } from '../contract.js';
 
-/** What `atomically` promises, whatever the store runs on. Each test has keys of its own, below `at('')`. */
+/**
+ * Tests the guarantees of `atomically`, which apply on every backend. Each test has its own keys under
+ * `at('')`.
+ */
 export function atomicallyContract(start: () => Promise<Backend>): void {
   let backend: Backend;
   let stores: readonly Store[];
@@ -22,7 +25,10 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
     txn.put(at(key), String(sum));
     return sum;
   };
-  /** Runs `others` in the first run of a body, at the point where this is called. */
+  /**
+   * Wraps `others` so that it runs only on the first call, which is in the first attempt of a transaction
+   * body.
+   */
   const once = (others: () => Promise<unknown>): (() => Promise<void>) => {
     let isDone = false;
     return async () => {
@@ -46,7 +52,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
   });
 
   describe('a transaction', () => {
-    it('writes all that was put and removed at one revision, and returns what its body does', async () => {
+    it('commits all puts and removals in one revision, and returns the result of its body', async () => {
       await store.put(at('old'), 'x');
 
       const result = await atomically(store, async (txn) => {
@@ -61,7 +67,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       expect(kvs[0]?.modRevision).toBe(kvs[1]?.modRevision);
     });
 
-    it('sees its own writes, one by one and in a range', async () => {
+    it('sees its own writes in single-key and range reads', async () => {
       await store.put(at('a'), '1');
       await store.put(at('b'), '2');
 
@@ -88,7 +94,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
     });
 
     // guarantees.md: serializable
-    it('runs again when somebody has changed what it has read', async () => {
+    it('retries when another client changes a key that it read', async () => {
       const interfere = once(() => store.put(at('a'), '10'));
       let runs = 0;
       await atomically(store, async (txn) => {
@@ -99,7 +105,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       expect([runs, await valueOf('a')]).toEqual([2, '11']);
     });
 
-    it('runs again when somebody has changed what it writes without having read it', async () => {
+    it('retries when another client changes a key that it writes without reading', async () => {
       await store.put(at('read'), 'x');
       const interfere = once(() => store.put(at('a'), 'theirs'));
       let runs = 0;
@@ -113,7 +119,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
     });
 
     // guarantees.md: serializable
-    it('sees one revision, however much others write between its reads #store-2', async () => {
+    it('reads at one revision, even if other clients write between its reads #store-2', async () => {
       await store.put(at('a'), '1');
       await store.put(at('b'), '1');
       const bump = async (): Promise<void> => {
@@ -134,7 +140,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       expect(await valueOf('a')).toBe('3');
     });
 
-    it('lets no two that read both and write one each contradict each other (write skew)', async () => {
+    it('prevents write skew between two transactions that read both keys and write one each', async () => {
       await store.put(at('anna'), 'on call');
       await store.put(at('ben'), 'on call');
       let met = 0;
@@ -156,20 +162,23 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
     it.each([
       ['adds a key to it', () => store.put(at('in/b'), '1'), 2],
       ['removes a key of it', () => store.remove(at('in/a')), 0],
-    ] as const)('that has read a range runs again when somebody %s #store-3', async (_, interfere, count) => {
-      await store.put(at('in/a'), '1');
-      const first = once(interfere);
-      let runs = 0;
-      await atomically(store, async (txn) => {
-        runs++;
-        const pairs = await txn.getAll(prefix(at('in/')));
-        await first();
-        txn.put(at('count'), String(pairs.length));
-      });
-      expect([runs, await valueOf('count')]).toEqual([2, String(count)]);
-    });
+    ] as const)(
+      'that has read a range retries when another client %s #store-3',
+      async (_, interfere, count) => {
+        await store.put(at('in/a'), '1');
+        const first = once(interfere);
+        let runs = 0;
+        await atomically(store, async (txn) => {
+          runs++;
+          const pairs = await txn.getAll(prefix(at('in/')));
+          await first();
+          txn.put(at('count'), String(pairs.length));
+        });
+        expect([runs, await valueOf('count')]).toEqual([2, String(count)]);
+      },
+    );
 
-    it('begins anew when its revision is compacted away', async () => {
+    it('restarts when its revision is compacted', async () => {
       await store.put(at('a'), '1');
       const compact = once(async () => {
         const { header } = await store.put(at('a'), '2');
@@ -183,7 +192,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       expect(value).toBe('2');
     });
 
-    it('puts under a lease, and keeps the one a key has #store-4', async () => {
+    it("can attach a lease to a key or keep the key's existing lease #store-4", async () => {
       const { id } = await store.lease.grant({ ttlSeconds: 60 });
       await atomically(store, (txn) => txn.put(at('a'), '1', { lease: id }));
       await atomically(store, (txn) => txn.put(at('a'), '2', { ignoreLease: true }));
@@ -193,7 +202,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       await expect(late).rejects.toMatchObject({ code: 'NOT_FOUND' });
     });
 
-    it('gives up after as many runs as it may have, and names the keys it has lost on', async () => {
+    it('fails after maxAttempts and names the conflicting keys', async () => {
       const losing = atomically(
         store,
         async (txn) => {
@@ -207,7 +216,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       expect(await valueOf('a')).toBe('7');
     });
 
-    it('that is too large for the store says by how much', async () => {
+    it('reports its size if it is too large for etcd', async () => {
       const large = atomically(store, (txn) => {
         for (let i = 0; i < 200; i++) txn.put(at(String(i)), 'x');
       });
@@ -217,14 +226,14 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
       });
     });
 
-    it('cannot be used once its body has returned', async () => {
+    it('cannot be used after its body has returned', async () => {
       const kept: Transaction = await atomically(store, (txn) => ({ txn })).then(({ txn }) => txn);
       expect(() => kept.put(at('a'), '1')).toThrow(expect.objectContaining({ code: 'CLOSED' }));
       await expect(kept.get(at('a'))).rejects.toMatchObject({ code: 'CLOSED' });
     });
   });
 
-  it('100 increments at once by four clients are all counted', async () => {
+  it('100 concurrent increments by four clients are all counted', async () => {
     await Promise.all(
       Array.from({ length: 20 }, async (_, i) => {
         for (let n = 0; n < 5; n++) await atomically(stores[i % 4] ?? store, (txn) => add(txn, 'count', 1));
@@ -233,7 +242,7 @@ export function atomicallyContract(start: () => Promise<Backend>): void {
     expect(await valueOf('count')).toBe('100');
   });
 
-  it('transfers between accounts keep the sum, and each look at all of them sees it', async () => {
+  it('transfers between accounts preserve the total, as seen by every read of all accounts', async () => {
     const accounts = Array.from({ length: 5 }, (_, i) => `account/${i}`);
     for (const account of accounts) await store.put(at(account), '100');
     const sumOf = (who: Store): Promise<number> =>

@@ -11,7 +11,7 @@ import { type RequestTo, World } from '../../../src/testing/index.js';
 import { fates } from '../../lock/lines.js';
 import { outcome } from '../../lock/observe.js';
 
-/** A commit writes, a fence only in its `else`. */
+/** A commit writes in its `then` branch, whereas a fence writes only in its `else` branch. */
 const isCommit = ({ then }: RequestTo<'txn'>): boolean =>
   then.some((op) => op.kind === 'put' && isData(op.key));
 const isData = (key: Uint8Array): boolean => Buffer.from(key).toString().startsWith('n/');
@@ -21,7 +21,10 @@ async function stage(world: World): Promise<Conclave> {
   return world.client();
 }
 
-/** Reads another key, too, so that a run can be made to lose without a change of the one it writes. */
+/**
+ * Increments the counter. It also reads a second key, so that a test can cause a conflict without changing
+ * the counter.
+ */
 async function increment(txn: Transaction): Promise<void> {
   const [count = '0'] = await Promise.all([txn.getText('n/count'), txn.get('n/other')]);
   txn.put('n/count', String(Number(count) + 1));
@@ -33,37 +36,40 @@ async function count(world: World): Promise<number> {
 }
 
 describe('atomically on a store', () => {
-  it('reads at the same time in one round trip, and writes in another', async () => {
+  it('batches concurrent reads into one round trip and writes in a second one', async () => {
     await using world = await World.open();
     const client = await stage(world);
     await atomically(client.store, increment);
     expect(world.calls(client)).toHaveLength(2);
   });
 
-  it('commits nothing if it has only read', async () => {
+  it('sends no commit for a read-only transaction', async () => {
     await using world = await World.open();
     const client = await stage(world);
     await atomically(client.store, (txn) => txn.get('n/count'));
     expect(world.calls(client)).toHaveLength(1);
   });
 
-  it.each(fates)('a commit %s is never done twice, and what is told is true', async (_, strike) => {
-    await using world = await World.open();
-    const client = await stage(world);
-    await world.store.put('n/count', '5');
-    const fault = strike(world, client, { method: 'txn', where: isCommit });
+  it.each(fates)(
+    'a commit %s is never applied twice, and the reported outcome is accurate',
+    async (_, strike) => {
+      await using world = await World.open();
+      const client = await stage(world);
+      await world.store.put('n/count', '5');
+      const fault = strike(world, client, { method: 'txn', where: isCommit });
 
-    const told = await world.run(outcome(atomically(client.store, increment)));
+      const told = await world.run(outcome(atomically(client.store, increment)));
 
-    expect(fault.hasFired).toBe(true);
-    const settled = await count(world);
-    if (told === undefined) expect(settled).toBe(6);
-    else expect(told).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
-    await world.advance(60_000);
-    expect(await count(world)).toBe(settled);
-  });
+      expect(fault.hasFired).toBe(true);
+      const settled = await count(world);
+      if (told === undefined) expect(settled).toBe(6);
+      else expect(told).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+      await world.advance(60_000);
+      expect(await count(world)).toBe(settled);
+    },
+  );
 
-  it('sends a commit that got lost again, and it is done', async () => {
+  it('resends a lost commit, which is then applied', async () => {
     await using world = await World.open();
     const client = await stage(world);
     await world.store.put('n/count', '5');
@@ -72,7 +78,7 @@ describe('atomically on a store', () => {
     expect(await count(world)).toBe(6);
   });
 
-  it.each([64, 126])('sends a commit of %d keys that got lost again, and it is done', async (keys) => {
+  it.each([64, 126])('resends a lost commit of %d keys, which is then applied', async (keys) => {
     await using world = await World.open();
     const client = await stage(world);
     const names = Array.from({ length: keys }, (_, i) => `n/${i}`);
@@ -87,7 +93,7 @@ describe('atomically on a store', () => {
     expect(new Set(kvs.map(({ value }) => Buffer.from(value).toString()))).toEqual(new Set(['6']));
   });
 
-  it('runs again if a lost commit is surely not done, because others have written something else #store-5', async () => {
+  it("retries if another client's write proves that a lost commit was not applied #store-5", async () => {
     await using world = await World.open();
     const client = await stage(world);
     await world.store.put('n/count', '5');
@@ -100,7 +106,7 @@ describe('atomically on a store', () => {
   });
 
   // guarantees.md: sessionless-at-most-once
-  it('kills a commit on its way before it runs again, when others have changed what it has only read #store-6', async () => {
+  it('fences off an in-flight commit before retrying, when another client changed a key that it only read #store-6', async () => {
     await using world = await World.open();
     const client = await stage(world);
     await world.store.put('n/count', '5');
@@ -113,13 +119,14 @@ describe('atomically on a store', () => {
     await world.settle();
     await world.store.put('n/other', 'there');
     expect([await world.run(running), fault.hasFired]).toEqual(['refused', true]);
-    // As it was when the commit was sent: all that it compares would hold, but for the fence.
+    // Restore the state from when the commit was sent. All its comparisons would succeed again, except for
+    // the fence.
     await world.store.remove('n/other');
     await world.advance(60_000);
     expect(await count(world)).toBe(5);
   });
 
-  it('says that it does not know if all it writes is new, and does not send it again #store-7', async () => {
+  it('reports OUTCOME_UNKNOWN and does not resend a commit that only creates keys #store-7', async () => {
     await using world = await World.open();
     const client = await stage(world);
     world.dropReply(client, { method: 'txn', where: isCommit });
@@ -129,7 +136,7 @@ describe('atomically on a store', () => {
     expect(await count(world)).toBe(1);
   });
 
-  it('runs again if a member that lags does not know the revision it has begun with', async () => {
+  it('retries if a lagging member has not reached the revision of its first read', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const { store } = client;
@@ -149,7 +156,7 @@ describe('atomically on a store', () => {
     expect([runs, requests]).toEqual([2, 4]);
   });
 
-  it('ends with the reason of its signal while its body waits, and nothing is written', async () => {
+  it('rejects with the abort reason while its body is waiting, and writes nothing', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const reason = new Error('enough');
@@ -170,7 +177,7 @@ describe('atomically on a store', () => {
     expect([await told, seen, await count(world)]).toEqual([reason, 'Error: enough', 0]);
   });
 
-  it('leaves no rejection unhandled of reads that were begun together, when the first of them fails', async () => {
+  it('leaves no unhandled rejection when the first of several concurrent reads fails', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const unhandled: unknown[] = [];
@@ -192,7 +199,7 @@ describe('atomically on a store', () => {
     expect(unhandled).toEqual([]);
   });
 
-  it('ends after its time, and says what it has lost against', async () => {
+  it('times out and names the conflicting keys', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const losing = atomically(
@@ -208,7 +215,7 @@ describe('atomically on a store', () => {
     expect(String(told)).toContain('"n/count"');
   });
 
-  it('is run once and not again with a time of 0', async () => {
+  it('makes exactly one attempt with a timeout of 0', async () => {
     await using world = await World.open();
     const client = await stage(world);
     let runs = 0;
@@ -228,7 +235,7 @@ describe('atomically on a store', () => {
     [{ attempts: 3 }, TypeError],
     [{ maxAttempts: 0 }, RangeError],
     [{ timeoutMs: -1 }, RangeError],
-  ])('options %j are refused before anything is sent', async (options, type) => {
+  ])('rejects the options %j before sending a request', async (options, type) => {
     await using world = await World.open();
     const client = await stage(world);
     await expect(atomically(client.store, increment, options as object)).rejects.toThrow(type);
@@ -237,7 +244,7 @@ describe('atomically on a store', () => {
 });
 
 describe('conclave.atomically', () => {
-  it.each(fates)('a commit %s is done exactly once', async (_, strike) => {
+  it.each(fates)('a commit %s is applied exactly once', async (_, strike) => {
     await using world = await World.open();
     const client = await stage(world);
     const fault = strike(world, client, { method: 'txn', where: isCommit });
@@ -251,7 +258,7 @@ describe('conclave.atomically', () => {
   });
 
   // guarantees.md: transaction-once
-  it('does not do it again after others have removed all that it has made', async () => {
+  it('does not apply a duplicate commit after another client deleted everything that it wrote', async () => {
     await using world = await World.open();
     const client = await stage(world);
     world.repeatRequest(client, { method: 'txn', where: isCommit, ms: 20_000 });
@@ -263,7 +270,7 @@ describe('conclave.atomically', () => {
     expect(await count(world)).toBe(0);
   });
 
-  it('runs again when others have changed something, and names the keys when it gives up', async () => {
+  it('retries on a conflict, and names the conflicting keys when it gives up', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const told = client.atomically(

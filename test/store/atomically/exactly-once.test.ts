@@ -9,7 +9,7 @@ type Atomically = (client: Conclave, body: (txn: Transaction) => Promise<void>) 
 const isCommit = ({ then }: RequestTo<'txn'>): boolean =>
   then.some((op) => op.kind === 'put' && Buffer.from(op.key).toString().startsWith('n/'));
 
-/** Each move takes 1 from one key and gives it to another, and writes down that it was made. */
+/** A move transfers 1 from one key to another, and records that it was applied. */
 const move =
   (from: string, to: string, name: string) =>
   async (txn: Transaction): Promise<void> => {
@@ -21,9 +21,9 @@ const move =
   };
 
 interface Outcome {
-  /** What became of each move, as it was told. */
+  /** The reported outcome of each move. */
   readonly told: ReadonlyMap<string, 'done' | 'unknown' | 'not-done'>;
-  /** How often each was made, at the end of all. */
+  /** How many times each move had been applied at the end of the run. */
   readonly made: ReadonlyMap<string, number>;
 }
 
@@ -48,12 +48,12 @@ async function play(seed: number, run: Atomically): Promise<Outcome> {
         if (!isConclaveError(error)) throw error;
         told.set(name, error.code === 'OUTCOME_UNKNOWN' ? 'unknown' : 'not-done');
       }
-      // Somebody who makes what is compared come back as it was, as far as that goes.
+      // Simulates a client that restores the compared state as far as possible.
       if (random.next() < 0.3) await world.store.remove(`n/${pick(keys)}`);
     }
   });
   await world.run(Promise.all(all), { limitMs: 600_000 });
-  await world.advance(60_000); // late copies
+  await world.advance(60_000); // let delayed duplicate requests arrive
   const { kvs } = await world.store.get(prefix('n/moves/'));
   const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
   const made = new Map(
@@ -66,7 +66,7 @@ const seeds = Array.from({ length: 12 }, (_, i) => i + 1);
 
 describe('transactions', () => {
   // guarantees.md: transaction-once
-  it('are done once each by conclave.atomically, whatever becomes of requests and answers #store-8', async () => {
+  it('are applied exactly once by conclave.atomically, despite faults in requests and responses #store-8', async () => {
     let done = 0;
     for (const seed of seeds) {
       const { told, made } = await play(seed, (client, body) => client.atomically(body));
@@ -79,7 +79,7 @@ describe('transactions', () => {
   });
 
   // guarantees.md: sessionless-at-most-once
-  it('on a store are never done twice, and what is told of them is true #store-9', async () => {
+  it('on a store are never applied twice, and their reported outcomes are accurate #store-9', async () => {
     const seen = { done: 0, unknown: 0, 'not-done': 0 };
     for (const seed of seeds) {
       const { told, made } = await play(seed, (client, body) => atomically(client.store, body));

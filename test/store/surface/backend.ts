@@ -2,17 +2,17 @@ import { type Header } from '../../../src/index.js';
 import { Cluster } from '../../support/rig/cluster.js';
 import type { EtcdVersion } from '../../support/rig/etcd-version.js';
 
-/** A store that runs, as programs reach it. */
+/** A running etcd or engine, as an application connects to it. */
 export interface Backend extends AsyncDisposable {
-  /** For `connect`. */
+  /** The endpoints to pass to `connect`. */
   readonly endpoints: readonly string[];
-  /** What the header of every answer has to say besides the revision, from another source. */
+  /** Returns the expected header fields other than the revision, from an independent source. */
   identity(): Promise<Omit<Header, 'revision'>>;
-  /** A real etcd, not the embedded engine. */
+  /** Set for a real etcd, but not for the embedded engine. */
   readonly cluster?: Cluster;
 }
 
-/** The embedded engine, in real time. It lives as long as anybody is connected. */
+/** Uses the embedded engine in real time. The engine exists as long as any client is connected. */
 export async function memoryBackend(): Promise<Backend> {
   return {
     endpoints: ['memory:surface'],
@@ -21,7 +21,7 @@ export async function memoryBackend(): Promise<Backend> {
   };
 }
 
-/** An etcd of one member. */
+/** Starts a single-member etcd. */
 export async function etcdBackend(version: EtcdVersion): Promise<Backend> {
   const cluster = await Cluster.start({ version });
   return {

@@ -19,15 +19,18 @@ import { Surface } from './surface.js';
 
 export interface SurfaceOptions {
   readonly start: () => Promise<Backend>;
-  /** There is a server, which can be cut off, be full, and be administered. */
+  /**
+   * Whether the backend is a real server, which can be disconnected, exceed its quota and be administered.
+   */
   readonly isEtcd: boolean;
-  /** Why it cannot be started here: nothing is, and every test is skipped. */
+  /** Why the backend cannot start on this machine. If set, nothing is started and every test is skipped. */
   readonly lacks?: string | undefined;
 }
 
 /**
- * What users of etcd find in its own clients, they find in `conclave.store`: a `describe` for each part of it, a test for
- * each claim. The same on every etcd and on the embedded engine. How the store behaves in depth: test/store/contract.ts.
+ * Checks that `conclave.store` offers the features of etcd's official clients, with one `describe` per
+ * feature and one test per claim. The same tests run on every etcd version and on the embedded engine. For
+ * in-depth tests of the store, see test/store/contract.ts.
  */
 export function surfaceContract({ start, isEtcd, lacks }: SurfaceOptions): void {
   const surface = new Surface();

@@ -2,7 +2,7 @@ import { connect, type Conclave, type GetResult, type KeyRange, prefix, toText }
 import type { Store } from '../../../src/index.js';
 import type { Backend } from './backend.js';
 
-/** A client of the store under test, and keys of their own for each test. */
+/** A client of the backend under test, with a separate key prefix for each test. */
 export class Surface {
   #backend: Backend | undefined;
   #conclave: Conclave | undefined;
@@ -18,12 +18,12 @@ export class Surface {
     await this.#backend?.[Symbol.asyncDispose]();
   }
 
-  /** Before each test. */
+  /** Switches to a new key prefix. Call it before each test. */
   begin(): void {
     this.#tests += 1;
   }
 
-  /** Another client. */
+  /** Connects another client. */
   connect(): Promise<Conclave> {
     return connect({ endpoints: this.backend.endpoints, sessionTtlMs: 60_000 });
   }
@@ -42,17 +42,17 @@ export class Surface {
     return this.conclave.store;
   }
 
-  /** A key of this test. */
+  /** Returns `key` under the current test's prefix. */
   at(key: string): string {
     return `/surface/${this.#tests}/${key}`;
   }
 
-  /** All keys of this test. */
+  /** The range of all keys of the current test. */
   get all(): KeyRange {
     return prefix(this.at(''));
   }
 
-  /** A key without what only tells the tests apart. */
+  /** Strips the per-test prefix from a key. */
   bare(key: Uint8Array): string {
     return toText(key).replace(this.at(''), '');
   }
@@ -65,7 +65,7 @@ export class Surface {
     return kvs.map(({ key, value }) => `${this.bare(key)}=${toText(value)}`);
   }
 
-  /** Puts them one after the other; resolves with the revision of each. */
+  /** Writes the entries sequentially and returns the revision of each write. */
   async putAll(entries: Readonly<Record<string, string>>): Promise<bigint[]> {
     const revisions: bigint[] = [];
     for (const [key, value] of Object.entries(entries))

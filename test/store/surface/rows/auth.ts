@@ -5,7 +5,7 @@ import type { Surface } from '../surface.js';
 
 export function authRow(surface: Surface, isEtcd: boolean): void {
   if (!isEtcd) {
-    it('is not supported by the embedded engine, which says so', async () => {
+    it('fails with UnsupportedError on the embedded engine', async () => {
       const { auth } = surface.store;
       for (const call of [() => auth.enable(), () => auth.users.list(), () => auth.roles.list()])
         await expect(call()).rejects.toBeInstanceOf(UnsupportedError);
@@ -13,7 +13,7 @@ export function authRow(surface: Surface, isEtcd: boolean): void {
     return;
   }
 
-  it('has users, roles and permissions on prefixes', async () => {
+  it('manages users, roles and permissions on prefixes', async () => {
     const { users, roles } = surface.store.auth;
     await users.add('bob', { password: 'pw' });
     await roles.add('reader');
@@ -30,7 +30,7 @@ export function authRow(surface: Surface, isEtcd: boolean): void {
     expect((await users.list()).users).not.toContain('bob');
   });
 
-  it('once enabled lets a client with a password do what its role says, until it is disabled', async () => {
+  it('restricts a client to its role while enabled', async () => {
     const { endpoints } = surface.backend;
     const { auth } = surface.store;
     await auth.users.add('root', { password: 'secret' });
@@ -52,7 +52,7 @@ export function authRow(surface: Surface, isEtcd: boolean): void {
       await alice.store.put('/allowed/k', 'v');
       await expect(alice.store.put('/forbidden/k', 'v')).rejects.toBeInstanceOf(AuthError);
       await expect(alice.store.watch('/forbidden/k').next()).rejects.toBeInstanceOf(AuthError);
-      // Her token is no good any more: every change of a user makes those from before too old.
+      // This invalidates alice's token, because any user change makes earlier tokens too old.
       await root.store.auth.users.add('carol', { password: 'pw' });
       await alice.store.put('/allowed/k', 'w');
     } finally {

@@ -6,7 +6,7 @@ import type { Surface } from '../surface.js';
 
 export function clusterRow(surface: Surface, isEtcd: boolean): void {
   if (!isEtcd) {
-    it('is not supported by the embedded engine, which says so', async () => {
+    it('fails with UnsupportedError on the embedded engine', async () => {
       const { cluster } = surface.store;
       for (const call of [() => cluster.list(), () => cluster.sync(), () => cluster.remove(1n)])
         await expect(call()).rejects.toBeInstanceOf(UnsupportedError);
@@ -22,7 +22,7 @@ export function clusterRow(surface: Surface, isEtcd: boolean): void {
     ]);
   });
 
-  it('adds a learner, updates where it is, does not promote it before it has caught up, removes it', async () => {
+  it('adds, updates and removes a learner, and does not promote it before it has caught up', async () => {
     const { cluster } = surface.store;
     const [one, other] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
     const { member, members } = await cluster.add([one!], { isLearner: true });

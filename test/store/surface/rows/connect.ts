@@ -8,7 +8,7 @@ import { freePorts } from '../../../support/rig/ports.js';
 import type { Surface } from '../surface.js';
 
 export function connectRow(surface: Surface, isEtcd: boolean): void {
-  it('takes one endpoint, as text or in a list', async () => {
+  it('accepts one endpoint as a string or in a list', async () => {
     const [endpoint] = surface.backend.endpoints;
     await surface.store.put(surface.at('k'), 'v');
     for (const target of [endpoint!, { endpoints: [endpoint!] }]) {
@@ -19,7 +19,7 @@ export function connectRow(surface: Surface, isEtcd: boolean): void {
 
   if (!isEtcd) return;
 
-  it('takes several endpoints, and uses one that answers', async () => {
+  it('accepts several endpoints and uses a reachable one', async () => {
     const endpoints = [...surface.backend.endpoints, await closedPort()];
     for (let client = 0; client < 4; client++) {
       await using conclave = await connect({ endpoints });
@@ -38,7 +38,7 @@ export function connectRow(surface: Surface, isEtcd: boolean): void {
     for (const endpoint of endpoints) expect((error as Error).message).toContain(endpoint);
   });
 
-  it('reconnects in the background, and what is called meanwhile is answered then', async () => {
+  it('reconnects in the background and completes the calls made while disconnected', async () => {
     const { store } = surface;
     const cluster = surface.backend.cluster!;
     await store.put(surface.at('k'), 'v');
@@ -55,7 +55,7 @@ async function closedPort(): Promise<string> {
   return `http://127.0.0.1:${port!}`;
 }
 
-/** Takes connections, and never says a word. */
+/** Starts a server that accepts connections and never responds. */
 async function silentServer(): Promise<AsyncDisposable & { readonly endpoint: string }> {
   const sockets: Socket[] = [];
   const server = createServer((socket) => sockets.push(socket.on('error', () => {}).resume()));

@@ -27,7 +27,7 @@ export function deleteAndCompactRow(surface: Surface): void {
     expect(surface.keys(await surface.store.get(surface.all))).toEqual(['a', 'c']);
   });
 
-  it('returns the previous values when asked for', async () => {
+  it('returns the previous values on request', async () => {
     expect((await surface.store.remove(surface.at('a'))).prevKvs).toEqual([]);
     const { prevKvs } = await surface.store.remove(surface.all, { prevKv: true });
     expect(prevKvs.map(({ key, value }) => `${surface.bare(key)}=${toText(value)}`)).toEqual([
@@ -37,16 +37,19 @@ export function deleteAndCompactRow(surface: Surface): void {
     ]);
   });
 
-  it.each([false, true])('compacts (physical: %s): older reads fail by name', async (physical) => {
-    const last = revisions.at(-1)!;
-    await surface.store.compact(last, { physical });
-    await expect(surface.store.get(surface.all, { revision: last - 1n })).rejects.toBeInstanceOf(
-      CompactedError,
-    );
-    expect((await surface.store.get(surface.all, { revision: last })).count).toBe(4);
-  });
+  it.each([false, true])(
+    'fails reads of compacted revisions with CompactedError (physical: %s)',
+    async (physical) => {
+      const last = revisions.at(-1)!;
+      await surface.store.compact(last, { physical });
+      await expect(surface.store.get(surface.all, { revision: last - 1n })).rejects.toBeInstanceOf(
+        CompactedError,
+      );
+      expect((await surface.store.get(surface.all, { revision: last })).count).toBe(4);
+    },
+  );
 
-  it('compacts: older watches fail by name, and say from where they can begin', async () => {
+  it('fails watches of compacted revisions with a CompactedError that has the oldest available revision', async () => {
     const last = revisions.at(-1)!;
     await surface.store.compact(last);
     const watch = surface.store.watch(surface.all, { startRevision: last - 1n });
@@ -57,7 +60,7 @@ export function deleteAndCompactRow(surface: Surface): void {
     await expect(end).rejects.toMatchObject({ name: 'CompactedError', compactRevision: last });
   });
 
-  it('refuses to compact what is compacted', async () => {
+  it('rejects compacting a revision that is already compacted', async () => {
     await surface.store.compact(revisions[0]!);
     await expect(surface.store.compact(revisions[0]!)).rejects.toBeInstanceOf(CompactedError);
   });

@@ -4,7 +4,7 @@ import { CompactedError, fromKey, type GetOptions, range, toText } from '../../.
 import type { Surface } from '../surface.js';
 
 export function getRow(surface: Surface): void {
-  /** Of a=3, b=2, c=1, put in this order, b put twice. */
+  /** The revisions of the four puts: a=3, b=0, c=1, then b=2. */
   let revisions: bigint[];
 
   beforeEach(async () => {
@@ -30,29 +30,29 @@ export function getRow(surface: Surface): void {
     ]);
   });
 
-  it('returns an empty list for an absent key, no error', async () => {
+  it('returns an empty list, not an error, for a missing key', async () => {
     expect(await surface.store.get(surface.at('absent'))).toMatchObject({ kvs: [], count: 0, more: false });
   });
 
-  it('reads from a key on', async () => {
+  it('reads an open-ended range', async () => {
     const { kvs } = await surface.store.get(fromKey(surface.at('b')), { limit: 2 });
     expect(kvs.map(({ key }) => surface.bare(key))).toEqual(['b', 'c']);
   });
 
-  it('reads a range without its end', async () => {
+  it('excludes the end of a range', async () => {
     expect(surface.keys(await surface.store.get(range(surface.at('a'), surface.at('c'))))).toEqual([
       'a',
       'b',
     ]);
   });
 
-  it('reads the store as it was at a revision', async () => {
+  it('reads at an old revision', async () => {
     const past = await surface.store.get(surface.all, { revision: revisions[2]! });
     expect(surface.pairs(past)).toEqual(['a=3', 'b=0', 'c=1']);
     expect(surface.pairs(await surface.store.get(surface.all))).toEqual(['a=3', 'b=2', 'c=1']);
   });
 
-  it('fails by name where the revision is compacted', async () => {
+  it('fails with CompactedError for a compacted revision', async () => {
     await surface.store.compact(revisions[3]!);
     const old = surface.store.get(surface.all, { revision: revisions[2]! });
     await expect(old).rejects.toBeInstanceOf(CompactedError);
@@ -60,7 +60,7 @@ export function getRow(surface: Surface): void {
     expect(await found({ revision: revisions[3]! })).toEqual(['a', 'b', 'c']);
   });
 
-  it('stops at its limit, says that there is more, and counts all', async () => {
+  it('stops at the limit, sets more, and counts the whole range', async () => {
     const first = await surface.store.get(surface.all, { limit: 2 });
     expect([surface.keys(first), first.more, first.count]).toEqual([['a', 'b'], true, 3]);
     const whole = await surface.store.get(surface.all, { limit: 3 });
@@ -72,18 +72,18 @@ export function getRow(surface: Surface): void {
     ['create', 'abc'],
     ['mod', 'acb'],
     ['value', 'cba'],
-  ] as const)('sorts by %s, both ways', async (target, order) => {
+  ] as const)('sorts by %s in both orders', async (target, order) => {
     expect((await found({ sort: [target, 'ascend'] })).join('')).toBe(order);
     expect((await found({ sort: [target, 'descend'] })).join('')).toBe(order.split('').reverse().join(''));
   });
 
-  it('sorts by version, both ways', async () => {
+  it('sorts by version in both orders', async () => {
     await surface.putAll({ a: '', b: '' }); // versions 2, 3, 1
     expect((await found({ sort: ['version', 'ascend'] })).join('')).toBe('cab');
     expect((await found({ sort: ['version', 'descend'] })).join('')).toBe('bac');
   });
 
-  it('leaves out the values, or counts only', async () => {
+  it('returns only the keys or only the count on request', async () => {
     const { kvs } = await surface.store.get(surface.all, { keysOnly: true });
     expect(kvs.map(({ key, value }) => [surface.bare(key), value.length])).toEqual([
       ['a', 0],
@@ -93,11 +93,11 @@ export function getRow(surface: Surface): void {
     expect(await surface.store.get(surface.all, { countOnly: true })).toMatchObject({ kvs: [], count: 3 });
   });
 
-  it('can be answered by one member from what it has', async () => {
+  it('supports serializable reads', async () => {
     expect(await found({ serializable: true })).toEqual(['a', 'b', 'c']);
   });
 
-  it('leaves out what was created or changed outside of bounds', async () => {
+  it('filters by create and mod revision', async () => {
     const [a, , c, b] = revisions;
     expect(await found({ minModRevision: c! })).toEqual(['b', 'c']);
     expect(await found({ maxModRevision: c! })).toEqual(['a', 'c']);

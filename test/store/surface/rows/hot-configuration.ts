@@ -10,7 +10,7 @@ type AppConfig = z.infer<typeof schema>;
 export function hotConfigurationRow(surface: Surface): void {
   const first = { config1: 'one', config2: 'two' };
   let config: LiveValue<AppConfig>;
-  let opened: LiveValue<AppConfig> | undefined; // none, where the test is skipped
+  let opened: LiveValue<AppConfig> | undefined; // undefined if the test is skipped
 
   beforeEach(async () => {
     await surface.store.put(surface.at('config_key'), JSON.stringify(first));
@@ -19,7 +19,7 @@ export function hotConfigurationRow(surface: Surface): void {
   });
   afterEach(() => opened?.[Symbol.asyncDispose]());
 
-  it('a typed value is kept up to date from a key, whoever writes it', async () => {
+  it('a typed value tracks its key, whichever client writes it', async () => {
     const changes = config.changes();
     expect((await changes.next()).value).toEqual(first);
     await surface.store.put(config.key, '{ "config1": "three", "config2": "four" }');
@@ -31,7 +31,7 @@ export function hotConfigurationRow(surface: Surface): void {
   it.each([
     ['is no JSON', '{ "config1": '],
     ['is refused by the schema', '{ "config1": 1, "config2": "four" }'],
-  ])('a value that %s is reported, and the last good one stays', async (_, bad) => {
+  ])('a value that %s is reported, and the last valid value is kept', async (_, bad) => {
     const errors = config.errors();
     const next = errors.next();
     await surface.store.put(config.key, bad);
@@ -40,7 +40,7 @@ export function hotConfigurationRow(surface: Surface): void {
     await errors.return();
   });
 
-  it('is stored by whoever has seen the one before', async () => {
+  it('can be set by a client that has seen the previous value', async () => {
     await config.set({ config1: 'five', config2: 'six' });
     const { kvs } = await surface.store.get(config.key);
     expect(JSON.parse(toText(kvs[0]!.value))).toEqual({ config1: 'five', config2: 'six' });

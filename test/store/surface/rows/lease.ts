@@ -6,7 +6,7 @@ import type { Surface } from '../surface.js';
 export function leaseRow(surface: Surface): void {
   const { at, bare } = { at: surface.at.bind(surface), bare: surface.bare.bind(surface) };
 
-  it('is granted for 60 s, and a key is attached to it', async () => {
+  it('is granted for 60 s and can be attached to a key', async () => {
     const { store } = surface;
     const { id, ttlSeconds, header } = await store.lease.grant({ ttlSeconds: 60 });
     expect({ ttlSeconds, header }).toMatchObject({
@@ -18,7 +18,7 @@ export function leaseRow(surface: Surface): void {
     await store.lease.revoke(id);
   });
 
-  it('takes its key with it when it expires', async () => {
+  it('deletes its key when it expires', async () => {
     const { store } = surface;
     const { id } = await store.lease.grant({ ttlSeconds: 2 });
     const { header } = await store.put(at('vanish'), 'vanish in 2s', { lease: id });
@@ -31,7 +31,7 @@ export function leaseRow(surface: Surface): void {
     expect((await store.lease.timeToLive(id)).ttlSeconds).toBe(-1);
   });
 
-  it('a put with a dead lease is an error that says so', async () => {
+  it('a put with a revoked lease fails with NotFoundError', async () => {
     const { store } = surface;
     const { id } = await store.lease.grant({ ttlSeconds: 60 });
     await store.lease.revoke(id);
@@ -52,7 +52,7 @@ export function leaseRow(surface: Surface): void {
     await expect(store.lease.revoke(id)).rejects.toBeInstanceOf(NotFoundError);
   });
 
-  it('tells its time to live, and its keys on request', async () => {
+  it('reports its TTL, and its keys on request', async () => {
     const { store } = surface;
     const { id } = await store.lease.grant({ ttlSeconds: 60 });
     for (const key of ['a', 'b']) await store.put(at(key), '', { lease: id });
@@ -65,7 +65,7 @@ export function leaseRow(surface: Surface): void {
     await store.lease.revoke(id);
   });
 
-  it('is listed as long as it lives', async () => {
+  it('is listed until it is revoked', async () => {
     const { store } = surface;
     const granted = await Promise.all([1, 2].map(() => store.lease.grant({ ttlSeconds: 60 })));
     const ids = granted.map(({ id }) => id);
@@ -74,7 +74,7 @@ export function leaseRow(surface: Surface): void {
     for (const id of ids) expect((await store.lease.list()).leases).not.toContain(id);
   });
 
-  it('is kept alive once', async () => {
+  it('can be renewed once with keepAliveOnce', async () => {
     const { store } = surface;
     const { id } = await store.lease.grant({ ttlSeconds: 60 });
     expect(await store.lease.keepAliveOnce(id)).toMatchObject({ ttlSeconds: 60 });
@@ -84,7 +84,7 @@ export function leaseRow(surface: Surface): void {
     await expect(late).rejects.toThrow(/lease/);
   });
 
-  it('is renewed repeatedly until it is revoked: the iteration throws that', async () => {
+  it('is renewed repeatedly until it is revoked, when the iterator throws NotFoundError', async () => {
     const { store } = surface;
     const { id } = await store.lease.grant({ ttlSeconds: 6 });
     await store.put(at('kept'), '', { lease: id });
@@ -100,7 +100,7 @@ export function leaseRow(surface: Surface): void {
     expect((await store.get(at('kept'))).count).toBe(0);
   });
 
-  it('is kept alive until a signal, whose reason the iteration throws', async () => {
+  it('is kept alive until the signal aborts, when the iterator throws the abort reason', async () => {
     const { id } = await surface.store.lease.grant({ ttlSeconds: 60 });
     const reason = new Error('enough');
     const abort = new AbortController();
@@ -112,7 +112,7 @@ export function leaseRow(surface: Surface): void {
     await surface.store.lease.revoke(id);
   });
 
-  it('is not kept alive by a client that is closed: the iteration throws that', async () => {
+  it('is kept alive until the client closes, when the iterator throws ClosedError', async () => {
     const client = await surface.connect();
     const { id } = await client.store.lease.grant({ ttlSeconds: 60 });
     const keeping = (async () => {

@@ -9,7 +9,7 @@ import type { Surface } from '../surface.js';
 
 export function maintenanceRow(surface: Surface, isEtcd: boolean): void {
   if (!isEtcd) {
-    it('is not supported by the embedded engine, which says so', async () => {
+    it('fails with UnsupportedError on the embedded engine', async () => {
       const { maintenance } = surface.store;
       for (const call of [() => maintenance.status(), () => maintenance.alarms(), () => maintenance.hash()])
         await expect(call()).rejects.toBeInstanceOf(UnsupportedError);
@@ -17,7 +17,7 @@ export function maintenanceRow(surface: Surface, isEtcd: boolean): void {
     return;
   }
 
-  it('tells the status of a member', async () => {
+  it('returns the status of a member', async () => {
     const { memberId, raftTerm } = await surface.backend.identity();
     const status = await surface.store.maintenance.status();
     expect(status).toMatchObject({ leader: memberId, raftTerm, isLearner: false });
@@ -25,14 +25,14 @@ export function maintenanceRow(surface: Surface, isEtcd: boolean): void {
     expect(status.dbSizeBytes).toBeGreaterThan(0n);
   });
 
-  it('lists alarms, and disarms one', async () => {
+  it('lists and disarms alarms', async () => {
     const { memberId } = await surface.backend.identity();
     expect((await surface.store.maintenance.alarms()).alarms).toEqual([]);
     await surface.store.maintenance.disarm({ memberId, type: 'nospace' });
     expect((await surface.store.maintenance.alarms()).alarms).toEqual([]);
   });
 
-  it('defragments, and what is stored stays', async () => {
+  it('defragments without changing the data', async () => {
     await surface.putAll({ a: '1' });
     const before = await surface.store.maintenance.hash();
     await surface.store.maintenance.defragment();
@@ -40,13 +40,13 @@ export function maintenanceRow(surface: Surface, isEtcd: boolean): void {
     expect(surface.pairs(await surface.store.get(surface.all))).toEqual(['a=1']);
   });
 
-  it('tells a hash of the store, which changes with it', async () => {
+  it('returns a hash that changes with the data', async () => {
     const first = await surface.store.maintenance.hash();
     await surface.putAll({ a: '1' });
     expect((await surface.store.maintenance.hash()).hash).not.toBe(first.hash);
   });
 
-  it('saves a snapshot to a file, and tells its progress', async () => {
+  it('saves a snapshot to a file and reports progress', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'conclave-surface-'));
     try {
       const path = join(folder, 'snapshot.db');
@@ -60,11 +60,11 @@ export function maintenanceRow(surface: Surface, isEtcd: boolean): void {
     }
   });
 
-  it('moves the leadership, not to nobody', async () => {
+  it('accepts moveLeader only for a known member', async () => {
     await expect(surface.store.maintenance.moveLeader(12_345n)).rejects.toMatchObject({
       name: 'InvalidRequestError',
     });
     const { memberId } = await surface.backend.identity();
-    await surface.store.maintenance.moveLeader(memberId); // there it is already
+    await surface.store.maintenance.moveLeader(memberId); // already the leader
   });
 }

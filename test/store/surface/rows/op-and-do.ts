@@ -4,7 +4,7 @@ import { compare, get, type Op, type OpResult, put, remove, toText, txn } from '
 import type { Surface } from '../surface.js';
 
 export function opAndDoRow(surface: Surface): void {
-  it('operations are values, executed one by one', async () => {
+  it('operations are plain values that can be executed one by one', async () => {
     const key = surface.at('put-key');
     const ops: readonly Op[] = [put(key, '123'), get(key), put(key, '456')];
     const results: OpResult[] = [];
@@ -16,7 +16,7 @@ export function opAndDoRow(surface: Surface): void {
     expect(surface.pairs(await surface.store.get(key))).toEqual(['put-key=456']);
   });
 
-  it('each kind has its own result, with a header', async () => {
+  it('each kind of operation has its own result type, with a header', async () => {
     const { store } = surface;
     const key = surface.at('k');
     const first = await store.do(put(key, '1', { prevKv: true }));
@@ -32,7 +32,7 @@ export function opAndDoRow(surface: Surface): void {
     expect(fourth.header.revision).toBe(first.header.revision + 2n);
   });
 
-  it('a value can be executed again, and in a transaction', async () => {
+  it('an operation can be reused, including in a transaction', async () => {
     const again = put(surface.at('k'), 'v');
     await surface.store.do(again);
     await surface.store.do(again);

@@ -19,7 +19,7 @@ export function prefixRow(surface: Surface): void {
     ]);
   });
 
-  it('ends before the prefix with its last byte plus one', () => {
+  it('ends at the prefix with its last byte incremented', () => {
     expect(prefix('/test/')).toMatchObject({ key: toBytes('/test/'), end: toBytes('/test0') });
   });
 
@@ -33,7 +33,7 @@ export function prefixRow(surface: Surface): void {
     expect(kvs.map(({ key }) => [...key])).toEqual([[...keyed(1, 0xff)], [...keyed(1, 0xff, 7)]]);
   });
 
-  it('of 0xff alone reaches to the last key', async () => {
+  it('of only 0xff bytes extends to the last key', async () => {
     const keys = [
       [0xfe, 0xff],
       [0xff, 0xff],

@@ -4,7 +4,7 @@ import { toText } from '../../../../src/index.js';
 import type { Surface } from '../surface.js';
 
 export function putRow(surface: Surface): void {
-  it('answers with a header: cluster id, member id, revision, raft term', async () => {
+  it('returns a header with the cluster id, member id, revision and raft term', async () => {
     const first = await surface.store.put(surface.at('key1'), 'Hello etcd!');
     const second = await surface.store.put(surface.at('key2'), 'Hello World!');
     expect(first.header).toEqual({ ...(await surface.backend.identity()), revision: first.header.revision });
@@ -13,7 +13,7 @@ export function putRow(surface: Surface): void {
     expect(read.header).toEqual(second.header);
   });
 
-  it('returns the previous value only when asked for', async () => {
+  it('returns the previous value only on request', async () => {
     await surface.store.put(surface.at('k'), 'old');
     expect((await surface.store.put(surface.at('k'), 'new')).prevKv).toBeUndefined();
     const { prevKv } = await surface.store.put(surface.at('k'), 'newer', { prevKv: true });
@@ -22,7 +22,7 @@ export function putRow(surface: Surface): void {
     expect((await surface.store.put(surface.at('fresh'), '', { prevKv: true })).prevKv).toBeUndefined();
   });
 
-  it('attaches to a lease, and keeps the value or the lease when told to', async () => {
+  it('attaches a lease, and keeps the existing value or lease on request', async () => {
     const { store } = surface;
     const { id } = await store.lease.grant({ ttlSeconds: 60 });
     await store.put(surface.at('k'), 'one', { lease: id });
@@ -36,7 +36,7 @@ export function putRow(surface: Surface): void {
     await store.lease.revoke(id);
   });
 
-  it('takes any bytes for key and value', async () => {
+  it('accepts arbitrary bytes as key and value', async () => {
     const key = new Uint8Array([...Buffer.from(surface.at('')), 0, 0xff]);
     await surface.store.put(key, new Uint8Array([0xff, 0]));
     const { kvs } = await surface.store.get(key);

@@ -10,13 +10,13 @@ import type { Surface } from '../surface.js';
 export function serviceRegistrationRow(surface: Surface, isEtcd: boolean): void {
   const found = async (group: Group): Promise<string[]> =>
     (await group.members()).members.map(({ id, value }) => `${id}=${value}`);
-  /** The first change that is one of these. */
+  /** Returns the first change that satisfies `wanted`. */
   const change = async (group: Group, wanted: (change: GroupChange) => boolean): Promise<GroupChange> => {
     for await (const each of group.watch()) if (wanted(each)) return each;
     throw new Error('the watch has ended');
   };
 
-  it('registers an instance under a lease that is renewed, to be found by others until it leaves', async () => {
+  it('registers an instance under a lease, so that other clients find it until it leaves', async () => {
     await using client = await surface.connect();
     const group = client.group('registered');
     const member = await group.join('10.0.0.1:8080', { id: 'a' });
@@ -28,7 +28,7 @@ export function serviceRegistrationRow(surface: Surface, isEtcd: boolean): void 
     expect(await found(other)).toEqual([]);
   });
 
-  it('tells who comes and who goes', async () => {
+  it('reports joins and leaves', async () => {
     await using client = await surface.connect();
     const group = client.group('watched');
     const changes = surface.conclave.group('watched').watch();
@@ -41,7 +41,7 @@ export function serviceRegistrationRow(surface: Surface, isEtcd: boolean): void 
     await changes.return();
   });
 
-  it('registers again by itself when the lease is lost', async () => {
+  it('registers again automatically when the lease is lost', async () => {
     await using client = await surface.connect();
     const member = await client.group('again').join('10.0.0.1:8080', { id: 'a' });
     const group = surface.conclave.group('again');
@@ -57,9 +57,9 @@ export function serviceRegistrationRow(surface: Surface, isEtcd: boolean): void 
     await member.leave();
   });
 
-  if (!isEtcd) return; // nobody else can see an engine that is in this process
+  if (!isEtcd) return; // another process cannot reach an in-process engine
 
-  it('lets an instance vanish with its lease when its process is killed', async () => {
+  it('removes an instance with its lease after its process is killed', async () => {
     const env = {
       ...process.env,
       CONCLAVE_ENDPOINTS: surface.backend.endpoints.join(','),

@@ -14,7 +14,7 @@ import {
 import type { Surface } from '../surface.js';
 
 const results = ['=', '!=', '<', '>'] as const satisfies readonly CompareResult[];
-/** Of what is compared with an operand below it, one equal to it, one above it. */
+/** The expected results for an operand that is less than, equal to and greater than the actual value. */
 const expected = {
   '=': [false, true, false],
   '!=': [true, false, true],
@@ -28,7 +28,7 @@ export function txnRow(surface: Surface): void {
     (await surface.store.txn({ if: conditions })).succeeded;
   const puts = (count: number): PutOp[] => Array.from({ length: count }, (_, i) => put(at(`k${i}`), ''));
 
-  it('runs `then` if all comparisons hold, else `else`, and says which', async () => {
+  it('runs `then` if all comparisons succeed and `else` otherwise, and reports which ran', async () => {
     const run = (): Promise<{ succeeded: boolean }> =>
       surface.store.txn({
         if: [compare.value(at('k1'), '>', 'v1'), compare.version(at('k1'), '=', 2n)],
@@ -43,7 +43,7 @@ export function txnRow(surface: Surface): void {
     expect(surface.keys(await surface.store.get(surface.all))).toEqual(['k1', 'k2', 'k3', 'k4', 'k5']);
   });
 
-  it('is one revision, and answers operation by operation', async () => {
+  it('creates one revision and returns a result for each operation', async () => {
     const [before] = await surface.putAll({ a: '1' });
     const answer = await surface.store.txn({
       then: [put(at('b'), '2'), get(at('b')), remove(at('a'), { prevKv: true })],
@@ -79,7 +79,7 @@ export function txnRow(surface: Surface): void {
     }
   });
 
-  it('compares a whole range: every key of it must satisfy', async () => {
+  it('requires every key in a range to satisfy a comparison', async () => {
     const [a, , c] = await surface.putAll({ a: '1', b: '1', c: '2' });
     expect(await holds(compare.value(surface.all, '=', '1'))).toBe(false);
     expect(await holds(compare.value(surface.all, '<', '3'))).toBe(true);
@@ -87,7 +87,7 @@ export function txnRow(surface: Surface): void {
     expect(await holds(compare.modRevision(surface.all, '<', c!))).toBe(false);
   });
 
-  it('nests', async () => {
+  it('can be nested', async () => {
     await surface.putAll({ a: '1' });
     const answer = await surface.store.txn({
       if: [compare.value(at('a'), '=', '1')],
@@ -107,7 +107,7 @@ export function txnRow(surface: Surface): void {
     expect(surface.keys(await surface.store.get(surface.all))).toEqual(['a', 'other', 'outer']);
   });
 
-  it('refuses too many operations by name', async () => {
+  it('rejects too many operations with InvalidRequestError', async () => {
     const tooMany = surface.store.txn({ then: puts(129) });
     await expect(tooMany).rejects.toBeInstanceOf(InvalidRequestError);
     await expect(tooMany).rejects.toThrow(/too many operations/);
@@ -115,7 +115,7 @@ export function txnRow(surface: Surface): void {
     expect((await surface.store.txn({ then: puts(128) })).succeeded).toBe(true);
   });
 
-  it('refuses more than 1.5 MiB by name, however it is divided', async () => {
+  it('rejects more than 1.5 MiB with InvalidRequestError, however it is split across operations', async () => {
     const half = new Uint8Array(800_000);
     const { store } = surface;
     const requests = [
@@ -131,7 +131,7 @@ export function txnRow(surface: Surface): void {
     await store.put(at('a'), new Uint8Array(1_500_000));
   });
 
-  it('refuses to write a key twice by name', async () => {
+  it('rejects writing a key twice with InvalidRequestError', async () => {
     const twice = surface.store.txn({ then: [put(at('a'), '1'), put(at('a'), '2')] });
     await expect(twice).rejects.toBeInstanceOf(InvalidRequestError);
     await expect(twice).rejects.toThrow(/duplicate key/);

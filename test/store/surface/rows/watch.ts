@@ -13,7 +13,7 @@ import type { Surface } from '../surface.js';
 export function watchRow(surface: Surface, isEtcd: boolean): void {
   const at = surface.at.bind(surface);
 
-  /** Notices of a watch up to this many events; `work` begins when the watch has. */
+  /** Collects a watch's notices until it has `count` events. `work` starts once the watch is created. */
   const read = async (
     target: RangeLike,
     count: number,
@@ -35,14 +35,14 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
       type === 'put' ? `${surface.bare(kv.key)}=${toText(kv.value)}` : `-${surface.bare(kv.key)}`,
     );
 
-  it('says that it was created, with the revision of the header', async () => {
+  it('reports its creation with the header revision', async () => {
     const [last] = await surface.putAll({ a: '1' });
     const watch = surface.store.watch(at('a'));
     expect((await watch.next()).value).toEqual({ kind: 'created', revision: last });
     await watch.return();
   });
 
-  it('shows the events of a key as they happen, with their revision', async () => {
+  it('delivers the events of a key as they happen, with their revisions', async () => {
     const [before] = await surface.putAll({ a: '0' });
     const notices = await read(at('a'), 3, {}, async () => {
       await surface.putAll({ a: '1', other: 'x' });
@@ -56,7 +56,7 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
     expect(eventsOf(notices)[1]).toMatchObject({ type: 'put', kv: { createRevision: before, version: 3n } });
   });
 
-  it('shows the events of a prefix, those of one revision together', async () => {
+  it('delivers the events of a prefix, grouped by revision', async () => {
     const notices = await read(surface.all, 3, {}, async () => {
       await surface.putAll({ a: '1', b: '2' });
       await surface.store.remove(surface.all);
@@ -65,12 +65,12 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
     expect(notices.map(({ kind }) => kind)).toEqual(['created', 'events', 'events', 'events']);
   });
 
-  it('begins at a revision of the past', async () => {
+  it('starts at an old revision', async () => {
     const [, second] = await surface.putAll({ a: '1', b: '2', c: '3' });
     expect(story(await read(surface.all, 2, { startRevision: second! }))).toEqual(['b=2', 'c=3']);
   });
 
-  it('shows the pair before on request', async () => {
+  it('includes the previous key-value on request', async () => {
     await surface.putAll({ a: 'old' });
     const notices = await read(surface.all, 2, { prevKv: true }, async () => {
       await surface.putAll({ a: 'new' });
@@ -82,7 +82,7 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
   it.each([
     [['put'], ['-a', '-b']],
     [['delete'], ['a=1', 'b=2']],
-  ] as const)('leaves out every %s on request', async (exclude, left) => {
+  ] as const)('filters out every %s on request', async (exclude, left) => {
     const notices = await read(surface.all, 2, { exclude }, async () => {
       for (const [key, value] of Object.entries({ a: '1', b: '2' })) {
         await surface.putAll({ [key]: value });
@@ -92,7 +92,7 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
     expect(story(notices)).toEqual(left);
   });
 
-  it('tells its progress on request', async () => {
+  it('reports progress on request', async () => {
     const [last] = await surface.putAll({ elsewhere: '' });
     for await (const notice of surface.store.watch(at('quiet'), { progress: true })) {
       if (notice.kind !== 'progress') continue;
@@ -101,8 +101,8 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
     }
   });
 
-  describe('is canceled with the reason, which it throws:', () => {
-    it('compacted, with the compact revision', async () => {
+  describe('throws the reason for its cancellation:', () => {
+    it('CompactedError, with the compact revision', async () => {
       const revisions = await surface.putAll({ a: '1', b: '2', c: '3' });
       await surface.store.compact(revisions[2]!);
       const watching = read(surface.all, 1, { startRevision: revisions[0]! });
@@ -111,14 +111,14 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
       expect(story(await read(surface.all, 1, { startRevision: revisions[2]! }))).toEqual(['c=3']);
     });
 
-    it('the reason of its signal', async () => {
+    it('the abort reason', async () => {
       const reason = new Error('enough');
       const abort = new AbortController();
       const watching = read(at('a'), 1, { signal: abort.signal }, async () => abort.abort(reason));
       await expect(watching).rejects.toBe(reason);
     });
 
-    it('closed', async () => {
+    it('ClosedError', async () => {
       const client = await surface.connect();
       const watch = client.store.watch(at('a'));
       await watch.next();
@@ -129,13 +129,13 @@ export function watchRow(surface: Surface, isEtcd: boolean): void {
 
   if (!isEtcd) return;
 
-  it('survives reconnects: each event once, in order', async () => {
+  it('delivers each event once and in order across reconnects', async () => {
     const { cluster } = surface.backend;
     const notices = await read(surface.all, 4, {}, async () => {
       await surface.putAll({ a: '1' });
       await cluster!.kill(0);
       await cluster!.restart(0);
-      await cluster!.etcdctl('put', at('b'), '2'); // surely before the watch is back, or just then
+      await cluster!.etcdctl('put', at('b'), '2'); // written before or just as the watch reconnects
       await cluster!.etcdctl('put', at('c'), '3');
       await cluster!.etcdctl('del', at('a'));
     });
