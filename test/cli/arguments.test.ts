@@ -20,7 +20,7 @@ const paint: Command = command({
 });
 
 describe('a command', () => {
-  it('gets defaults for what is not given', async () => {
+  it('uses defaults for omitted options', async () => {
     expect(await paint.prepare(['wall'])).toEqual({
       operands: ['wall'],
       options: { coats: 2, width: undefined, glossy: false, matt: false, path: undefined },
@@ -28,7 +28,7 @@ describe('a command', () => {
     });
   });
 
-  it('gets options as what they stand for, on either side of the name', async () => {
+  it('parses option values before or after the name', async () => {
     const args = ['--coats', '1', 'wall', '--width=3', '--glossy', 'red', '--namespace', 'n'];
     expect(await paint.prepare(args)).toMatchObject({
       operands: ['wall', 'red'],
@@ -36,11 +36,11 @@ describe('a command', () => {
     });
   });
 
-  it('gets a number that has spaces around it, as wc prints it', async () => {
+  it('accepts a number padded with spaces, as wc prints it', async () => {
     expect(await paint.prepare(['wall', '--coats', '       3'])).toMatchObject({ options: { coats: 3 } });
   });
 
-  it('gets a path in the place of the name', async () => {
+  it('accepts --path instead of the name', async () => {
     expect(await paint.prepare(['--path', '/p', 'red'])).toMatchObject({
       operands: [{ path: '/p' }, 'red'],
     });
@@ -77,12 +77,12 @@ describe('a command', () => {
       ['a', '--password', 'secret'],
       ['CONCLAVE_PASSWORD', '--password-file'],
     ],
-  ])('rejects %j and names %j', async (args, parts) => {
+  ])('rejects %j with a message that mentions %j', async (args, parts) => {
     expect(await refusalOf(paint, args)).toMatch(mentioning(...parts));
     expect(await refusalOf(paint, args)).not.toContain('secret');
   });
 
-  it('says which option is missing, and what for', async () => {
+  it('reports a missing required option with its description', async () => {
     const size = { value: 'N', description: 'how large', isRequired: true } as const;
     const cut = command({ ...common, name: 'cut', operands: ['NAME'], options: { size } });
     expect(await refusalOf(cut, ['a'])).toMatch(
@@ -91,10 +91,10 @@ describe('a command', () => {
   });
 });
 
-describe('a command that runs another', () => {
+describe('a command that runs a child command', () => {
   const watched = { ...common, name: 'watch', operands: ['NAME'], options: {} } as const;
 
-  it('leaves to it what stands behind "--"', async () => {
+  it('passes everything after "--" to the child command', async () => {
     const args = ['a', '--', 'make', '--help', '--', '--json'];
     expect(await command({ ...watched, child: 'optional' }).prepare(args)).toMatchObject({
       operands: ['a'],
@@ -107,11 +107,11 @@ describe('a command that runs another', () => {
     ['optional', ['a', '--', '']],
     ['required', ['a']],
     ['required', ['a', '--']],
-  ] as const)('misses it, if it is %s, in %j', async (child, args) => {
+  ] as const)('reports that the %s child command is missing in %j', async (child, args) => {
     expect(await refusalOf(command({ ...watched, child }), args)).toMatch(mentioning('-- CMD'));
   });
 
-  it('is not meant by "--" elsewhere: an operand may begin with a dash', async () => {
+  it('is the only kind that reads a child command after "--"; other commands read operands there', async () => {
     expect(await command(watched).prepare(['--', '-a'])).toMatchObject({ operands: ['-a'], child: [] });
   });
 });

@@ -1,4 +1,5 @@
-// What newcomers type, from the shell to the store. Each reader has its own tests; these show that the commands use them.
+// End-to-end tests of what new users type in a shell. Each parser has its own tests; these check that the
+// commands use the parsers.
 import { rmSync } from 'node:fs';
 import { delimiter } from 'node:path';
 import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -18,7 +19,11 @@ beforeEach(async () => {
 afterEach(() => server.close());
 afterAll(() => rmSync(cwd, { recursive: true }));
 
-/** @returns what the line prints, and `exit N` */
+/**
+ * Runs a shell command line.
+ *
+ * @returns its output, followed by `exit N`
+ */
 function shell(line: string): Promise<string> {
   const PATH = [cwd, process.env['PATH']].join(delimiter);
   const env = { PATH, CONCLAVE_ENDPOINTS: server.address, PORT: new URL(server.address).port };
@@ -55,7 +60,7 @@ it.each([
   expect(printed).toContain(`exit ${status}\n`);
 });
 
-it('conclave inspect report says for how long it is held, and for how long others wait', async () => {
+it('conclave inspect shows how long a lock has been held and how long its waiters have waited', async () => {
   // `heldSince` is recorded at the first renewal after 5 s, and a session is renewed every third of its TTL.
   await using conclave = await connect({ endpoints: server.address, sessionTtlMs: 18_000 });
   const report = conclave.mutex('report');
@@ -70,7 +75,7 @@ it('conclave inspect report says for how long it is held, and for how long other
     await terminal.ended;
     const [, header = '', holder = '', waiting = ''] = terminal.shown.trimEnd().split(/\r?\n/);
     const ageColumn = (row: string): number => row.search(/(?<= {2})\d+ s$/);
-    // Each age starts under a heading of its own.
+    // Each age is aligned under its own column heading.
     expect(ageColumn(holder)).toBeGreaterThan(0);
     expect(ageColumn(waiting)).toBeGreaterThan(ageColumn(holder));
     for (const row of [holder, waiting]) expect(header.slice(ageColumn(row) - 2)).toMatch(/^ {2}\S/);
@@ -90,7 +95,7 @@ describe.each([
     expect(await shell(`conclave ${read}`)).toMatch(/^"?Zoë"?\n/);
   });
 
-  it('refuses Latin-1', async () => {
+  it('rejects Latin-1', async () => {
     const { status, stderr } = await fed(Buffer.from(text, 'latin1')).ended;
     expect(stderr).toContain('UTF-8');
     expect(status).toBe(65);

@@ -5,7 +5,7 @@ import { commandLine } from './fixture.js';
 const cli = commandLine();
 
 describe('conclave barrier', () => {
-  it('meets programs of the library, and tells the round', async () => {
+  it('meets a library client at a barrier and prints the round', async () => {
     const meeting = cli.other.cyclicBarrier(cli.name, { parties: 2 }).wait();
     const { status, stdout, stderr } = await cli.run('barrier', 'meet', cli.name, '--parties', '2', '--json');
     expect([status, stderr]).toEqual([0, '']);
@@ -13,7 +13,7 @@ describe('conclave barrier', () => {
     expect(JSON.parse(stdout)).toMatchObject({ name: cli.name, round: String(round) });
   });
 
-  it('ends with 75 if not all have come in time', async () => {
+  it('exits with 75 if not all parties arrive before the timeout', async () => {
     const { status, stderr } = await cli.run(
       'barrier',
       'meet',
@@ -27,7 +27,7 @@ describe('conclave barrier', () => {
     expect(stderr).toMatch(mentioning(cli.name));
   });
 
-  it('counts arrivals at a latch once by id, and waits until all have arrived', async () => {
+  it('counts each id once at a latch and waits until all have arrived', async () => {
     const arrive = ['arrive', cli.name, '--count', '2', '--id', 'a'];
     expect((await cli.run('barrier', ...arrive)).stdout).toMatch(mentioning(1));
     expect(JSON.parse((await cli.run('barrier', ...arrive, '--json')).stdout)).toMatchObject({
@@ -43,7 +43,7 @@ describe('conclave barrier', () => {
     expect(await cli.other.latch(cli.name, { count: 2 }).remaining()).toBe(2);
   });
 
-  it('closes and opens a gate, also one on a raw key', async () => {
+  it('closes and opens a gate, by name or by raw key', async () => {
     for (const place of [[cli.name], ['--path', `/raw/${cli.name}`]]) {
       expect(await cli.run('barrier', 'close', ...place)).toEqual({ status: 0, stdout: '', stderr: '' });
       expect((await cli.run('barrier', 'close', ...place)).status).toBe(75);

@@ -18,7 +18,7 @@ function isRunning(pid: number): boolean {
   }
 }
 
-/** `conclave lock NAME -- sh -c 'a; b'`, where `a` says its process id, and does this when it is asked to stop. */
+/** Starts `conclave lock NAME -- sh -c 'a; b'`, where `a` prints its pid and runs `onTerm` on SIGTERM. */
 function lockFor(onTerm: string): ConclaveProgram {
   const a = `sh -c 'trap "${onTerm}" TERM; echo pid $$ ready; while :; do sleep 0.05; done'`;
   return cli.start('lock', cli.name, '--', 'sh', '-c', `${a}; echo b`);
@@ -29,7 +29,7 @@ async function pidIn(program: ConclaveProgram): Promise<number> {
   return Number(/pid (\d+)/.exec(program.stdout)?.[1]);
 }
 
-it("conclave lock NAME -- sh -c 'a; b' holds the lock until SIGTERM has ended a, too", async () => {
+it("conclave lock NAME -- sh -c 'a; b' holds the lock after SIGTERM until the subprocess has also exited", async () => {
   const file = join(folder, 'a');
   await using program = lockFor(`sleep 0.3; echo tidied up >${file}; exit`);
   await program.printed('ready');
@@ -38,7 +38,7 @@ it("conclave lock NAME -- sh -c 'a; b' holds the lock until SIGTERM has ended a,
   expect((await program.ended).status).toBe(143);
 });
 
-it("conclave lock NAME -- sh -c 'a; b' kills a, too, when the lock is lost", async () => {
+it("conclave lock NAME -- sh -c 'a; b' also kills the subprocess when the lock is lost", async () => {
   await using program = lockFor('echo asked to stop');
   const pid = await pidIn(program);
   const [ticket = ''] = await cli.keys(`conclave/lock/${cli.name}/`);
@@ -47,18 +47,18 @@ it("conclave lock NAME -- sh -c 'a; b' kills a, too, when the lock is lost", asy
   expect(isRunning(pid)).toBe(false);
 });
 
-it("conclave lock NAME -- sh -c 'a; b' leaves nobody without the lock when it is killed", async () => {
+it("conclave lock NAME -- sh -c 'a; b' leaves no subprocess running when conclave itself is killed", async () => {
   const a = `sh -c 'echo pid $$ ready; while :; do sleep 0.05; done'`;
   const script = `trap "echo handed on" HUP; ${a} & wait; wait`;
   await using program = cli.start('lock', cli.name, '--', 'sh', '-c', script);
   const pid = await pidIn(program);
   program.child.kill('SIGHUP');
-  await program.printed('handed on'); // so it has got beyond starting the command
+  await program.printed('handed on'); // proves that conclave has finished starting the command
   program.child.kill('SIGKILL');
   await until(() => !isRunning(pid), 'a is killed');
 });
 
-it("conclave lock NAME -- sh -c 'a & b' lets a go on when b has ended by itself", async () => {
+it("conclave lock NAME -- sh -c 'a & b' leaves the background process running after a normal exit", async () => {
   const { status, stdout } = await cli.run(
     'lock',
     cli.name,
@@ -72,7 +72,7 @@ it("conclave lock NAME -- sh -c 'a & b' lets a go on when b has ended by itself"
   process.kill(pid);
 });
 
-it('conclave lock NAME -- nginx hands SIGHUP to nginx alone: there it means to read its files again', async () => {
+it('conclave lock NAME -- nginx forwards SIGHUP only to the main process, which treats it as a reload', async () => {
   const go = join(folder, 'go');
   const a = `sh -c 'echo ready; while [ ! -e ${go} ]; do sleep 0.05; done; echo a goes on'`;
   const script = `trap "echo reads them" HUP; ${a} & wait; wait`;
@@ -84,7 +84,7 @@ it('conclave lock NAME -- nginx hands SIGHUP to nginx alone: there it means to r
   expect(await program.ended).toMatchObject({ status: 0, stdout: 'ready\nreads them\na goes on\n' });
 });
 
-it('conclave lock NAME on a terminal ends its command by Ctrl-C, and stops with it by Ctrl-Z', async () => {
+it('conclave lock NAME in a terminal lets Ctrl-C and Ctrl-Z reach its command', async () => {
   const groupOf = (pid: string): string => `$(cut -d" " -f5 /proc/${pid}/stat)`;
   const groups = `echo groups ${groupOf('$$')} ${groupOf('$PPID')} ready`;
   const command = `trap "echo interrupted; exit 5" INT; ${groups}; while :; do sleep 0.05; done`;
@@ -92,6 +92,6 @@ it('conclave lock NAME on a terminal ends its command by Ctrl-C, and stops with 
   await terminal.shows(' ready');
   terminal.type('\x03');
   expect([await terminal.ended, terminal.shown.match(/interrupted/g)]).toEqual([5, ['interrupted']]);
-  // What the terminal stops is its foreground group.
+  // Ctrl-Z stops the foreground process group, so both processes must be in the same group.
   expect(terminal.shown).toMatch(/groups (\d+) \1 ready/);
 });

@@ -11,19 +11,19 @@ export interface Ended {
 }
 
 /**
- * The built program, running, in a process group of its own. When it is disposed of, whatever is left of the group is
- * killed: a command may outlive its `conclave`.
+ * A running instance of the built CLI, in its own process group. Disposing of it kills the whole group,
+ * because a child command may outlive its `conclave` process.
  */
 export class ConclaveProgram implements AsyncDisposable {
   readonly child: ChildProcess;
-  /** Settles when the program has ended and its output is complete. */
+  /** Settles when the process has exited and its output is complete. */
   readonly ended: Promise<Ended>;
   stdout = '';
   stderr = '';
-  /** Output may still come when `child.exitCode` is set. */
+  /** Tracked separately because output can still arrive after `child.exitCode` is set. */
   #isOutputComplete = false;
 
-  /** @param script another program, such as an example */
+  /** @param script a script to run instead of the CLI, such as an example */
   constructor(
     args: readonly string[],
     env: Readonly<Record<string, string | undefined>> = {},
@@ -43,13 +43,13 @@ export class ConclaveProgram implements AsyncDisposable {
     }));
   }
 
-  /** Everything that is read from stdin, and its end. */
+  /** Writes `text` to stdin and closes it. */
   feed(text: string | Uint8Array = ''): this {
     this.child.stdin?.end(text);
     return this;
   }
 
-  /** Waits until it has printed this. */
+  /** Waits until `text` appears on stdout or stderr. */
   async printed(text: string): Promise<void> {
     const seen = (): string => this.stdout + this.stderr;
     await until(() => seen().includes(text) || this.#isOutputComplete, `prints ${text}`);
@@ -60,13 +60,13 @@ export class ConclaveProgram implements AsyncDisposable {
     try {
       process.kill(-this.child.pid!, 'SIGKILL');
     } catch {
-      // Nothing is left.
+      // All processes of the group have already exited.
     }
     await this.ended;
   }
 }
 
-/** Runs it to its end, with an empty stdin. */
+/** Runs the CLI to completion with an empty stdin. */
 export function conclave(
   args: readonly string[],
   env: Readonly<Record<string, string | undefined>> = {},
@@ -74,7 +74,7 @@ export function conclave(
   return new ConclaveProgram(args, env).feed().ended;
 }
 
-/** Awaits a condition, not a time. */
+/** Polls until `condition` is true, so that tests do not depend on fixed delays. */
 export async function until(
   condition: () => boolean | Promise<boolean>,
   what: string,

@@ -13,19 +13,22 @@ function settings(...args: string[]): CommonValues {
 }
 
 describe('the endpoints', () => {
-  it('are that of this machine if nothing is said', () => {
+  it('default to the local machine', () => {
     vi.stubEnv('CONCLAVE_ENDPOINTS', undefined);
     expect(endpointsOf(settings())).toBe('127.0.0.1:2379');
     expect(endpointsOf(settings('--endpoints', ''))).toBe('127.0.0.1:2379');
   });
 
-  it.each(['memory:', '"memory:orders"'])('are never %s, which no other process sees', (endpoints) => {
-    expect(() => endpointsOf(settings('--endpoints', endpoints))).toThrow(mentioning('memory:'));
-  });
+  it.each(['memory:', '"memory:orders"'])(
+    'cannot be %s, which is invisible to other processes',
+    (endpoints) => {
+      expect(() => endpointsOf(settings('--endpoints', endpoints))).toThrow(mentioning('memory:'));
+    },
+  );
 });
 
 describe.each(Object.entries(variables))('--%s', (option, variable) => {
-  it(`is read from ${variable} unless it is given`, () => {
+  it(`falls back to ${variable}`, () => {
     vi.stubEnv(variable, 'named');
     expect(settings()).toMatchObject({ [option]: 'named' });
     expect(settings(`--${option}`, 'given')).toMatchObject({ [option]: 'given' });
@@ -33,7 +36,7 @@ describe.each(Object.entries(variables))('--%s', (option, variable) => {
     expect(settings()).toMatchObject({ [option]: undefined });
   });
 
-  it('stands beside its variable in --help and in the manual', () => {
+  it('is listed with its environment variable in --help and in the manual', () => {
     expect(
       helpOf(ls)
         .split(/\n(?= {2}--)/)

@@ -11,7 +11,7 @@ interface Listening {
   readonly address: string;
 }
 
-it('is an etcd for every process of this machine, until it is told to end', { timeout: 60_000 }, async () => {
+it('serves as etcd for all local processes until it receives SIGTERM', { timeout: 60_000 }, async () => {
   await using dev = new ConclaveProgram(['dev', '--port', '0', '--json']);
   await dev.printed('}\n');
   const { address } = JSON.parse(dev.stdout) as Listening;
@@ -42,7 +42,7 @@ it('shuts down cleanly on a signal that arrives as soon as the address is printe
   expect(JSON.parse(dev.stdout)).toHaveProperty('address');
 });
 
-it('says that a port is taken, and what to do', async () => {
+it('reports that the port is in use and suggests --port', async () => {
   await using first = new ConclaveProgram(['dev', '--port', '0', '--json']);
   await first.printed('}\n');
   const { port } = new URL((JSON.parse(first.stdout) as Listening).address);
@@ -53,7 +53,7 @@ it('says that a port is taken, and what to do', async () => {
   expect(stderr).toMatch(mentioning(port, '--port'));
 });
 
-it('keeps what is stored in a file, also when it is killed', { timeout: 60_000 }, async () => {
+it('persists data to a file, even if it is killed', { timeout: 60_000 }, async () => {
   const folder = await mkdtemp(join(tmpdir(), 'conclave-dev-'));
   try {
     const args = ['dev', '--port', '0', '--json', '--data', join(folder, 'dev.etcd')];
@@ -73,16 +73,20 @@ it('keeps what is stored in a file, also when it is killed', { timeout: 60_000 }
   }
 });
 
-it('leaves a file alone that is no data of its own', { timeout: 60_000 }, async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'conclave-dev-'));
-  try {
-    const file = join(folder, 'notes.txt');
-    await writeFile(file, 'buy milk');
-    const { status, stderr } = await conclave(['dev', '--port', '0', '--data', file]);
-    expect(status).toBe(65);
-    expect(stderr).toContain(file);
-    expect(await readFile(file, 'utf8')).toBe('buy milk');
-  } finally {
-    await rm(folder, { recursive: true });
-  }
-});
+it(
+  'rejects a data file that it did not write and leaves the file unchanged',
+  { timeout: 60_000 },
+  async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'conclave-dev-'));
+    try {
+      const file = join(folder, 'notes.txt');
+      await writeFile(file, 'buy milk');
+      const { status, stderr } = await conclave(['dev', '--port', '0', '--data', file]);
+      expect(status).toBe(65);
+      expect(stderr).toContain(file);
+      expect(await readFile(file, 'utf8')).toBe('buy milk');
+    } finally {
+      await rm(folder, { recursive: true });
+    }
+  },
+);

@@ -4,7 +4,7 @@ import { CompactedError, type Conclave, type WatchOptions } from '../../src/inde
 
 afterEach(() => vi.restoreAllMocks());
 
-/** An etcd that answers calls, but on which no watch ever tells anything. */
+/** Fakes an etcd that responds to requests but never delivers a watch event. */
 function withoutWatches(): Conclave {
   const header = { revision: 9n };
   const store = {
@@ -25,7 +25,7 @@ function withoutWatches(): Conclave {
   return { namespace: 'n', store } as unknown as Conclave;
 }
 
-it.each([checkPermissions, checkHistory])('%o ends although no watch tells anything', async (check) => {
+it.each([checkPermissions, checkHistory])('%o times out if the watch delivers no events', async (check) => {
   const timeout = new AbortController();
   vi.spyOn(AbortSignal, 'timeout').mockReturnValue(timeout.signal);
   const checking = Promise.resolve(

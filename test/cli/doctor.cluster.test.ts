@@ -13,7 +13,7 @@ interface Line {
 
 const silentEndpoint = await refusingEndpoint();
 const cli = commandLine();
-/** The verdicts on delays and on the TTL compare measured times with this. */
+/** A long TTL, because the `delays` and `ttl` checks compare measured latencies with it. */
 const longTtl = ['--ttl', '10m'];
 
 async function doctor(...args: string[]): Promise<{ status: number | null; lines: Line[]; stderr: string }> {
@@ -25,7 +25,7 @@ const of = (lines: readonly Line[], check: string): string[] =>
   lines.filter((line) => line.check === check).map(({ verdict }) => verdict);
 
 describe('doctor', () => {
-  it('looks at everything, finds no problem, and leaves no key', async () => {
+  it('runs every check, finds no problem and leaves no keys behind', async () => {
     const { status, lines, stderr } = await doctor(...longTtl);
     expect([status, stderr]).toEqual([0, '']);
     expect(of(lines, 'endpoints')).toEqual(['note', 'ok']);
@@ -45,7 +45,7 @@ describe('doctor', () => {
     expect(stdout).toMatch(/^ok {7}permissions {2}.*conclave\//m);
   });
 
-  it('sees what was compacted, and a TTL that is too short', async () => {
+  it('reports the compacted revision and a TTL that is too short', async () => {
     await cli.cluster.etcdctl('put', 'a', '1');
     await cli.cluster.etcdctl('put', 'a', '2');
     await cli.cluster.etcdctl('compact', '3');
@@ -57,7 +57,7 @@ describe('doctor', () => {
     });
   });
 
-  it('ends with 1 when an address is dead, and 69 when all are', async () => {
+  it('exits with 1 if one endpoint is unreachable and with 69 if all are', async () => {
     const some = await doctor('--endpoints', `${cli.cluster.endpoints.join(',')},${silentEndpoint}`);
     expect(some.status).toBe(1);
     expect(of(some.lines, 'endpoints')).toEqual(['problem']);
@@ -65,14 +65,14 @@ describe('doctor', () => {
     expect([none.status, none.lines]).toEqual([69, []]);
   });
 
-  it('takes no name, and no TTL without a unit', async () => {
+  it('rejects an operand and a TTL without a unit', async () => {
     expect((await cli.run('doctor', 'x')).status).toBe(64);
     expect((await cli.run('doctor', '--ttl', '15')).status).toBe(64);
   });
 });
 
-describe('doctor for a user', () => {
-  it('tells what the user may not do, and whether it may do too much', async () => {
+describe('doctor with authentication', () => {
+  it('reports missing and excessive permissions', async () => {
     await using guarded = await Cluster.start();
     await guarded.etcdctl('user', 'add', 'root:secret');
     await guarded.etcdctl('user', 'grant-role', 'root', 'root');

@@ -46,7 +46,7 @@ describe('versions', () => {
     expect(verdicts(evaluateVersion(version, true))).toEqual(['ok']);
   });
 
-  // The bug that has no issue number is an empty string.
+  // The empty string represents the bug that has no issue number.
   it.each([
     ['3.4.23', ['#17610', '#20418', '#15247', '', '33413', '33343', '21681']],
     ['3.4.19', ['#17610', '#15247', '', '33413', '33343', '21681']],
@@ -59,14 +59,14 @@ describe('versions', () => {
     ['3.5.30', ['xg4h', '21736']],
     ['3.6.13', ['xg4h']],
     ['3.6.8', ['#20418', '33413', '33343', '21681', 'xg4h', '21736']],
-  ])('%s has %j', (version, expected) => {
+  ])('%s is affected by %j', (version, expected) => {
     const found = evaluateVersion(version, false);
     expect(found).toHaveLength(expected.length);
     for (const [i, part] of expected.entries()) expect(found[i]?.text).toContain(part);
     expect(new Set(verdicts(found))).toEqual(new Set(['warning']));
   });
 
-  it('say where each bug is mended in their own line', () => {
+  it('get advice that names the fix for each bug in the same release series', () => {
     expect(evaluateVersion('3.5.12', false).map(({ advice }) => advice?.match(/3\.\d+\.\d+/)?.[0])).toEqual([
       '3.5.18',
       '3.5.28',
@@ -80,39 +80,39 @@ describe('versions', () => {
     ]);
   });
 
-  it('with holes in their permissions are a problem for whoever relies on permissions', () => {
+  it('with authorization vulnerabilities are a problem if authentication is used', () => {
     expect(verdicts(evaluateVersion('3.6.8', true))).toEqual([
       ...['warning', 'problem', 'problem', 'problem', 'problem', 'warning'],
     ]);
   });
 
-  it('that are too old are a problem, unreadable ones a warning', () => {
+  it('are a problem if too old and a warning if unparsable', () => {
     expect(verdicts(evaluateVersion('3.3.27', false))).toEqual(['problem']);
     expect(verdicts(evaluateVersion('gold', false))).toEqual(['warning']);
   });
 
-  it('that differ are a warning, and each is told once', () => {
+  it('produce a warning if they differ, and each is reported once', () => {
     const mixed = [answered('a'), answered('b', { version: '3.7.0' }), answered('c')];
     expect(verdicts(evaluateVersions(mixed, false))).toEqual(['warning', 'ok', 'ok']);
   });
 });
 
 describe('endpoints', () => {
-  it('that all answer are well', () => {
+  it('are ok if all are reachable', () => {
     expect(verdicts(evaluateEndpoints([answered('a'), answered('b')]))).toEqual(['ok']);
   });
 
-  it('one alone is worth a note', () => {
+  it('produce a note if there is only one', () => {
     expect(verdicts(evaluateEndpoints([answered('a')]))).toEqual(['note', 'ok']);
   });
 
-  it('that do not answer are a problem, each', () => {
+  it('produce a problem for each one that is unreachable', () => {
     const found = evaluateEndpoints([answered('a'), { endpoint: 'b', error: new Error('refused') }]);
     expect(verdicts(found)).toEqual(['problem']);
     expect(texts(found)).toMatch(mentioning('b', 'refused'));
   });
 
-  it('of two clusters are a problem: both would give away the same lock', () => {
+  it('are a problem if they belong to two clusters, which would both grant the same lock', () => {
     expect(verdicts(evaluateEndpoints([answered('a'), answered('b', {}, 2n)]))).toEqual(['problem']);
   });
 });
@@ -124,11 +124,11 @@ describe('members', () => {
     [3, 'ok'],
     [4, 'warning'],
     [5, 'ok'],
-  ] as const)('%i are judged as %s', (count, verdict) => {
+  ] as const)('a count of %i is rated %s', (count, verdict) => {
     expect(verdicts(evaluateMembers(members(count), [answered('a')]))).toEqual([verdict]);
   });
 
-  it('without a vote do not count', () => {
+  it('are not counted if they cannot vote', () => {
     const found = evaluateMembers(
       [...members(3), ...members(1, { isLearner: true, name: '' })],
       [answered('a')],
@@ -141,7 +141,7 @@ describe('members', () => {
     ]);
   });
 
-  it('that never started, that know no leader, that are learners, are problems', () => {
+  it('are a problem if they never started, have no leader or are a learner used as an endpoint', () => {
     const unstarted = [...members(2), ...members(1, { name: '' })];
     expect(verdicts(evaluateMembers(unstarted, [answered('a')]))).toEqual(['problem']);
     expect(verdicts(evaluateMembers(members(3), [answered('a', { leader: 0n })]))).toEqual(['problem']);
@@ -152,19 +152,20 @@ describe('members', () => {
 describe('space', () => {
   const gibibyte = 2n ** 30n;
 
-  it('that is plenty is well', () => expect(verdicts(evaluateSpace([answered('a')]))).toEqual(['ok']));
+  it('is ok if the database is small', () =>
+    expect(verdicts(evaluateSpace([answered('a')]))).toEqual(['ok']));
 
-  it('that has run out is a problem', () => {
+  it('is a problem if etcd is over quota', () => {
     const [alarm] = evaluateSpace([answered('a', { errors: ['memberID:1 alarm:NOSPACE '] }), answered('b')]);
     expect(alarm).toMatchObject({ verdict: 'problem', advice: expect.stringContaining('disarm') as string });
   });
 
-  it('near the limit of an etcd that was told none is a warning', () => {
+  it('is a warning if the database is close to the default quota', () => {
     const full = { dbSizeBytes: (gibibyte * 17n) / 10n, dbSizeInUseBytes: (gibibyte * 17n) / 10n };
     expect(verdicts(evaluateSpace([answered('a', full)]))).toEqual(['warning']);
   });
 
-  it('most of which is free inside the file is a warning', () => {
+  it('is a warning if most of the database file is unused', () => {
     const found = evaluateSpace([answered('a', { dbSizeBytes: gibibyte, dbSizeInUseBytes: 1_000n })]);
     expect(verdicts(found)).toEqual(['warning']);
     expect(texts(found)).toContain('defragment');
@@ -176,11 +177,11 @@ describe('delays', () => {
     [100, 'ok'],
     [1_200, 'warning'],
     [2_500, 'problem'],
-  ] as const)('of %i ms at worst, for sessions of 3 s: %s', (worst, verdict) => {
+  ] as const)('of up to %i ms with a session TTL of 3 s are rated %s', (worst, verdict) => {
     expect(verdicts(evaluateDelays({ reads: [1, 2, 3], writes: [1, worst, 2] }, 3_000))).toEqual([verdict]);
   });
 
-  it('are told as median and worst', () => {
+  it('are reported as median and maximum', () => {
     expect(texts(evaluateDelays({ reads: [3, 1, 40], writes: [5, 5, 5] }, 15_000))).toMatch(
       /3\.0 ms\D+40\D+5\.0 ms\D+5\.0\D+3\b/,
     );
@@ -193,22 +194,25 @@ describe('ttl', () => {
     [3_000, 2, 5, 'warning'],
     [1_000, 2, 5, 'warning'],
     [15_000, 15, 5, 'warning'],
-  ] as const)('of %i ms, where etcd grants %i s at least: %s', (ttlMs, shortest, delay, _verdict) => {
-    expect(verdicts(evaluateTtl(ttlMs, shortest, delay))).toEqual([_verdict]);
-  });
+  ] as const)(
+    'of %i ms is evaluated against a minimum lease of %i s and a delay of %s ms',
+    (ttlMs, shortest, delay, _verdict) => {
+      expect(verdicts(evaluateTtl(ttlMs, shortest, delay))).toEqual([_verdict]);
+    },
+  );
 
-  it('says which would be long enough', () => {
+  it('gets advice that names a sufficient value', () => {
     expect(texts(evaluateTtl(3_000, 2, 0))).toMatch(mentioning('sessionTtlMs', 4000));
   });
 });
 
 describe('history', () => {
-  it('that is kept for ever is worth a note, and a warning when it is long', () => {
+  it('is a note if it was never compacted and a warning if it is long', () => {
     expect(verdicts(evaluateHistory(1_000n, 0n))).toEqual(['note']);
     expect(verdicts(evaluateHistory(2_000_000n, 0n))).toEqual(['warning']);
     expect(verdicts(evaluateHistory(2_000_000n, 10n))).toEqual(['warning']);
   });
 
-  it('that is compacted is well', () =>
+  it('is ok if it was compacted recently', () =>
     expect(verdicts(evaluateHistory(2_000_000n, 1_990_000n))).toEqual(['ok']));
 });

@@ -13,14 +13,14 @@ async function candidates(): Promise<number> {
   return (await cli.keys(`conclave/election/${cli.name}/`)).length;
 }
 
-/** What an observer has printed, but for tokens and keys. */
+/** Returns the lines that an observer printed, without tokens and keys. */
 function seenBy({ stdout }: ConclaveProgram): string[] {
   return stdout.split('\n').flatMap((line) => (line === '' ? [] : [line.split('  ')[0]!]));
 }
 
 const token = (program: ConclaveProgram): bigint => BigInt(/ready \S+ (\d+)/.exec(program.stdout)![1]!);
 
-it('runs the command while it leads, and resigns when that has ended; an observer sees both', async () => {
+it('runs the command as leader and resigns when it exits, and an observer sees both changes', async () => {
   await using observer = elect('--observe', cli.name);
   await observer.printed('no leader');
   await using leader = elect(cli.name, 'host-7', ...waitingCommand);
@@ -38,7 +38,7 @@ it('runs the command while it leads, and resigns when that has ended; an observe
   expect(await observer.ended).toMatchObject({ status: 0, stderr: '' });
 });
 
-it('a candidate that waits leads as soon as the lease of a killed leader is gone', async () => {
+it('a waiting candidate becomes leader as soon as the lease of a killed leader is revoked', async () => {
   await using observer = elect('--observe', cli.name);
   await using leader = elect(cli.name, 'first', ...waitingCommand);
   await leader.printed('ready');
@@ -50,7 +50,7 @@ it('a candidate that waits leads as soon as the lease of a killed leader is gone
   await standby.printed('ready');
   expect(token(standby)).toBeGreaterThan(token(leader));
   await observer.printed('second');
-  // It stood in line already: there was no time without a leader.
+  // The standby was already queued, so there was never a moment without a leader.
   expect(seenBy(observer).filter((each) => each !== 'no leader')).toEqual(['first', 'second']);
   expect(seenBy(observer).lastIndexOf('no leader')).toBeLessThan(seenBy(observer).indexOf('first'));
   expect((await standby.feed('\n').ended).status).toBe(7);
@@ -65,7 +65,7 @@ it('kills the command when the leadership is lost', async () => {
   expect(stderr).toMatch(mentioning('SIGKILL', 'sh'));
 });
 
-it('a candidate gives way to one of higher priority', async () => {
+it('a candidate yields to a candidate with higher priority', async () => {
   await using leader = elect(cli.name, 'first', ...waitingCommand);
   await leader.printed('ready');
   await using low = elect(cli.name, 'low', ...waitingCommand);
@@ -84,7 +84,7 @@ it('a candidate gives way to one of higher priority', async () => {
   await low.printed('ready');
 });
 
-it('gives up after --timeout, and leaves the line at once on a signal', async () => {
+it('gives up after --timeout, and leaves the wait queue immediately on a signal', async () => {
   await using leader = elect(cli.name, ...waitingCommand);
   await leader.printed('ready');
   const late = await cli.run('elect', cli.name, '--timeout', '300ms', '--', 'echo', 'ran');
@@ -97,7 +97,7 @@ it('gives up after --timeout, and leaves the line at once on a signal', async ()
   expect(await candidates()).toBe(1);
 });
 
-it('without a command prints key and token, and leads until a signal comes', async () => {
+it('without a command, prints the key and token and stays leader until it receives a signal', async () => {
   await using leader = elect(cli.name, 'host-7').feed();
   await leader.printed('token');
   expect(leader.stdout).toMatch(
@@ -108,7 +108,7 @@ it('without a command prints key and token, and leads until a signal comes', asy
   expect(await candidates()).toBe(0);
 });
 
-it('--observe --json prints an object per line, of a raw prefix as of a name', async () => {
+it('--observe --json prints one object per line and accepts a raw prefix', async () => {
   await using observer = elect('--observe', '--path', `/raw/${cli.name}`, '--json');
   await observer.printed('}');
   await cli.cluster.etcdctl('put', `/raw/${cli.name}/694d`, 'of Go');
@@ -122,7 +122,7 @@ it('--observe --json prints an object per line, of a raw prefix as of a name', a
   });
 });
 
-it('an observer ends when nobody reads what it prints', async () => {
+it('an observer exits when its stdout is closed', async () => {
   await using observer = elect('--observe', cli.name);
   await observer.printed('no leader');
   observer.child.stdout!.destroy();

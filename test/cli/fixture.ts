@@ -3,30 +3,30 @@ import { type Conclave, connect } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { ConclaveProgram, type Ended } from './conclave-program.js';
 
-/** The program, and an etcd for the tests of a file. */
+/** Runs the CLI against an etcd cluster that the tests of one file share. */
 export class CommandLine {
   cluster!: Cluster;
-  /** A program of the library, which stays connected. */
+  /** A library client that stays connected. */
   other!: Conclave;
-  /** Another one for each test: what one leaves behind by mistake must not help another. */
+  /** A name that is unique to each test, so that leftovers from one test cannot make another pass. */
   name = '';
 
   start(...args: readonly string[]): ConclaveProgram {
     return new ConclaveProgram(withLongTtl(args), { CONCLAVE_ENDPOINTS: this.cluster.endpoints.join(',') });
   }
 
-  /** Runs it to its end, with an empty stdin. */
+  /** Runs the CLI to completion with an empty stdin. */
   run(...args: readonly string[]): Promise<Ended> {
     return this.start(...args).feed().ended;
   }
 
-  /** Keys that begin with this. */
+  /** Returns the keys that start with `prefix`. */
   async keys(prefix: string): Promise<string[]> {
     const output = await this.cluster.etcdctl('get', '--prefix', '--keys-only', prefix);
     return output.split('\n').filter(Boolean);
   }
 
-  /** Ends the session that has put this ticket. */
+  /** Revokes the lease of the session that created `ticket`. */
   async revokeLeaseOf(ticket: string): Promise<void> {
     await this.cluster.etcdctl('lease', 'revoke', /([0-9a-f]+)-\d+$/.exec(ticket)![1]!);
   }
@@ -39,7 +39,7 @@ function withLongTtl(args: readonly string[]): readonly string[] {
   return args.toSpliced(args.includes('--') ? args.indexOf('--') : args.length, 0, '--ttl', '60s');
 }
 
-/** To be called once in a file. */
+/** Sets up the fixture. Call it once per file. */
 export function commandLine(): CommandLine {
   const cli = new CommandLine();
   let tests = 0;
@@ -57,7 +57,7 @@ export function commandLine(): CommandLine {
   return cli;
 }
 
-/** A command that says so once it runs, and ends with 7 when it is fed a line. */
+/** A command that prints `ready` when it starts and exits with 7 after reading a line from stdin. */
 export const waitingCommand: readonly string[] = [
   '--',
   'sh',

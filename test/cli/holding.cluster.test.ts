@@ -10,7 +10,7 @@ async function keysOf(folder: string): Promise<string[]> {
 }
 
 describe('conclave rwlock', () => {
-  it('lets readers in together, and ends with the status of the command', async () => {
+  it('admits readers concurrently and exits with the status of the command', async () => {
     await using one = cli.start('rwlock', cli.name, '--read', ...waitingCommand);
     await using two = cli.start('rwlock', cli.name, '--read', ...waitingCommand);
     await Promise.all([one.printed('ready'), two.printed('ready')]);
@@ -22,7 +22,7 @@ describe('conclave rwlock', () => {
     expect(await keysOf('rw')).toEqual([]);
   });
 
-  it('keeps everybody else out while it writes', async () => {
+  it('excludes readers and other writers while it holds the write lock', async () => {
     await using writer = cli.start('rwlock', cli.name, '--write', ...waitingCommand);
     await writer.printed('ready');
     for (const mode of ['--read', '--write'])
@@ -44,7 +44,7 @@ describe('conclave rwlock', () => {
 });
 
 describe('conclave semaphore', () => {
-  it('lets in as many as there are permits; the next one when some are given back', async () => {
+  it('admits holders up to the limit, and the next waiter when permits are released', async () => {
     const args = [cli.name, '--limit', '3'];
     await using one = cli.start('semaphore', ...args, '--permits', '2', ...waitingCommand);
     await one.printed('ready');
@@ -59,7 +59,7 @@ describe('conclave semaphore', () => {
     expect(await three.ended).toMatchObject({ status: 0, stdout: 'my turn\n' });
   });
 
-  it('--resize changes how many there are, for those who wait, too', async () => {
+  it('--resize changes the limit, including for existing waiters', async () => {
     expect(await cli.run('semaphore', cli.name, '--resize', '1')).toEqual({
       status: 0,
       stdout: '',
@@ -77,7 +77,7 @@ describe('conclave semaphore', () => {
     expect(one.child.exitCode).toBeNull();
   });
 
-  it('ends with 64 if the limit is another one, or none, or smaller than what is wanted', async () => {
+  it('exits with 64 if the limit is missing, differs from the stored limit or is below --permits', async () => {
     const refusals = [
       [[], mentioning(cli.name, 'limit')],
       [['--limit', '2'], undefined],
@@ -91,7 +91,7 @@ describe('conclave semaphore', () => {
     }
   });
 
-  it('kills the command when its permits are gone', async () => {
+  it('kills the command when its permits are lost', async () => {
     await using one = cli.start('semaphore', cli.name, '--limit', '1', ...waitingCommand);
     await one.printed('ready');
     await cli.revokeLeaseOf((await keysOf('semaphore')).find((key) => key.includes('/t/'))!);
@@ -102,7 +102,7 @@ describe('conclave semaphore', () => {
 });
 
 describe('conclave lock with several names', () => {
-  it('takes all or nothing, and gives all back', async () => {
+  it('acquires all locks or none, and releases all of them', async () => {
     const [a, b, c] = [`${cli.name}/a`, `${cli.name}/b`, `${cli.name}/c`];
     await using both = cli.start('lock', a, b, ...waitingCommand);
     await both.printed('ready');

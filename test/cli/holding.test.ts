@@ -9,7 +9,7 @@ import { semaphore } from '../../src/cli/commands/semaphore.js';
 import { mentioning } from '../support/mentioning.js';
 import { refusalOf, usageMessageOf } from './refusal.js';
 
-it('a lock is waited for as long as it takes, with the TTL of the library, if nothing else is said', async () => {
+it("lock defaults to no timeout and the library's TTL", async () => {
   expect(await lock.prepare(['orders/42', '--', 'make', 'all'])).toMatchObject({
     operands: [['orders/42']],
     options: { ttl: 15_000, timeout: undefined, try: false },
@@ -17,7 +17,7 @@ it('a lock is waited for as long as it takes, with the TTL of the library, if no
   });
 });
 
-it('several locks are held for a command, one of them by its path', async () => {
+it('lock accepts several names, or one raw path', async () => {
   expect(await lock.prepare(['a', 'b', '--ttl', '2s', 'c', '--', 'make'])).toMatchObject({
     operands: [['a', 'b', 'c']],
     options: { ttl: 2_000 },
@@ -28,7 +28,7 @@ it('several locks are held for a command, one of them by its path', async () => 
 it.each([
   ['--priority=-1.5', -1.5],
   ['--priority=10', 10],
-])('a candidate takes %s', async (option, priority) => {
+])('elect accepts %s', async (option, priority) => {
   expect(await elect.prepare(['a', option])).toMatchObject({ options: { priority } });
 });
 
@@ -58,7 +58,7 @@ it.each([
   [members, ['a', 'b'], ['NAME', '"a"', '"b"']],
   [members, ['a', '--shards', 'x'], ['--shards', '"x"']],
   [members, ['a', '--shards', '2', '--watch'], ['--shards', '--watch']],
-])('conclave $name rejects %j and names %j', async (command, args, parts) => {
+])('conclave $name rejects %j with a message that mentions %j', async (command, args, parts) => {
   expect(await refusalOf(command, args)).toMatch(mentioning(...parts));
 });
 
@@ -70,11 +70,11 @@ describe('--kind', () => {
     ['rwlock', 'rwLock'],
     ['rwLock', 'rwLock'],
     ['Election', 'election'],
-  ])('%s is %s', (text, kind) => {
+  ])('parses %s as %s', (text, kind) => {
     expect(parse(text, '--kind')).toBe(kind);
   });
 
-  it('names all there are if there is no such kind', async () => {
+  it('lists the valid kinds if the kind is unknown', async () => {
     expect(await usageMessageOf(() => parse('lock', '--kind'))).toMatch(
       mentioning('--kind', 'mutex', 'rwlock', 'semaphore', 'election', '"lock"'),
     );

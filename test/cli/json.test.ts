@@ -3,13 +3,13 @@ import { compactJson, parseJson } from '../../src/cli/io/json.js';
 import { mentioning } from '../support/mentioning.js';
 import { usageMessageOf } from './refusal.js';
 
-describe('JSON that somebody types', () => {
+describe('JSON input', () => {
   it.each([
     ['{"a":[1,2.50,-3e2,"9007199254740993"]}', { a: [1, 2.5, -300, '9007199254740993'] }],
     ['\ufeff "a" ', 'a'],
     ['3.14159265358979323846', Math.PI],
     ['9007199254740992', 2 ** 53],
-  ])('%s', (json, value) => {
+  ])('parses %s', (json, value) => {
     expect(parseJson(json, 'VALUE')).toEqual(value);
   });
 
@@ -19,7 +19,7 @@ describe('JSON that somebody types', () => {
     [`'{"to":"dan"}'`, '"{\\"to'],
     ['{"to":"dan",}', 'Expected double-quoted property name in JSON'],
     ['', 'Unexpected end of JSON input'],
-  ])('%j is not JSON: %s', async (typed, hint) => {
+  ])('rejects %j with the hint %s', async (typed, hint) => {
     expect(await usageMessageOf(() => parseJson(typed, 'VALUE'))).toMatch(mentioning('VALUE', hint));
   });
 
@@ -27,7 +27,7 @@ describe('JSON that somebody types', () => {
     ['line 1', '[', "jq -c '.[]'"],
     ['line 2', 'Hello', "Unexpected token 'H'"],
     ['stdin', '{to:dan}', 'Expected property name'],
-  ])('%s, where no shell has been, is told of %s: %s', async (what, saved, why) => {
+  ])('on %s, where shell quoting does not apply, rejects %s with %s', async (what, saved, why) => {
     expect(await usageMessageOf(() => parseJson(saved, what))).toMatch(mentioning(what, why));
   });
 
@@ -35,13 +35,13 @@ describe('JSON that somebody types', () => {
     ['{"account": 9007199254740993}', ['9007199254740993', '9007199254740992']],
     ['[1152921504606846976]', ['1152921504606846976', '1152921504606847000']],
     ['-1e400', ['-1e400', '-Infinity']],
-  ])('%s is refused: a program would read another number', async (typed, numbers) => {
+  ])('rejects %s because JavaScript would read a different number', async (typed, numbers) => {
     const refusal = await usageMessageOf(() => parseJson(typed, 'VALUE'));
     expect(refusal).toMatch(mentioning('VALUE', ...numbers));
   });
 });
 
-it('JSON in one line has the numbers that are stored', () => {
+it('compactJson preserves numbers exactly as they are stored', () => {
   expect(compactJson('{\n  "a b": [9007199254740993, 1.0, "\\u00e9 \\"1 2\\""]\n}\n')).toBe(
     '{"a b":[9007199254740993,1.0,"é \\"1 2\\""]}',
   );

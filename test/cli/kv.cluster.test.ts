@@ -4,7 +4,7 @@ import { commandLine, jsonLines } from './fixture.js';
 const cli = commandLine();
 
 describe('conclave kv', () => {
-  it('puts a value, prints it as it is, and deletes it', async () => {
+  it('writes a value, prints it verbatim and deletes it', async () => {
     const put = await cli.run('kv', 'put', `${cli.name}/a`, 'x\ty');
     expect([put.status, put.stderr]).toEqual([0, '']);
     expect(await cli.run('kv', 'get', `${cli.name}/a`)).toEqual({ status: 0, stdout: 'x\ty\n', stderr: '' });
@@ -17,7 +17,7 @@ describe('conclave kv', () => {
     expect(before).toMatchObject({ status: 0, stdout: 'x\ty\n' });
   });
 
-  it('lists many keys, in any order, some of them, or only how many', async () => {
+  it('lists a range of keys, with sorting, a limit or only the count', async () => {
     for (const key of ['a', 'b', 'c']) await cli.other.store.put(`${cli.name}/${key}`, key.toUpperCase());
     expect((await cli.run('kv', 'get', `${cli.name}/`, '--prefix')).stdout).toBe(
       `${cli.name}/a\tA\n${cli.name}/b\tB\n${cli.name}/c\tC\n`,
@@ -41,7 +41,7 @@ describe('conclave kv', () => {
     });
   });
 
-  it('takes a value of any bytes from stdin, and shows it in JSON', async () => {
+  it('reads a binary value from stdin and shows it as base64 in JSON', async () => {
     const put = cli.start('kv', 'put', `${cli.name}/a`, '-', '--json');
     put.child.stdin?.end(Buffer.from([0xff, 0x0a]));
     expect((await put.ended).status).toBe(0);
@@ -49,7 +49,7 @@ describe('conclave kv', () => {
     expect(shown).toMatchObject({ key: `${cli.name}/a`, valueBase64: '/wo=', version: '1', lease: '0' });
   });
 
-  it('puts a key that goes by itself, or with a lease that is there', async () => {
+  it('writes a key with a TTL or with an existing lease', async () => {
     const { stdout } = await cli.run('kv', 'put', `${cli.name}/a`, 'x', '--ttl', '60s', '--json');
     const { lease } = JSON.parse(stdout) as { lease: string };
     expect((await cli.run('kv', 'put', `${cli.name}/b`, 'y', '--lease', lease)).status).toBe(0);
@@ -62,7 +62,7 @@ describe('conclave kv', () => {
     });
   });
 
-  it('does a transaction, or its else, and says which', async () => {
+  it('runs either branch of a transaction and reports which one ran', async () => {
     const request = JSON.stringify({
       if: [{ key: `${cli.name}/a`, version: 0 }],
       then: [{ put: `${cli.name}/a`, value: '1' }],
@@ -119,7 +119,7 @@ describe('conclave kv', () => {
     ]);
   });
 
-  it('says that a revision is compacted away', async () => {
+  it('exits with 66 for a compacted revision', async () => {
     await cli.other.store.put(`${cli.name}/a`, '1');
     const { header } = await cli.other.store.put(`${cli.name}/a`, '2');
     await cli.other.store.compact(header.revision);

@@ -7,14 +7,14 @@ import { compare, fromKey, get, prefix, put, range, remove } from '../../src/ind
 import { mentioning } from '../support/mentioning.js';
 import { refusalOf, usageMessageOf } from './refusal.js';
 
-describe('the keys that a kv command is about', () => {
+describe('the key range of a kv command', () => {
   it.each([
     [['a'], 'a'],
     [['a', '--prefix'], prefix('a')],
     [['', '--prefix'], prefix('')],
     [['a', '--from-key'], fromKey('a')],
     [['a', '--end', 'c'], range('a', 'c')],
-  ])('%j', async (args, target) => {
+  ])('is parsed from %j', async (args, target) => {
     expect(await kvGet.prepare(args)).toMatchObject({ target });
   });
 
@@ -29,13 +29,13 @@ describe('the keys that a kv command is about', () => {
       ['a', '--sort', 'size'],
       ['--sort', 'key', 'version', 'create', 'mod', 'value', '"size"'],
     ],
-  ])('rejects %j and names %j', async (args, parts) => {
+  ])('rejects %j with a message that mentions %j', async (args, parts) => {
     expect(await refusalOf(kvGet, args)).toMatch(mentioning(...parts));
   });
 });
 
-describe('a key that is put', () => {
-  it('may be given a lease as etcdctl shows it, or a time to live', async () => {
+describe('kv put', () => {
+  it('accepts a decimal or hexadecimal lease id, or a TTL', async () => {
     const given = async (...options: string[]): Promise<unknown> => kvPut.prepare(['a', 'b', ...options]);
     expect(await given('--lease', '17')).toMatchObject({ options: { lease: 17n } });
     expect(await given('--lease', '0x7D')).toMatchObject({ options: { lease: 125n } });
@@ -52,18 +52,18 @@ describe('a key that is put', () => {
       ['--ttl', '"1500ms"'],
     ],
     [['', 'b'], ['KEY']],
-  ])('rejects %j and names %j', async (args, parts) => {
+  ])('rejects %j with a message that mentions %j', async (args, parts) => {
     expect(await refusalOf(kvPut, args)).toMatch(mentioning(...parts));
   });
 });
 
-describe('what kv prints', () => {
-  it('is base64 under another name if it is no text', () => {
+describe('kv output', () => {
+  it('uses a separate base64 field for bytes that are not UTF-8', () => {
     expect(bytesAsJson('value', new Uint8Array([0xc3, 0xa4, 10]))).toEqual({ value: 'ä\n' });
     expect(bytesAsJson('value', new Uint8Array([0xff]))).toEqual({ valueBase64: '/w==' });
   });
 
-  it('never speaks to the terminal, and stays on its line', () => {
+  it('escapes control characters, including newlines', () => {
     const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
     printCells('put', Buffer.from('a\n\tb\u001b[2J'));
     const [[text] = []] = write.mock.calls;
@@ -73,7 +73,7 @@ describe('what kv prints', () => {
 });
 
 describe('a transaction in JSON', () => {
-  it('says what the library would be told', () => {
+  it('parses to the equivalent library request', () => {
     const text = `{
       "if": [
         { "key": "a", "value": "1" }, { "key": "b", "version": { ">": 3 } },
@@ -120,7 +120,7 @@ describe('a transaction in JSON', () => {
     ['{"if":[{"key":"a","version":1.5}]}', ['if[0].version']],
     ['{"if":[{"key":"a","version":9007199254740993}]}', ['9007199254740993', '9007199254740992']],
     ['{"if":[{"key":"a","value":{"base64":"_"}}]}', ['if[0].value', 'base64']],
-  ])('rejects %s and names %j', async (text, parts) => {
+  ])('rejects %s with a message that mentions %j', async (text, parts) => {
     expect(await usageMessageOf(() => parseTxn(text))).toMatch(mentioning(...parts));
   });
 });

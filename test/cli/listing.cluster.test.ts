@@ -30,7 +30,7 @@ const ticket = (name: string): object => ({
 });
 
 // runbooks.md: inspection
-it('ls shows who holds what, since when, with which token, and how many wait', async () => {
+it('ls shows each lock with its holder, start time, token and number of waiters', async () => {
   const { status, stdout, stderr } = await cli.run('ls');
   expect([status, stderr]).toEqual([0, '']);
   const [header, line, ...rest] = stdout.trimEnd().split('\n');
@@ -40,7 +40,7 @@ it('ls shows who holds what, since when, with which token, and how many wait', a
   expect(rest).toEqual([]);
 });
 
-it('ls and inspect tell of two locks whose names look alike', async () => {
+it('ls and inspect warn about two locks whose names look alike', async () => {
   const holds = [await nightly.mutex('caf\u00e9').acquire(), await nightly.mutex('cafe\u0301').acquire()];
 
   const said = [await cli.run('ls'), await cli.run('inspect', 'caf\u00e9')].map(({ stderr }) => stderr);
@@ -70,22 +70,25 @@ it.each([
   [['queue', 'unschedule', 'mails', 'a'], ['"a"'], 66],
   [['members', 'web'], ['"web"'], 0],
   [['config', 'get', 'limits'], ['"limits"'], 66],
-])('conclave %j in another namespace says where there is something', async (command, names, expected) => {
-  const { status, stderr } = await cli.run(...command, '--namespace', 'elsewhere');
-  expect(stderr).toMatch(
-    mentioning(...names, 'elsewhere', ...cli.cluster.endpoints, 'conclave (1 lock)', '--namespace'),
-  );
-  expect(status).toBe(expected);
-});
+])(
+  'conclave %j in an empty namespace points to the namespaces that have data',
+  async (command, names, expected) => {
+    const { status, stderr } = await cli.run(...command, '--namespace', 'elsewhere');
+    expect(stderr).toMatch(
+      mentioning(...names, 'elsewhere', ...cli.cluster.endpoints, 'conclave (1 lock)', '--namespace'),
+    );
+    expect(status).toBe(expected);
+  },
+);
 
-it('on a terminal ls also says for how long', async () => {
+it('ls also shows the age in a terminal', async () => {
   await using terminal = new Terminal('ls', cli.cluster.endpoints);
   await terminal.ended;
   expect(terminal.shown).toMatch(/ WAITERS +[A-Z][A-Z ]+\s+mutex .* \d+ s\s*$/);
 });
 
 // runbooks.md: inspection
-it('inspect shows the holder, then who waits, in order', async () => {
+it('inspect shows the holder, then the waiters in order', async () => {
   const { status, stdout } = await cli.run('inspect', 'orders/42');
   const lines = stdout.trimEnd().split('\n');
   expect(status).toBe(0);
@@ -107,21 +110,21 @@ it('inspect --json prints one object', async () => {
   ]);
 });
 
-it('inspect finds a line by its raw prefix', async () => {
+it('inspect finds a wait queue by its raw prefix', async () => {
   const { stdout } = await cli.run('inspect', '--path', 'conclave/lock/orders%2F42', '--json');
   expect(jsonLines(stdout)).toMatchObject([
     { path: 'conclave/lock/orders%2F42', holders: [ticket('nightly')] },
   ]);
 });
 
-it('inspect says if a lock is free', async () => {
+it('inspect reports that a lock is free', async () => {
   expect(await cli.run('inspect', 'unknown')).toMatchObject({ status: 0, stdout: 'free\n' });
   expect(jsonLines((await cli.run('inspect', 'unknown', '--json')).stdout)).toEqual([
     { name: 'unknown', holders: [], waiters: [] },
   ]);
 });
 
-describe('with something of every kind', () => {
+describe('with a resource of every kind', () => {
   const held: Hold[] = [];
 
   beforeEach(async () => {
@@ -136,7 +139,7 @@ describe('with something of every kind', () => {
     await Promise.all(held.splice(0).map((each) => each.release()));
   });
 
-  it('ls has a line for each holder, with what it may do', async () => {
+  it('ls prints one line per holder, with its mode or permits', async () => {
     const [header, ...lines] = (await cli.run('ls')).stdout.trimEnd().split('\n');
     expect(header).toMatch(/^KIND +NAME +HOLDER +SINCE +TOKEN +MODE +PERMITS +WAITERS$/);
     expect(lines.map((line) => line.replace(/\(.+\) +\d{4}-\S+Z +\d+/g, '').split(/ +/))).toEqual([
@@ -148,14 +151,14 @@ describe('with something of every kind', () => {
     ]);
   });
 
-  it('ls --kind shows those of one kind', async () => {
+  it('ls --kind shows only resources of that kind', async () => {
     expect(jsonLines((await cli.run('ls', '--kind', 'rwlock', '--json')).stdout)).toMatchObject([
       { kind: 'rwlock', holders: [{ mode: 'read' }, { mode: 'read' }], waiters: [] },
     ]);
     expect(await cli.run('ls', '--kind', 'lock')).toMatchObject({ status: 64, stdout: '' });
   });
 
-  it('inspect shows every kind in which somebody stands under the name', async () => {
+  it('inspect shows every kind that has a ticket under the name', async () => {
     const { stdout } = await cli.run('inspect', 'orders/42');
     expect(stdout.split('\n').filter((line) => !/^(PLACE|holds|1) /.test(line))).toEqual([
       'mutex orders/42',
@@ -195,7 +198,7 @@ describe('with something of every kind', () => {
 });
 
 // runbooks.md: inspection
-it('prints a line for a ticket that another program has put', async () => {
+it('ls prints a line for a ticket that another etcd client created', async () => {
   await cli.cluster.etcdctl('put', 'conclave/lock/foreign/694d', '');
   const { stdout } = await cli.run('ls');
   await cli.cluster.etcdctl('del', 'conclave/lock/foreign/694d');

@@ -19,30 +19,32 @@ function keysOf(): Promise<string[]> {
   return cli.keys(`conclave/lock/${cli.name}/`);
 }
 
-/** Far below any TTL used here but the shortest possible one: released, not run out. */
+/**
+ * Asserts that the lock is already free. No TTL has elapsed yet, so the lock was released and did not expire.
+ */
 async function expectFreeSoon(): Promise<void> {
   expect(await keysOf()).toEqual([]);
 }
 
 describe('conclave lock', () => {
-  it('ends with the status of the command, and leaves nothing behind', async () => {
+  it('exits with the status of the command and leaves no keys or leases behind', async () => {
     expect(await run([], 'sh', '-c', 'exit 7')).toMatchObject({ status: 7, stderr: '' });
     expect(await run([], 'true')).toMatchObject({ status: 0, stdout: '', stderr: '' });
     expect(await cli.keys('')).toEqual([]);
     expect(await cli.cluster.etcdctl('lease', 'list')).toContain('found 0 leases');
   });
 
-  it('ends with 128 + n if signal n has ended the command', async () => {
+  it('exits with 128 + n if signal n terminated the command', async () => {
     expect((await run([], 'sh', '-c', 'kill -9 $$')).status).toBe(137);
     await expectFreeSoon();
   });
 
-  it('hands stdin, stdout and stderr to the command', async () => {
+  it('passes stdin, stdout and stderr to the command', async () => {
     const program = lock([], 'sh', '-c', 'cat; echo oops >&2').feed('one\ntwo\n');
     expect(await program.ended).toEqual({ status: 0, stdout: 'one\ntwo\n', stderr: 'oops\n' });
   });
 
-  it('tells the command its key and a token that grows', async () => {
+  it('passes the key and an increasing fencing token to the command', async () => {
     const script = 'echo $CONCLAVE_KEY $CONCLAVE_FENCING_TOKEN';
     const [first, second] = [await run([], 'sh', '-c', script), await run([], 'sh', '-c', script)];
     expect(first.stdout).toMatch(new RegExp(`^conclave/lock/${cli.name}/[0-9a-f]+-1 \\d+\n$`));
@@ -61,7 +63,7 @@ describe('conclave lock', () => {
     expect(await run(['--try'], 'echo', 'ran')).toMatchObject({ status: 0, stdout: 'ran\n' });
   });
 
-  it('gives up after --timeout, names the lock, and leaves the line', async () => {
+  it('gives up after --timeout, names the lock and leaves the wait queue', async () => {
     await using holder = lock([], 'sh', '-c', 'echo ready; read line');
     await holder.printed('ready');
     const late = await run(['--timeout', '300ms'], 'echo', 'ran');
@@ -70,7 +72,7 @@ describe('conclave lock', () => {
     expect(await keysOf()).toHaveLength(1);
   });
 
-  it('waits its turn', async () => {
+  it('waits until the holder releases the lock', async () => {
     await using holder = lock([], 'sh', '-c', 'echo ready; read line');
     await holder.printed('ready');
     await using next = lock(['--timeout', '60s'], 'echo', 'my turn');
@@ -80,7 +82,7 @@ describe('conclave lock', () => {
   });
 
   // guarantees.md: process-crash
-  it('passes signals on to the command, whose status counts, and releases at once', async () => {
+  it('forwards signals to the command, exits with its status and releases immediately', async () => {
     const script = 'trap "echo asked to stop; exit 9" TERM; echo ready; while :; do sleep 0.05; done';
     await using program = lock([], 'sh', '-c', script);
     await program.printed('ready');
@@ -90,7 +92,7 @@ describe('conclave lock', () => {
   });
 
   for (const signal of ['SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const) {
-    it(`passes ${signal} on`, async () => {
+    it(`forwards ${signal}`, async () => {
       const script = `trap "exit 9" ${signal.slice(3)}; echo ready; while :; do sleep 0.05; done`;
       await using program = lock([], 'sh', '-c', script);
       await program.printed('ready');
@@ -100,7 +102,7 @@ describe('conclave lock', () => {
     });
   }
 
-  it('leaves the line at once when a signal comes while it waits', async () => {
+  it('leaves the wait queue immediately if it receives a signal while waiting', async () => {
     await using holder = lock([], 'sh', '-c', 'echo ready; read line');
     await holder.printed('ready');
     await using waiter = lock([], 'echo', 'ran');
@@ -111,7 +113,7 @@ describe('conclave lock', () => {
   });
 
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-    it(`without a command holds until ${signal}, even with stdin closed`, async () => {
+    it(`without a command, holds the lock until ${signal}, even with stdin closed`, async () => {
       await using program = lock([]).feed();
       await program.printed('token');
       const [key] = await keysOf();
@@ -122,7 +124,7 @@ describe('conclave lock', () => {
     });
   }
 
-  it('without a command prints JSON if asked to', async () => {
+  it('without a command, prints JSON with --json', async () => {
     await using program = lock(['--json']);
     await program.printed('}');
     const printed = JSON.parse(program.stdout) as Record<string, unknown>;
@@ -132,19 +134,19 @@ describe('conclave lock', () => {
     });
   });
 
-  it('takes a raw prefix, as programs in Go do', async () => {
+  it('accepts a raw prefix, as Go clients use', async () => {
     await using program = cli.start('lock', '--path', `/raw/${cli.name}`);
     await program.printed('token');
     expect(await cli.keys(`/raw/${cli.name}/`)).toHaveLength(1);
   });
 
-  it('keeps namespaces apart', async () => {
+  it('isolates namespaces', async () => {
     await using holder = lock([]);
     await holder.printed('token');
     expect((await run(['--namespace', 'other', '--try'], 'echo', 'ran')).stdout).toBe('ran\n');
   });
 
-  it('ends with 127 if there is no such command, 126 if it cannot be executed', async () => {
+  it('exits with 127 if the command does not exist and with 126 if it cannot be executed', async () => {
     expect(await run([], './nowhere')).toMatchObject({
       status: 127,
       stderr: expect.stringContaining('./nowhere') as string,
@@ -156,7 +158,7 @@ describe('conclave lock', () => {
   });
 });
 
-it('ends with 69 if etcd cannot be reached, and names what was tried', async () => {
+it('exits with 69 if etcd is unreachable and names the endpoint that it tried', async () => {
   const endpoint = await refusingEndpoint();
   const args = ['lock', 'a', '--endpoints', endpoint, '--', 'echo', 'ran'];
   const { status, stdout, stderr } = await conclave(args);

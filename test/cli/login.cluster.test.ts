@@ -33,7 +33,7 @@ function ls(args: readonly string[], env: Readonly<Record<string, string>> = {})
   return conclave(['ls', '--json', '--endpoints', cluster.endpoints.join(','), ...tls, ...args], env);
 }
 
-it('shows its certificate, and takes the password from a file or from the environment', async () => {
+it('presents its client certificate and reads the password from a file or the environment', async () => {
   expect(await ls(['--username', 'root', '--password-file', passwordFile])).toMatchObject({
     status: 0,
     stdout: '',
@@ -47,7 +47,7 @@ it('shows its certificate, and takes the password from a file or from the enviro
 it.each([
   ['a line end', (text: string) => `${text}\r\n`],
   ['a byte order mark', (text: string) => `\ufeff${text}`],
-])('takes a password that is saved with %s', async (_what, saved) => {
+])('accepts a password that was saved with %s', async (_what, saved) => {
   const file = join(folder, 'saved');
   writeFileSync(file, saved(password));
   const fromFile = await ls(['--username', 'root', '--password-file', file]);
@@ -55,13 +55,13 @@ it.each([
   expect([fromFile.status, fromVariable.status]).toEqual([0, 0]);
 });
 
-it('does not ask for a password where nobody could answer', async () => {
+it('does not prompt for a password without a terminal', async () => {
   const { status, stderr } = await ls(['--username', 'root']);
   expect(status).toBe(64);
   expect(stderr).toMatch(mentioning('CONCLAVE_PASSWORD', '--password-file'));
 });
 
-it('ends with 77 for a wrong password, none, or one without permission', async () => {
+it('exits with 77 for a wrong password, missing credentials or a user without permission', async () => {
   const wrong = await ls(['--username', 'root'], { CONCLAVE_PASSWORD: 'wrong' });
   expect(wrong.status).toBe(77);
   expect(wrong.stderr).toMatch(mentioning('--username', 'password'));
@@ -71,13 +71,13 @@ it('ends with 77 for a wrong password, none, or one without permission', async (
   expect(guest.stderr).toContain('permission denied');
 });
 
-it('ends with 77 for a certificate that nobody trusts', async () => {
+it('exits with 77 for an untrusted certificate', async () => {
   const { status, stderr } = await conclave(['ls', '--endpoints', cluster.endpoints.join(',')]);
   expect(status).toBe(77);
   expect(stderr).toContain('--ca');
 });
 
-it('says which file cannot be read', async () => {
+it('reports which file cannot be read', async () => {
   const { status, stderr } = await ls(['--username', 'root', '--password-file', join(folder, 'missing')]);
   expect(status).toBe(64);
   expect(stderr).toMatch(mentioning('--password-file', 'ENOENT'));

@@ -17,12 +17,12 @@ function hold(ttl: string, ...command: readonly string[]): ConclaveProgram {
 
 interface Held extends AsyncDisposable {
   readonly program: ConclaveProgram;
-  /** Of the command. */
+  /** The pid of the child command. */
   readonly pid: number;
   readonly key: string;
 }
 
-/** A command that says its process id, and says so when it is asked to stop, and stops then or not. */
+/** Holds a lock for a command that prints its pid and key, and runs `onTerm` on SIGTERM. */
 async function holdUnder(onTerm: string, ttl = '60s'): Promise<Held> {
   const script = `trap '${onTerm}' TERM; echo pid $$ key $CONCLAVE_KEY ready; while :; do sleep 0.05; done`;
   const program = hold(ttl, '--', 'sh', '-c', script);
@@ -53,7 +53,7 @@ async function revokeLeaseOf(key: string): Promise<void> {
 
 // guarantees.md: force-release
 // runbooks.md: runbooks
-it('kills the command at once when its lease is revoked: somebody else may hold the lock', async () => {
+it('kills the command immediately when its lease is revoked, because another process may hold the lock', async () => {
   await using held = await holdUnder(stubborn);
   const { program, pid, key } = held;
   await revokeLeaseOf(key);
@@ -65,8 +65,8 @@ it('kills the command at once when its lease is revoked: somebody else may hold 
 });
 
 // guarantees.md: force-release
-it('kills the command at once when its ticket is found removed', async () => {
-  // The holder reads its ticket at each renewal, a third of the TTL apart.
+it('kills the command as soon as it detects that its ticket was deleted', async () => {
+  // The holder reads its ticket at each renewal, which happens every third of the TTL.
   await using held = await holdUnder(stubborn, '15s');
   const { program, key } = held;
   await cluster.etcdctl('del', key);
@@ -78,7 +78,7 @@ it('kills the command at once when its ticket is found removed', async () => {
 
 // Whether SIGTERM comes first depends on how late conclave notices the expiry: child.realtime.test.ts covers that.
 // guarantees.md: network-partition
-it('ends a command that ignores SIGTERM when etcd is silent for too long', async () => {
+it('kills a command that ignores SIGTERM when etcd is unresponsive for too long', async () => {
   await using held = await holdUnder(stubborn, '3s');
   const { program, pid } = held;
   cluster.stop(0);
@@ -89,12 +89,12 @@ it('ends a command that ignores SIGTERM when etcd is silent for too long', async
 });
 
 // guarantees.md: process-pause
-it('kills the command at once when it wakes up too late itself', async () => {
+it('kills the command immediately when conclave resumes from a pause after the lease expired', async () => {
   await using held = await holdUnder(stubborn, '3s');
   const { program, pid, key } = held;
   program.child.kill('SIGSTOP');
   await until(async () => (await cluster.etcdctl('get', key)) === '', 'etcd gives the lock away');
-  expect(isRunning(pid)).toBe(true); // Nobody was awake to stop it: what it writes must be fenced.
+  expect(isRunning(pid)).toBe(true); // The paused conclave could not stop it, so its writes must be fenced.
   program.child.kill('SIGCONT');
   const { status, stdout } = await program.ended;
   expect(status).toBe(76);
@@ -102,7 +102,7 @@ it('kills the command at once when it wakes up too late itself', async () => {
   expect(isRunning(pid)).toBe(false);
 });
 
-it('without a command ends with 76, too', async () => {
+it('also exits with 76 without a command', async () => {
   await using program = hold('60s');
   await program.printed('token');
   await revokeLeaseOf(/key\s+(\S+)/.exec(program.stdout)![1]!);
@@ -112,7 +112,7 @@ it('without a command ends with 76, too', async () => {
   });
 });
 
-it('ends when it is told to, although etcd is away and nothing can be given back', async () => {
+it('exits on a signal even if etcd is unavailable and the lock cannot be released', async () => {
   await using held = await holdUnder(obedient);
   const { program, pid } = held;
   cluster.stop(0);

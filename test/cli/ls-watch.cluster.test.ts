@@ -5,8 +5,8 @@ import { until } from './conclave-program.js';
 
 const cli = commandLine();
 
-it('conclave ls --watch | cat prints a line for each change, and goes on after an outage', async () => {
-  await cli.cluster.etcdctl('put', 'conclave/lock/orders%2F42/694d', ''); // without a lease, it outlasts any outage
+it('conclave ls --watch | cat prints a line for each change and resumes after an outage', async () => {
+  await cli.cluster.etcdctl('put', 'conclave/lock/orders%2F42/694d', ''); // has no lease, so it outlasts the outage
   await using json = cli.start('ls', '--watch', '--json');
   await using program = cli.start('ls', '--watch');
   await program.printed('mutex orders/42: held by');
@@ -29,7 +29,7 @@ it('conclave ls --watch | cat prints a line for each change, and goes on after a
   ]);
 });
 
-it('conclave ls --watch draws the list again on a terminal, and ends by Ctrl-C', async () => {
+it('conclave ls --watch redraws the list in a terminal and exits on Ctrl-C', async () => {
   await using hold = await cli.other.mutex('first').acquire();
   await using terminal = new Terminal('ls --watch', cli.cluster.endpoints);
   await terminal.shows('first');

@@ -17,7 +17,7 @@ function entry(name: string, token = 1n, waiting = 0): ListEntry {
   return { kind: 'mutex', name, holders: [ticket], waiters: Array.from({ length: waiting }, () => ticket) };
 }
 
-/** An etcd on which each read takes so long, and every second one fails. */
+/** Fakes an etcd on which a read takes `tookMs` and every second read fails. */
 function slowAndShaky(tookMs: number): Conclave {
   let now = 0;
   let reads = 0;
@@ -34,21 +34,18 @@ function slowAndShaky(tookMs: number): Conclave {
 it.each([
   ['a second', 10, 1_000],
   ['nine times as long as it took', 400, 3_600],
-])(
-  'conclave ls --watch pauses for %s after each look, and goes on after an outage',
-  async (_, tookMs, pauseMs) => {
-    const over = new AbortController();
-    const seen: string[] = [];
-    for await (const look of poll(slowAndShaky(tookMs), {}, over.signal)) {
-      seen.push(look instanceof Error ? look.message : look.map(({ name }) => name).join());
-      if (seen.length === 4) over.abort();
-    }
-    expect(seen).toEqual(['a', 'away', 'a', 'away']);
-    expect(pauses).toEqual([pauseMs, 1_000, pauseMs, 1_000]);
-  },
-);
+])('conclave ls --watch waits %s after each read and resumes after an outage', async (_, tookMs, pauseMs) => {
+  const over = new AbortController();
+  const seen: string[] = [];
+  for await (const look of poll(slowAndShaky(tookMs), {}, over.signal)) {
+    seen.push(look instanceof Error ? look.message : look.map(({ name }) => name).join());
+    if (seen.length === 4) over.abort();
+  }
+  expect(seen).toEqual(['a', 'away', 'a', 'away']);
+  expect(pauses).toEqual([pauseMs, 1_000, pauseMs, 1_000]);
+});
 
-it('conclave ls --watch ends at once, also while etcd does not answer', async () => {
+it('conclave ls --watch stops immediately, even while etcd is unresponsive', async () => {
   const over = new AbortController();
   const list = async function* (): AsyncGenerator<ListEntry> {
     over.abort();
@@ -59,7 +56,7 @@ it('conclave ls --watch ends at once, also while etcd does not answer', async ()
   expect(await all.next()).toEqual({ done: true, value: undefined });
 });
 
-it('tells of a lock when its holder or those who wait have changed, and when it is free', () => {
+it('reports a lock when its holder or waiters change and when it becomes free', () => {
   const before = [entry('same'), entry('passed on'), entry('wanted'), entry('given back')];
   const now = [entry('same'), entry('passed on', 2n), entry('wanted', 1n, 1), entry('new')];
   expect(changes(before, now).map(({ name, holders }) => [name, holders.length])).toEqual([
@@ -70,7 +67,7 @@ it('tells of a lock when its holder or those who wait have changed, and when it 
   ]);
 });
 
-it('a screen shows what fits, over what it has shown before', () => {
+it('a screen truncates output to fit and overwrites the previous output', () => {
   let text = '';
   const screen = new Screen({ columns: 6, rows: 4, write: (part: string) => (text += part) });
   screen.show(['one', 'a long line', 'three', 'four']);
@@ -84,7 +81,7 @@ it('a screen shows what fits, over what it has shown before', () => {
   expect(text).toBe('two\x1b[K\n\x1b[J');
 });
 
-it('conclave ls --watch has nothing to tell when a ticket says since when it is held', () => {
+it('conclave ls --watch reports no change when a ticket only gains heldSince', () => {
   const before = entry('a', 1n, 1);
   const holders = before.holders.map((ticket) => ({ ...ticket, heldSince: '2026-01-01T00:00:00.000Z' }));
   expect(changes([before], [{ ...before, holders }])).toEqual([]);

@@ -3,10 +3,10 @@ import { refusingEndpoint } from '../support/rig/ports.js';
 import { mentioning } from '../support/mentioning.js';
 import { conclave } from './conclave-program.js';
 
-// Nothing listens here: what is wrong with a command line is found before anything is opened.
+// Nothing listens on this endpoint, because usage errors are detected before the CLI connects.
 const env = { CONCLAVE_ENDPOINTS: await refusingEndpoint() };
 
-describe('a command line that cannot be understood ends with 64, and', () => {
+describe('an invalid command line exits with 64', () => {
   it.each([
     [['--json', 'ls'], ['conclave --help']],
     [
@@ -25,14 +25,14 @@ describe('a command line that cannot be understood ends with 64, and', () => {
       ['ls', '--password-file', 'x'],
       ['--password-file', '--username'],
     ],
-  ])('%j names %j', async (args, parts) => {
+  ])('the error for %j mentions %j', async (args, parts) => {
     const { status, stdout, stderr } = await conclave(args, env);
     expect([status, stdout]).toEqual([64, '']);
     expect(stderr).toMatch(/^conclave: .+\n$/);
     expect(stderr).toMatch(mentioning(...parts));
   });
 
-  it.each([[[]], [['barrier', '--json']]])('%j with what there is', async (args) => {
+  it.each([[[]], [['barrier', '--json']]])('%j prints the usage', async (args) => {
     const { status, stdout, stderr } = await conclave(args, env);
     expect([status, stdout]).toEqual([64, '']);
     expect(stderr).toContain('Usage: conclave');
@@ -45,13 +45,13 @@ it.each([
   [['lock', 'a', '-h'], 'Usage: conclave lock NAME...'],
   [['queue', '--help'], 'Usage: conclave queue COMMAND'],
   [['queue', 'push', 'q', '--help'], 'Usage: conclave queue push NAME'],
-])('%j explains itself', async (args, usage) => {
+])('%j prints help', async (args, usage) => {
   const { status, stdout, stderr } = await conclave(args, env);
   expect([status, stderr]).toEqual([0, '']);
   expect(stdout).toContain(usage);
 });
 
-it('says its version', async () => {
+it('prints its version', async () => {
   expect((await conclave(['--version'])).stdout).toMatch(/^\d+\.\d+\.\d+\n$/);
 });
 
@@ -61,7 +61,7 @@ it.each([
   [{ CONCLAVE_CA_FILE: './missing' }, ['CONCLAVE_CA_FILE', 'ENOENT']],
   [{ CONCLAVE_PASSWORD_FILE: './missing' }, ['CONCLAVE_PASSWORD_FILE', '--username']],
   [{ CONCLAVE_USERNAME: 'a', CONCLAVE_PASSWORD_FILE: './missing' }, ['CONCLAVE_PASSWORD_FILE', 'ENOENT']],
-])('%j conclave ls names the variable that is wrong', async (variables, parts) => {
+])('conclave ls with %j names the invalid environment variable', async (variables, parts) => {
   const { status, stderr } = await conclave(['ls'], { ...env, ...variables });
   expect(stderr).toMatch(mentioning(...parts));
   expect(status).toBe(64);

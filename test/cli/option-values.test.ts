@@ -22,22 +22,22 @@ it.each([
   expect(parseDuration(text, '--ttl')).toBe(ms);
 });
 
-it.each(['15', '1.5'])('%s is refused, since its unit can only be guessed', (text) => {
+it.each(['15', '1.5'])('rejects %s because it has no unit', (text) => {
   expect(() => parseDuration(text, '--ttl')).toThrow(mentioning('--ttl', `${text}s`, `${text}ms`));
 });
 
 it.each(['', 's', '-1s', '1s30', '1w', '1,5s', '1mss', 'Infinity', '1e3s', '0x10s'])(
-  '%j is no duration',
+  'rejects %j as a duration',
   (text) => {
     expect(() => parseDuration(text, '--timeout')).toThrow(mentioning('--timeout', JSON.stringify(text)));
   },
 );
 
-it('0.5ms is finer than what is counted', () => {
+it('rejects 0.5ms because the resolution is 1 ms', () => {
   expect(() => parseDuration('0.5ms', '--timeout')).toThrow(mentioning('--timeout', '"0.5ms"'));
 });
 
-it('30d is a duration, but more than a timer can wait', () => {
+it('accepts 30d as a duration but not as a timeout, because it exceeds the timer range', () => {
   expect(parseDuration('30d', '--delay')).toBe(2_592_000_000);
   expect(() => parseTimeout('30d', '--timeout')).toThrow(mentioning('--timeout', 24, '"30d"'));
 });

@@ -8,7 +8,7 @@ useVirtualClock();
 
 let stores = 0;
 
-/** Looks from the namespace `conclave`. */
+/** Connects to a new in-memory etcd, in the namespace `conclave`. */
 async function looking(): Promise<Conclave> {
   return connect(`memory:whereabouts-${stores++}`);
 }
@@ -22,7 +22,7 @@ function times(count: number, key: (i: string) => string): string[] {
   return Array.from({ length: count }, (_, i) => key(String(i).padStart(6, '0')));
 }
 
-it('names the namespaces that have something, and what', async () => {
+it('lists the namespaces that have data, with a summary of their contents', async () => {
   await using conclave = await looking();
   const { store } = conclave;
   const here = await namespaceHint(conclave);
@@ -38,7 +38,7 @@ it('names the namespaces that have something, and what', async () => {
   );
 });
 
-it('reads few keys, and no values, however full the store is', async () => {
+it('reads a bounded number of keys and no values, however many keys etcd has', async () => {
   await using conclave = await looking();
   await fill(conclave, [
     ...times(1_000, (i) => `/registry/pods/${i}`),
@@ -54,7 +54,7 @@ it('reads few keys, and no values, however full the store is', async () => {
   for (const [, options] of get.mock.calls) expect(options).toMatchObject({ keysOnly: true, limit: 200 });
 });
 
-it('says no more than where it has looked to who may not look elsewhere', async () => {
+it('names only the current namespace if the user cannot read the others', async () => {
   await using conclave = await looking();
   const here = await namespaceHint(conclave);
   await fill(conclave, ['shop/gate/g']);

@@ -22,17 +22,17 @@ function type(...chunks: string[]): { terminal: FakeTerminal; answer: Promise<st
   return { terminal, answer };
 }
 
-it('is read up to the return key, and not shown', async () => {
+it('reads up to the return key without echoing', async () => {
   const { terminal, answer } = type('se', 'cret\rmore');
   expect(await answer).toBe('secret');
   expect(terminal.shown).toBe('Password: \n');
 });
 
-it('can be corrected with backspace', async () => {
+it('supports backspace', async () => {
   expect(await type('ab\u007fc😀\b!\r').answer).toBe('ac!');
 });
 
-it('leaves the terminal as it was', async () => {
+it('restores the terminal mode', async () => {
   const { terminal, answer } = type('x\r');
   await answer;
   expect(terminal.modes).toEqual([true, false]);
@@ -42,7 +42,7 @@ it('leaves the terminal as it was', async () => {
 it.each([
   ['Ctrl-C', '\u0003'],
   ['Ctrl-D', '\u0004'],
-])('ends the program on %s, with the terminal as it was', async (_, key) => {
+])('exits on %s and restores the terminal mode', async (_, key) => {
   const { terminal, answer } = type(`x${key}`);
   await expect(answer).rejects.toMatchObject({ status: 130 });
   expect(terminal.modes).toEqual([true, false]);

@@ -5,7 +5,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-it('a holder is shown by its name, and by its process if that says more', () => {
+it('shows a holder by name, and adds its host and pid if the name differs from them', () => {
   const holder = { name: 'h:7', host: 'h', pid: 7, ns: 'n' };
   expect(describeHolder(holder)).toBe('h:7');
   expect(describeHolder({ ...holder, name: 'nightly' })).toBe('nightly (h:7)');
@@ -19,16 +19,16 @@ it.each([
   [192_000, '3 m 12 s'],
   [7_200_000, '2 h 0 m'],
   [266_400_000, '3 d 2 h'],
-])('%d ms ago is %s', (ms, text) => {
+])('formats an age of %d ms as %s', (ms, text) => {
   const since = '2026-01-01T00:00:00.000Z';
   expect(ageOf(since, Date.parse(since) + ms)).toBe(text);
 });
 
-it('a name cannot write to the terminal of those who look', () => {
+it('escapes terminal control characters in a name', () => {
   expect(escapeControls('x\u001b[2J\u202ey')).toBe('x\\u{1b}[2J\\u{202e}y');
 });
 
-it('a table may have any number of lines', () => {
+it('prints a table with any number of rows', () => {
   const printed: string[] = [];
   vi.spyOn(process.stdout, 'write').mockImplementation((text) => printed.push(String(text)) > 0);
   printTable(

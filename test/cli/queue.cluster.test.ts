@@ -35,7 +35,7 @@ function work(...args: readonly string[]): ConclaveProgram {
 }
 
 describe('conclave queue push', () => {
-  it('puts a job, and prints its id', async () => {
+  it('enqueues a job and prints its id', async () => {
     const { status, stdout, stderr } = await run('push', 'hello', '--priority', '3');
     expect([status, stderr]).toEqual([0, '']);
     const delivery = await queue.receive();
@@ -43,7 +43,7 @@ describe('conclave queue push', () => {
     await delivery.ack();
   });
 
-  it('puts a job of one id once, and says so', async () => {
+  it('enqueues a job only once per id and reports the duplicate', async () => {
     const first = await run('push', '{"a":1}', '--as', 'json', '--id', 'one', '--json');
     expect(first).toEqual({ status: 0, stdout: '{"id":"one","created":true}\n', stderr: '' });
     const again = await run('push', '{"a":2}', '--as', 'json', '--id', 'one');
@@ -55,7 +55,7 @@ describe('conclave queue push', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0 });
   });
 
-  it('puts a job for each line of stdin, in order, and says how many', async () => {
+  it('enqueues a job for each line of stdin, in order, and prints the count', async () => {
     const lines = Array.from({ length: 100 }, (_, i) => `line ${i}`);
     const ended = await start('push', '-').feed(`${lines.join('\n')}\n\nlast`).ended;
     expect(ended).toEqual({ status: 0, stdout: expect.stringMatching(/^101 /) as string, stderr: '' });
@@ -72,13 +72,13 @@ describe('conclave queue push', () => {
     ['Notepad', Buffer.from('\ufeffZoë\r\nada\r\n')],
     ['PowerShell', Buffer.from('\ufeffZoë\r\nada\r\n', 'utf16le')],
     ['Excel on a Mac', Buffer.from('Zoë\rada\r')],
-  ])('puts a job for each line of a text that %s has saved', async (_program, bytes) => {
+  ])('enqueues a job for each line of a file saved by %s', async (_program, bytes) => {
     expect(await start('push', '-').feed(bytes).ended).toMatchObject({ status: 0, stderr: '' });
     const { jobs } = await queue.jobs();
     expect(jobs.map(({ value }) => value)).toEqual(['Zoë', 'ada']);
   });
 
-  it('puts nothing of a text in Latin-1, and names the line', async () => {
+  it('enqueues nothing from Latin-1 input and reports the line number', async () => {
     const ended = await start('push', '-').feed(Buffer.from('ada\nZoë\n', 'latin1')).ended;
     expect(ended).toMatchObject({
       status: 65,
@@ -87,7 +87,7 @@ describe('conclave queue push', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 0 });
   });
 
-  it('puts what it has read while nothing more comes, and stops at a signal', async () => {
+  it('enqueues the complete lines while stdin is idle, and stops on a signal', async () => {
     await using program = start('push', '-', '--json');
     program.child.stdin?.write('one\ntwo\nthr');
     await until(() => program.stdout.split('\n').length === 3, 'two are put');
@@ -98,32 +98,32 @@ describe('conclave queue push', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 2 });
   });
 
-  it('puts nothing of what is no JSON, and names the line', async () => {
+  it('rejects invalid JSON and reports the line number', async () => {
     const ended = await start('push', '-', '--as', 'json').feed('1\n2\n{').ended;
     expect(ended.status).toBe(64);
     expect(ended.stderr).toMatch(mentioning('line 3', 'JSON'));
     expect(ended.stderr).toMatch(mentioning(2));
   });
 
-  it('puts a job for later', async () => {
+  it('enqueues a delayed job', async () => {
     await run('push', 'x', '--delay', '1h');
     expect(await queue.inspect()).toMatchObject({ ready: 0, delayed: 1 });
   });
 });
 
 describe('conclave queue work', () => {
-  it('runs a command for each job, which is told what it has to know', async () => {
+  it('runs a command for each job and passes it the id, attempt, token and value', async () => {
     await queue.enqueue('some text', { id: 'a b' });
     await queue.enqueue({ a: 1 }, { id: 'json' });
     const script = 'echo "$CONCLAVE_JOB_ID $CONCLAVE_JOB_ATTEMPT $CONCLAVE_FENCING_TOKEN $(cat)"';
     const { status, stdout, stderr } = await work('--until-empty', '--', 'sh', '-c', script).ended;
-    expect([status, stderr]).toEqual([0, '']); // no bar where no terminal is attached
+    expect([status, stderr]).toEqual([0, '']); // no progress bar without a terminal
     expect(stdout).toMatch(/^a b 1 \d+ some text\njson 1 \d+ \{"a":1\}\n$/);
     expect(await queue.waitFor('a b')).toEqual({ state: 'completed', result: undefined });
     expect(await queue.inspect()).toMatchObject({ ready: 0, running: [], dead: 0, workers: 0 });
   });
 
-  it('tries again what has failed, and gives up on 65 at once', async () => {
+  it('retries a failed command, and dead-letters the job immediately on exit status 65', async () => {
     await queue.enqueue('x', { id: 'later', backoff: { minMs: 50 } });
     await queue.enqueue('x', { id: 'never' });
     const script = '[ $CONCLAVE_JOB_ID = never ] && exit 65; [ $CONCLAVE_JOB_ATTEMPT = 2 ] || exit 3';
@@ -136,14 +136,14 @@ describe('conclave queue work', () => {
     });
   });
 
-  it('runs as many at a time as it is told to', async () => {
+  it('runs --concurrency commands concurrently', async () => {
     await queue.enqueueAll(['a', 'b', 'c'].map((value) => ({ value })));
     await using worker = work('--concurrency', '3', '--', 'sh', '-c', 'echo began; sleep 1000');
     await until(() => worker.stdout.split('began').length === 4, 'all three run');
     expect((await queue.inspect()).running).toHaveLength(3);
   });
 
-  it('stops the command of a job that is cancelled', async () => {
+  it('stops the command of a canceled job', async () => {
     await queue.enqueue('x', { id: 'one' });
     const script = 'trap "exit 1" TERM; echo began; while :; do sleep 0.05; done';
     await using worker = work('--', 'sh', '-c', script);
@@ -155,10 +155,10 @@ describe('conclave queue work', () => {
     expect((await worker.ended).status).toBe(0);
   });
 
-  it('stops the command of a job that is lost, and goes on', async () => {
+  it('kills the command of a lost job and keeps working', async () => {
     await queue.enqueue('x', { id: 'one', backoff: { minMs: 1 } });
     const script = '[ $CONCLAVE_JOB_ATTEMPT = 1 ] || exit 0; echo began; exec sleep 1000';
-    // The worker reads its claim at each renewal, a third of the TTL apart.
+    // The worker reads its claim at each renewal, which happens every third of the TTL.
     await using worker = work('--ttl', '15s', '--', 'sh', '-c', script);
     await worker.printed('began');
     const [claim = ''] = await cli.keys(`conclave/queue/${cli.name}/active/one/`);
@@ -169,7 +169,7 @@ describe('conclave queue work', () => {
     expect((await worker.ended).status).toBe(0);
   });
 
-  it('waits at the first signal for what runs, and takes no more', async () => {
+  it('waits for running jobs and claims no more after the first signal', async () => {
     await queue.enqueue('x', { id: 'one' });
     await queue.enqueue('x', { id: 'two' });
     const folder = await mkdtemp(join(tmpdir(), 'conclave-'));
@@ -184,7 +184,7 @@ describe('conclave queue work', () => {
     await rm(folder, { recursive: true });
   });
 
-  it('ends what runs at the second signal, and gives it back uncounted', async () => {
+  it('stops running jobs on the second signal and returns them without counting the attempt', async () => {
     await queue.enqueue('x', { id: 'one' });
     await using worker = work('--until-empty', '--', 'sh', '-c', 'echo began; exec sleep 1000');
     await worker.printed('began');
@@ -196,7 +196,7 @@ describe('conclave queue work', () => {
     await delivery.ack();
   });
 
-  it('gives the job back if there is no such command', async () => {
+  it('returns the job to the queue if the command does not exist', async () => {
     await queue.enqueue('x', { id: 'one' });
     const { status, stderr } = await work('--', 'no-such-command').ended;
     expect(status).toBe(127);
@@ -206,7 +206,7 @@ describe('conclave queue work', () => {
     await delivery.ack();
   });
 
-  it('does not try for ever what no command can be run for', async () => {
+  it('dead-letters a job for which the command cannot be spawned instead of retrying forever', async () => {
     await queue.enqueue('x', { id: 'a\0b', attempts: 1 });
     expect((await work('--until-empty', '--', 'true').ended).status).toBe(0);
     expect(await queue.deadLetters.get('a\0b')).toMatchObject({ reason: 'failed' });
@@ -214,7 +214,7 @@ describe('conclave queue work', () => {
 });
 
 describe('conclave queue stat', () => {
-  it('counts, and shows who works on what, and how far', async () => {
+  it('shows the counts, and the worker and progress of each running job', async () => {
     await queue.enqueueAll(['a', 'b', 'c'].map((id) => ({ value: id, id })));
     await queue.enqueue('x', { runAt: Date.now() + 3_600_000 });
     const delivery = await queue.receive();
@@ -233,7 +233,7 @@ describe('conclave queue stat', () => {
     await delivery.ack();
   });
 
-  it('--watch prints a line for each change, until a signal comes', async () => {
+  it('--watch prints a line for each change until it receives a signal', async () => {
     await using watching = start('stat', '--watch').feed();
     await watching.printed('0 ready');
     await queue.enqueue('x');
@@ -253,7 +253,7 @@ describe('conclave queue dead, retry and cancel', () => {
     await (await queue.receive()).fail(new Error('broken\nbeyond repair'));
   }
 
-  it('list what failed for good, put it back, and drop it', async () => {
+  it('list, retry and drop dead-letter jobs', async () => {
     for (const id of ['a', 'b', 'c', 'd']) await bury(id);
     const { stdout } = await run('dead');
     expect(stdout).toMatch(
@@ -267,7 +267,7 @@ describe('conclave queue dead, retry and cancel', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 3, dead: 0 });
   });
 
-  it('tell what each attempt failed with', async () => {
+  it('show the error of each attempt', async () => {
     await queue.enqueue('x', { id: 'a', attempts: 2 });
     await (await queue.receive()).retry({ delayMs: 0, error: 'no\nanswer' });
     await (await queue.receive()).retry({ error: 'refused' });
@@ -290,7 +290,7 @@ describe('conclave queue dead, retry and cancel', () => {
     await queue.deadLetters.drop('a');
   });
 
-  it('say with 66 that there is no such job', async () => {
+  it('exit with 66 if the job does not exist', async () => {
     const all: readonly (readonly [string, ...string[]])[] = [
       ['retry', 'x'],
       ['dead', '--retry', 'x'],
@@ -303,15 +303,15 @@ describe('conclave queue dead, retry and cancel', () => {
     }
   });
 
-  it('take back a job that waits', async () => {
+  it('cancel a waiting job', async () => {
     await queue.enqueue('x', { id: 'one' });
     expect(await run('cancel', 'one')).toMatchObject({ status: 0, stdout: 'cancelled\n' });
     expect(await queue.inspect()).toMatchObject({ ready: 0 });
   });
 });
 
-describe('who looks after a queue', () => {
-  it('says what a job waits for', async () => {
+describe('the queue management commands', () => {
+  it('show the dependencies of a job', async () => {
     await queue.enqueueFlow([
       { id: 'charge', value: 'x' },
       { id: 'ship', value: 'x', after: ['charge'] },
@@ -326,7 +326,7 @@ describe('who looks after a queue', () => {
     );
   });
 
-  it('sees all queues, the jobs of one, and what is known of each job', async () => {
+  it('list all queues, the jobs of a queue and the details of a job', async () => {
     await queue.enqueue('first\nline', { id: 'a' });
     await queue.enqueue({ to: 'ada' }, { id: 'b', group: 'g' });
     await queue.enqueue('x', { id: 'later', runAt: Date.now() + 3_600_000 });
@@ -342,7 +342,7 @@ describe('who looks after a queue', () => {
     expect(await run('show', 'no-such-job')).toMatchObject({ status: 66, stdout: '' });
   });
 
-  it('pauses and resumes it, and removes what waits', async () => {
+  it('pause, drain and resume a queue', async () => {
     await queue.enqueueAll([{ value: 1 }, { value: 2 }]);
     expect(await run('pause')).toEqual({ status: 0, stdout: 'paused\n', stderr: '' });
     expect(await queue.inspect()).toMatchObject({ isPaused: true });
@@ -352,7 +352,7 @@ describe('who looks after a queue', () => {
     expect(await queue.inspect()).toMatchObject({ isPaused: false, ready: 0 });
   });
 
-  it('sees its schedules by `queue schedules`, and ends them by `queue unschedule`', async () => {
+  it('list schedules with `queue schedules` and remove them with `queue unschedule`', async () => {
     await queue.schedule('nightly', { cron: '0 3 * * *', timeZone: 'UTC' }, 'x');
     await queue.schedule('often', { everyMs: 3_600_000 }, 'x');
     const { stdout } = await run('schedules');

@@ -6,11 +6,11 @@ import { mentioning } from '../support/mentioning.js';
 import { refusalOf } from './refusal.js';
 
 describe('queue push', () => {
-  it('puts an empty text if no value is given', async () => {
+  it('defaults to an empty string as the value', async () => {
     expect(await queuePush.prepare(['q'])).toMatchObject({ name: 'q', value: '', jobFor: { options: {} } });
   });
 
-  it('understands what is to be known of a job', async () => {
+  it('parses the job options', async () => {
     const args = ['q', '7', '--as=json', '--id', 'a', '--priority', '9', '--delay', '5m', '--group', 'g'];
     expect(await queuePush.prepare([...args, '--attempts', '1'])).toMatchObject({
       value: 7,
@@ -18,7 +18,7 @@ describe('queue push', () => {
     });
   });
 
-  it('takes the lines of stdin for "-"', async () => {
+  it('reads the values from stdin for "-"', async () => {
     expect(await queuePush.prepare(['q', '-'])).toMatchObject({ value: undefined });
   });
 
@@ -27,7 +27,7 @@ describe('queue push', () => {
     [['{"to":"dan"}', '--as', 'text'], /^$/],
     [['{"to":"dan"}', '--as', 'json'], /^$/],
     [['dan {admin}'], /^$/],
-  ])('of %j tells whether it is put as a text unawares', async (args, told) => {
+  ])('with %j warns only if JSON may be enqueued as a string by accident', async (args, told) => {
     const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
     await queuePush.prepare(['q', ...args]);
     const said = write.mock.calls.join('');
@@ -49,12 +49,12 @@ describe('queue push', () => {
       ['q', 'a', '--priority', '10'],
       ['--priority', '0', '9', '"10"'],
     ],
-  ])('rejects %j and names %j', async (args, parts) => {
+  ])('rejects %j with a message that mentions %j', async (args, parts) => {
     expect(await refusalOf(queuePush, args)).toMatch(mentioning(...parts));
   });
 });
 
-it('queue work runs one command at a time if nothing else is said', async () => {
+it('queue work runs one command at a time by default', async () => {
   expect(await queueWork.prepare(['q', '--', 'make', '-j'])).toEqual({
     operands: ['q'],
     options: { concurrency: 1, ttl: 15_000, 'until-empty': false },
@@ -72,7 +72,7 @@ describe('a status line', () => {
     };
   }
 
-  it('is written over itself, and gone in the end', () => {
+  it('overwrites itself and is cleared on disposal', () => {
     const screen = terminal(true);
     {
       using line = new StatusLine(screen);
@@ -83,13 +83,13 @@ describe('a status line', () => {
     expect(screen.text).toBe('\rone\x1b[K\r\rtwo\x1b[K\r\r\x1b[K');
   });
 
-  it('never fills the last column, where a terminal would begin another line', () => {
+  it('never fills the last column, where a terminal would wrap', () => {
     const screen = terminal(true, 10);
     new StatusLine(screen).show('0123456789abc');
     expect(screen.text).toBe('\r012345678\x1b[K\r');
   });
 
-  it('says nothing where no terminal is attached', () => {
+  it('writes nothing without a terminal', () => {
     const log = terminal(false);
     {
       using line = new StatusLine(log);

@@ -1,7 +1,7 @@
 import type { Command } from '../../src/cli/command.js';
 import { Failure } from '../../src/cli/failure.js';
 
-/** What a command says of arguments that it does not understand. */
+/** Returns the usage error message with which `command` rejects `args`. */
 export async function refusalOf(command: Command, args: readonly string[]): Promise<string> {
   return usageMessageOf(() => command.prepare(args));
 }

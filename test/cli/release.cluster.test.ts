@@ -14,7 +14,7 @@ const asLine = (kind: string): RegExp =>
   new RegExp(`^${kind}: other \\(.+:\\d+\\), token \\d+, conclave/.+-\\d+\n`);
 
 // runbooks.md: runbooks
-it('asks, prints whom, and ends with 0 when they have gone', async () => {
+it('requests a release, prints the holder and exits with 0 once the lock is released', async () => {
   const hold = await cli.other.mutex(cli.name).acquire();
   hold.releaseRequested.addEventListener('abort', () => void hold.release());
   const { status, stdout, stderr } = await release('--reason', 'deploy', '--deadline', '60s');
@@ -25,7 +25,7 @@ it('asks, prints whom, and ends with 0 when they have gone', async () => {
   expect([request.reason, request.deadlineMs]).toEqual(['deploy', 60_000]);
 });
 
-it('ends with 75 if it is still held after the deadline, naming who holds it', async () => {
+it('exits with 75 and names the holder if the lock is still held after the deadline', async () => {
   await using hold = await cli.other.mutex(cli.name).acquire();
   const { status, stdout, stderr } = await release('--deadline', '200ms');
   expect(status).toBe(75);
@@ -38,13 +38,13 @@ it('ends with 75 if it is still held after the deadline, naming who holds it', a
   ).toBe(false);
 });
 
-it('ends with 0 if nobody holds it', async () => {
+it('exits with 0 if the lock is free', async () => {
   const told = { status: 0, stdout: 'free\n', stderr: expect.stringContaining(cli.name) as string };
   expect(await release()).toEqual(told);
   expect(await release('--force')).toEqual(told);
 });
 
-it('asks holders of every kind, all of them', async () => {
+it('sends the request to all holders, for every kind of resource', async () => {
   await using reader = await cli.other.rwLock(cli.name).read.acquire();
   await using other = await cli.other.rwLock(cli.name).read.acquire();
   expect((await release('--kind', 'rwlock', '--deadline', '0')).stdout.match(/^asked: /gm)).toHaveLength(2);
@@ -56,7 +56,7 @@ it('asks holders of every kind, all of them', async () => {
     await until(() => releaseRequested.aborted, 'it is asked');
 });
 
-it('prints JSON if asked to', async () => {
+it('prints JSON with --json', async () => {
   const hold = await cli.other.mutex(cli.name).acquire();
   const held = await release('--json', '--deadline', '0');
   expect(held.status).toBe(75);
@@ -86,7 +86,7 @@ it('prints JSON if asked to', async () => {
 });
 
 // runbooks.md: runbooks
-it('with --force takes it away, says whom it hit, and the holder is told why', async () => {
+it('--force force-releases the lock, prints the holder and passes the reason to it', async () => {
   const hold = await cli.other.mutex(cli.name).acquire();
   const { status, stdout, stderr } = await release('--force', '--reason', 'stuck since noon');
   expect([status, stderr]).toEqual([0, '']);
@@ -95,7 +95,7 @@ it('with --force takes it away, says whom it hit, and the holder is told why', a
   expect((hold.signal.reason as Error).message).toContain('stuck since noon');
 });
 
-it('with --ticket takes away that one', async () => {
+it('--ticket force-releases only that ticket', async () => {
   await using hold = await cli.other.mutex(cli.name).acquire();
   await using other = await cli.other.withSession();
   const waiting = other.mutex(cli.name).acquire();
@@ -111,7 +111,7 @@ it('with --ticket takes away that one', async () => {
   expect(hold.isHeld()).toBe(true);
 });
 
-it('cannot ask another program, ends with 75, and takes it away with --force', async () => {
+it('exits with 75 for a holder that is not a Conclave client, which --force can still release', async () => {
   await cli.cluster.etcdctl('put', `/raw/${cli.name}/694d`, '');
   const { status, stderr } = await cli.run('release', '--path', `/raw/${cli.name}`);
   expect(status).toBe(75);
@@ -120,7 +120,7 @@ it('cannot ask another program, ends with 75, and takes it away with --force', a
   expect(forced.stdout).toMatch(/^released by force: .+, token \d+, .+\/694d\n/);
 });
 
-it('is ended by a signal, and leaves nothing behind', async () => {
+it('exits on a signal and leaves no lease behind', async () => {
   await using hold = await cli.other.mutex(cli.name).acquire();
   await using program = cli.start('release', cli.name, '--deadline', '60s');
   await program.printed('asked');
@@ -130,7 +130,7 @@ it('is ended by a signal, and leaves nothing behind', async () => {
   expect(hold.isHeld()).toBe(true);
 });
 
-it('answers with 64 what the library refuses', async () => {
+it('exits with 64 for arguments that the library rejects', async () => {
   for (const args of [['a', '--force', '--ticket', 'elsewhere'], ['a', '--reason', ''], ['x'.repeat(600)]]) {
     const { status, stdout, stderr } = await cli.run('release', ...args);
     expect([args, status, stdout]).toEqual([args, 64, '']);
@@ -138,7 +138,7 @@ it('answers with 64 what the library refuses', async () => {
   }
 });
 
-it('a command under a lock gets SIGTERM when it is asked, once, and its status counts', async () => {
+it('a release request sends one SIGTERM to the command under the lock, and conclave exits with its status', async () => {
   const script = 'trap "echo asked to stop; exit 9" TERM; echo ready; while :; do sleep 0.05; done';
   await using program = cli.start('lock', cli.name, '--', 'sh', '-c', script);
   await program.printed('ready');
@@ -148,7 +148,7 @@ it('a command under a lock gets SIGTERM when it is asked, once, and its status c
   expect(stderr).toMatch(mentioning(cli.name, 'deploy\\u{1b}[31m', 'SIGTERM', 'sh'));
 });
 
-it('a command that goes on keeps its lock', async () => {
+it('a command that ignores the release request keeps its lock', async () => {
   const script = 'trap "echo asked to stop" TERM; echo ready; while :; do sleep 0.05; done';
   await using program = cli.start('lock', cli.name, '--', 'sh', '-c', script);
   await program.printed('ready');
@@ -160,7 +160,7 @@ it('a command that goes on keeps its lock', async () => {
   expect(program.stderr).toContain('it hangs');
 });
 
-it('without a command a lock is given back when it is asked for', async () => {
+it('a lock without a command is released on request', async () => {
   await using program = cli.start('lock', cli.name);
   await program.printed('token');
   expect(await release('--reason', 'deploy', '--deadline', '30s')).toMatchObject({ status: 0 });
@@ -169,7 +169,7 @@ it('without a command a lock is given back when it is asked for', async () => {
   expect(stderr).toMatch(mentioning(cli.name, 'deploy'));
 });
 
-it('a leader is asked in the same way', async () => {
+it('a leader handles a release request in the same way', async () => {
   await using program = cli.start('elect', cli.name, 'me', '--', 'sleep', '60');
   await until(async () => (await cli.other.election(cli.name).leader()) !== undefined, 'it leads');
   expect(await release('--kind', 'election', '--deadline', '30s')).toMatchObject({ status: 0 });

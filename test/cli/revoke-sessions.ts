@@ -1,7 +1,10 @@
 import { type Conclave, prefix, toText } from '../../src/index.js';
 import type { ConclaveProgram } from './conclave-program.js';
 
-/** Revokes the leases of a process that was killed or paused, so that it can have a long TTL and no test waits for it. */
+/**
+ * Revokes the leases of a killed or paused process, so that tests can use a long TTL without waiting for it
+ * to expire.
+ */
 export async function revokeSessions(
   { store, namespace }: Conclave,
   { child }: ConclaveProgram,

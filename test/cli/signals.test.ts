@@ -24,7 +24,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-it('the Ctrl-C that has ended a command does not keep its lock from being given back; the next one does', () => {
+it('the Ctrl-C that stopped the command does not interrupt the release, but a later one does', () => {
   vi.advanceTimersByTime(249);
   listeners.get('SIGINT')!();
   expect(statuses).toEqual([]);
@@ -33,7 +33,7 @@ it('the Ctrl-C that has ended a command does not keep its lock from being given 
   expect(statuses).toEqual([130]);
 });
 
-it('a signal that was not typed ends the cleaning up at once', () => {
+it('a signal that does not come from the keyboard interrupts the cleanup immediately', () => {
   listeners.get('SIGTERM')!();
   process.stdin.isTTY = false;
   listeners.get('SIGINT')!();

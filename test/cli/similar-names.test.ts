@@ -8,12 +8,12 @@ import { mentioning } from '../support/mentioning.js';
 const [composed, decomposed] = ['caf\u00e9', 'cafe\u0301'];
 const told = expect.stringMatching(mentioning('caf\\u00e9', 'cafe\\u0301')) as string;
 
-it('names that look alike are pointed out as they are spelled', () => {
+it('names that look alike are reported with their escaped code points', () => {
   expect(lookAlikes([composed, 'cafe', decomposed, composed])).toEqual([told]);
   expect(lookAlikes([composed, composed, 'cafe'])).toEqual([]);
 });
 
-it('they are two locks, and whoever looks at one is told of the other', async () => {
+it('names that look alike are separate locks, and inspecting one reports the other', async () => {
   await using world = await World.open();
   const client = await world.client();
   await client.mutex(decomposed).acquire();

@@ -22,14 +22,14 @@ function snapshot(...args: string[]): Promise<Ended> {
   return cli.run('snapshot', ...args);
 }
 
-it('save writes a snapshot, and says how large it is', async () => {
+it('save writes a snapshot and prints its size', async () => {
   const { status, stdout, stderr } = await snapshot('save', file);
   expect([status, stderr]).toEqual([0, '']);
   expect(stdout).toMatch(mentioning(file, statSync(file).size, cli.cluster.endpoints[0]!));
   expect(readdirSync(directory)).toEqual(['backup.db']);
 });
 
-it('save does not overwrite a file, unless it is forced; with --json it prints one object', async () => {
+it('save overwrites a file only with --force, and prints one object with --json', async () => {
   writeFileSync(file, 'precious');
   const refused = await snapshot('save', file);
   expect(refused).toMatchObject({ status: 73, stdout: '' });
@@ -41,12 +41,12 @@ it('save does not overwrite a file, unless it is forced; with --json it prints o
   expect(JSON.parse(stdout)).toEqual({ path: file, endpoint: cli.cluster.endpoints[0], sizeBytes: size });
 });
 
-it('save tells what the file system says', async () => {
+it('save reports file system errors', async () => {
   const { status, stderr } = await snapshot('save', join(directory, 'none', 'x.db'));
   expect([status, stderr]).toEqual([73, expect.stringContaining('ENOENT')]);
 });
 
-it('save wants a file, and etcd', async () => {
+it('save requires exactly one file and a reachable etcd', async () => {
   expect((await snapshot('save')).status).toBe(64);
   expect((await snapshot('restore', file)).status).toBe(64);
   expect((await snapshot('save', file, 'more')).status).toBe(64);

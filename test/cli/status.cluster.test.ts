@@ -6,14 +6,14 @@ import { Terminal } from './terminal.js';
 
 const cli = commandLine();
 
-it('says that an empty store is empty', async () => {
+it('reports no problems for an empty etcd', async () => {
   const { status, stdout, stderr } = await cli.run('status');
   expect([status, stderr]).toEqual([0, '']);
   expect(stdout).toMatch(mentioning(...cli.cluster.endpoints, 'conclave'));
   expect(stdout).not.toMatch(/^(CRITICAL|warning)/m);
 });
 
-it('shows all namespaces or the named ones, and ends with 1 if work stands still there', async () => {
+it('shows all or selected namespaces, and exits with 1 if they have a critical problem', async () => {
   await using billing = cli.other.inNamespace('billing');
   await cli.other.mutex('orders/42').acquire();
   await billing.queue('mails').enqueue('hello');
@@ -29,7 +29,7 @@ it('shows all namespaces or the named ones, and ends with 1 if work stands still
   expect(await cli.run('status', '--only', 'a,')).toMatchObject({ status: 64, stdout: '' });
 });
 
-it('--watch lets ages go on on a terminal, until Ctrl-C', async () => {
+it('--watch updates the ages in a terminal until Ctrl-C', async () => {
   await cli.other.mutex('a\x1b[2Jb').acquire();
   await using terminal = new Terminal('status --watch --only conclave', cli.cluster.endpoints);
   await until(() => new Set(terminal.shown.match(/2Jb +other +(≤ )?\d+ s/g)).size >= 2, 'two ages');
@@ -38,7 +38,7 @@ it('--watch lets ages go on on a terminal, until Ctrl-C', async () => {
   expect(terminal.shown).toContain('a\\u{1b}[2Jb');
 });
 
-it('ends with 69 while etcd is away; --watch shows what was, and goes on', async () => {
+it('exits with 69 while etcd is unavailable, whereas --watch shows the last known state and recovers', async () => {
   await cli.other.gate('deploy').close();
   await using watching = cli.start('status', '--watch');
   await watching.printed('deploy');
@@ -46,7 +46,7 @@ it('ends with 69 while etcd is away; --watch shows what was, and goes on', async
   const shownBefore = watching.stdout.length;
   await cli.cluster.kill(0);
   const once = conclave(['status', '--endpoints', cli.cluster.endpoints.join()]);
-  // The outage is the only problem that is about no namespace.
+  // The outage is the only problem without a namespace.
   await until(
     () => /^CRITICAL {2}[^[][^]*deploy/m.test(watching.stdout.slice(shownBefore)),
     'shows what was',

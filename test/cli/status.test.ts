@@ -12,7 +12,7 @@ async function report(room: Viewport): Promise<readonly string[]> {
   return reportOf(home, Date.parse(home.summary.at), room);
 }
 
-it('says first what is unusual, then who holds what for how long', async () => {
+it('shows problems first, then the holders and their ages', async () => {
   await scene.api.mutex('backup').acquire();
   await scene.api.mutex('orders/42').acquire();
   await scene.wait(scene.worker.mutex('orders/42').acquire());
@@ -42,7 +42,7 @@ it('says first what is unusual, then who holds what for how long', async () => {
   `);
 });
 
-it('lets no name speak to the terminal', async () => {
+it('escapes terminal control characters in all names', async () => {
   const name = 'a\x1b[2J\n\r\x9b\u202e';
   const client = await scene.world.client({ holder: name, namespace: name });
   await Promise.all([
@@ -60,7 +60,7 @@ it('lets no name speak to the terminal', async () => {
   }
 });
 
-it.each([0, 1, 60])('fits any screen with %d problems, and counts what it leaves out', async (gates) => {
+it.each([0, 1, 60])('fits any screen with %d problems and counts the omitted rows', async (gates) => {
   await scene.plant(times(50, (i) => `conclave/lock/${'long'.repeat(50)}${i}/1`));
   await scene.plant(times(gates, (i) => `conclave/gate/${i}`));
 
@@ -68,20 +68,20 @@ it.each([0, 1, 60])('fits any screen with %d problems, and counts what it leaves
     const lines = await report(room);
     expect(lines.length).toBeLessThanOrEqual(room.height);
     expect(lines.filter(({ length }) => length > room.width)).toEqual([]);
-    // Either all 50 locks are counted, or those below the last row.
+    // The count covers all 50 locks if no row fits, and otherwise the locks after the last row.
     const shown = lines.filter((line) => line.startsWith('long')).length;
     expect(lines.join('\n')).toMatch(mentioning(50 - shown));
   }
 });
 
-it('leaves out advice before a problem or a table', async () => {
+it('omits advice before it omits a problem or a table', async () => {
   await scene.plant(times(12, (i) => `conclave/gate/${i}`));
   const text = (await report({ width: 200, height: 22 })).join('\n');
   // Advice is the indented line below its problem.
   expect([/^warning/gm, /^ +\S/gm, /^GATE/gm].map((part) => text.match(part)?.length)).toEqual([12, 4, 1]);
 });
 
-it('lets ages stand still while etcd is away', async () => {
+it('freezes the ages while etcd is unavailable', async () => {
   await scene.api.mutex('backup').acquire();
   await scene.world.advance(30_000);
   await report(pipe);

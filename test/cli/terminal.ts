@@ -4,15 +4,15 @@ import { join } from 'node:path';
 import { root } from '../project/program.js';
 import { until } from './conclave-program.js';
 
-/** A terminal on which somebody has typed `conclave COMMAND`. */
+/** A pseudo-terminal that runs `conclave COMMAND`. */
 export class Terminal implements AsyncDisposable {
   readonly #script: ChildProcess;
-  /** Its exit status. */
+  /** Resolves with the exit status. */
   readonly ended: Promise<unknown>;
   shown = '';
 
   constructor(command: string, endpoints: readonly string[]) {
-    // Some shells stay otherwise, and report that Ctrl-C has reached them, too.
+    // Without `exec`, some shells stay alive and also report the Ctrl-C.
     const conclave = `exec "${process.execPath}" "${join(root, 'dist/cli/main.js')}" ${command}`;
     this.#script = spawn('script', ['-qec', conclave, '/dev/null'], {
       env: { ...process.env, CONCLAVE_ENDPOINTS: endpoints.join(',') },
@@ -29,7 +29,7 @@ export class Terminal implements AsyncDisposable {
     await until(() => this.shown.includes(text), `shows ${text}`);
   }
 
-  /** Hangs up. */
+  /** Closes the terminal. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#script.kill();
     await this.ended;

@@ -12,19 +12,19 @@ const saved: Record<string, Uint8Array> = {
   'UTF-16 with its bytes in the other order': Buffer.from(utf16).swap16(),
 };
 
-describe.each(Object.entries(saved))('text that is saved as %s', (_name, bytes) => {
-  it('is read', () => {
+describe.each(Object.entries(saved))('text saved as %s', (_name, bytes) => {
+  it('is decoded', () => {
     expect(readText(bytes, 'stdin')).toBe(text);
   });
 
-  it('is read byte by byte, as it comes', () => {
+  it('is decoded when it arrives one byte at a time', () => {
     const reader = new TextReader('stdin');
     const pieces = Array.from(bytes, (byte) => reader.read(Buffer.of(byte)));
     expect(pieces.join('') + reader.end()).toBe(text);
   });
 });
 
-it('of one character, or none, is text', () => {
+it('decodes input of one character or none', () => {
   expect(readText(Buffer.from('a'), 'stdin')).toBe('a');
   expect(readText(Buffer.from(''), 'stdin')).toBe('');
 });
@@ -37,11 +37,11 @@ it.each([
     mentioning('line 2', 'stdin', 'UTF-8'),
   ],
   ['UTF-16 without a mark', utf16.subarray(2), mentioning('stdin', 'UTF-16')],
-])('%s is refused by name, instead of being stored as something else', (_name, bytes, message) => {
+])('rejects %s with a specific message instead of storing corrupted text', (_name, bytes, message) => {
   expect(() => readText(bytes, 'stdin')).toThrow(message);
 });
 
-it('the line that cannot be read is counted over all that has come', () => {
+it('counts lines across chunks when it reports an undecodable line', () => {
   const reader = new TextReader('stdin');
   reader.read(Buffer.from('a\nb\n'));
   expect(() => reader.read(Buffer.from('c\n\xff\n', 'latin1'))).toThrow(mentioning('line 4', 'stdin'));
