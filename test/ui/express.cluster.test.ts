@@ -18,7 +18,7 @@ beforeAll(async () => {
   express = createRequire(`${await fromNpm('express@5')}/`)('express') as Express;
 }, installTimeoutMs);
 
-it('works below a path of Express, which has read the body before', async () => {
+it('works when mounted under an Express path, after Express has parsed the body', async () => {
   await using conclave = await connect('memory:');
   await using ui = createUi(conclave, { allowChanges: true });
   const app = express();

@@ -20,9 +20,9 @@ export function madeUpQueue(namespace: string, name: string, more: Partial<Queue
   return { namespace, kind: 'queue', name, jobs, workers: 0, claims: 0, isPaused: false, ...more };
 }
 
-/** An overview of what a test has made up. It counts how often it is read. */
+/** A fake overview that serves data set by the test and records each read. */
 export class MadeUpStore implements Overview {
-  /** Views that were asked for. */
+  /** The views that were requested. */
   readonly requests: ViewRequest[] = [];
   queues: readonly QueueView[] = [];
   circles: readonly Circle[] = [];
@@ -37,7 +37,7 @@ export class MadeUpStore implements Overview {
     allowsChanges: false,
   };
 
-  /** So that every metric has a series. */
+  /** Creates a fake with enough data for every metric to have a series. */
   static withOneOfEach(): MadeUpStore {
     const made = new MadeUpStore();
     const member = { name: 'etcd-0', address: 'https://etcd-0:2379', isLeader: true, databaseBytes: 1 };

@@ -11,7 +11,11 @@ const sample = new RegExp(
   `^(${name})(?:\\{(${label}(?:,${label})*)\\})? (NaN|-?\\d+(?:\\.\\d+)?(?:e[+-]\\d+)?)$`,
 );
 
-/** Reads the text format of Prometheus, 0.0.4, as strictly as Prometheus does. @throws Error for a line that is none */
+/**
+ * Parses version 0.0.4 of the Prometheus text format as strictly as Prometheus does.
+ *
+ * @throws Error if a line is invalid
+ */
 export function parseMetrics(text: string): ReadonlyMap<string, Metric> {
   if (!text.endsWith('\n')) throw new Error('the last line does not end');
   const metrics = new Map<string, { help: string; type: string; samples: Metric['samples'][number][] }>();

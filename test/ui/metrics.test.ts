@@ -7,14 +7,14 @@ import { parseMetrics } from './metrics-text.js';
 
 type Values = Readonly<Record<string, number>>;
 
-/** The values of a metric, by its labels' values. */
+/** Returns the values of a metric, keyed by their label values. */
 async function valuesOf(store: MadeUpStore, name: string): Promise<Values> {
   const metric = parseMetrics(await new Metrics(store).text()).get(name);
   const entries = metric?.samples.map(({ labels, value }) => [Object.values(labels).join(' '), value]) ?? [];
   return Object.fromEntries(entries) as Values;
 }
 
-it('says of each queue how many jobs it has by state, and since when the oldest waits', async () => {
+it('reports the job counts by state and the age of the oldest job for each queue', async () => {
   const store = new MadeUpStore();
   store.queues = [
     madeUpQueue('shop', 'mails', {
@@ -45,7 +45,7 @@ it('says of each queue how many jobs it has by state, and since when the oldest 
   expect(await valuesOf(store, 'conclave_queue_paused')).toEqual({ 'shop mails': 1, 'shop bills': 0 });
 });
 
-it('sums up locks by kind and namespace; candidates of elections are no waiters', async () => {
+it('aggregates locks by kind and namespace, and does not count election candidates as waiters', async () => {
   const store = new MadeUpStore();
   const lines = [
     { kind: 'mutex', holders: 2, waiters: 5, oldestSince: '2026-01-02T03:00:00.000Z' },
@@ -60,8 +60,8 @@ it('sums up locks by kind and namespace; candidates of elections are no waiters'
   expect(await valuesOf(store, 'conclave_lock_waiters')).toMatchObject({ 'shop mutex': 5, 'shop rwLock': 1 });
   expect(await valuesOf(store, 'conclave_lock_longest_wait_seconds')).toEqual({
     'shop mutex': 245,
-    'shop semaphore': Number.NaN, // somebody waits, and has not said since when
-    'shop rwLock': 0, // the clock of who waits is ahead
+    'shop semaphore': Number.NaN, // a waiter has not recorded its start time
+    'shop rwLock': 0, // the waiter's clock is ahead
     'new mutex': 0,
     'new rwLock': 0,
     'new semaphore': 0,
@@ -74,7 +74,7 @@ it('sums up locks by kind and namespace; candidates of elections are no waiters'
   expect(await valuesOf(store, 'conclave_sessions')).toEqual({ shop: 9, new: 0 });
 });
 
-it('counts all problems, though the summary names the first ones only', async () => {
+it('counts all problems, although the summary lists only the first few', async () => {
   const store = new MadeUpStore();
   store.summary = { ...store.summary, criticalCount: 60, problemCount: 70 };
   expect(await valuesOf(store, 'conclave_problems')).toEqual({ critical: 60, warning: 10 });
@@ -83,7 +83,7 @@ it('counts all problems, though the summary names the first ones only', async ()
   expect(await valuesOf(store, 'conclave_wait_circles')).toEqual({ '': 1 });
 });
 
-it('says how the members of etcd are', async () => {
+it('reports the state of the etcd members', async () => {
   const store = new MadeUpStore();
   const members = [
     { name: 'etcd-0', address: 'https://etcd-0:2379', isLeader: true, databaseBytes: 4096 },
@@ -95,7 +95,7 @@ it('says how the members of etcd are', async () => {
   expect(await valuesOf(store, 'conclave_etcd_alarms')).toEqual({ '': 1 });
 });
 
-it('keeps names that look like its own format apart', async () => {
+it('escapes names that contain Prometheus syntax', async () => {
   const names = ['a"b', 'a\\', 'a\\n', 'a\nb 1\n# TYPE x gauge', '} 5', 'ä🔒'];
   const store = new MadeUpStore();
   store.queues = names.map((name) => madeUpQueue('shop', name));
@@ -103,11 +103,11 @@ it('keeps names that look like its own format apart', async () => {
   expect(paused?.samples.map(({ labels }) => labels['queue'])).toEqual(names);
 });
 
-it('describes each metric, and names it as Prometheus wants it', async () => {
+it('gives each metric a help text and a name that follows Prometheus conventions', async () => {
   const metrics = parseMetrics(await new Metrics(new MadeUpStore()).text());
   for (const [name, { help, type }] of metrics) {
     expect(name).toMatch(/^conclave(_[a-z]+)+$/);
-    expect(name).not.toMatch(/_(total|count|sum|bucket|info)$/); // these are of other types
+    expect(name).not.toMatch(/_(total|count|sum|bucket|info)$/); // suffixes reserved for other metric types
     expect(help).toMatch(/^[A-Z].*\.$/);
     expect(help).not.toMatch(/\\/);
     expect(type).toBe('gauge');
@@ -115,7 +115,7 @@ it('describes each metric, and names it as Prometheus wants it', async () => {
 });
 
 // monitoring.md: observability
-it('has the metrics and labels of the manual', async () => {
+it('has exactly the metrics and labels that the manual lists', async () => {
   const metrics = parseMetrics(await new Metrics(MadeUpStore.withOneOfEach()).text());
   const actual = [...metrics].map(([name, { samples }]) => [name, Object.keys(samples[0]!.labels)] as const);
   const documented = documentedTable('ui-metric-table').flatMap(([names = '', labels = '']) =>
@@ -128,7 +128,7 @@ function wordsIn(cell: string): readonly string[] {
   return cell.match(/\w+/g) ?? [];
 }
 
-it('gives no old figures while etcd is away', async () => {
+it('reports no stale values while etcd is unavailable', async () => {
   const store = new MadeUpStore();
   store.queues = [madeUpQueue('shop', 'mails')];
   store.summary = { ...store.summary, store: { ...store.summary.store, isAnswering: false } };
@@ -137,7 +137,7 @@ it('gives no old figures while etcd is away', async () => {
   expect(await valuesOf(store, 'conclave_up')).toEqual({ '': 0 });
 });
 
-it('has some thousand series at most, and counts what it leaves out', async () => {
+it('emits at most a few thousand series and counts the omitted queues and namespaces', async () => {
   const store = new MadeUpStore();
   store.queues = Array.from({ length: 5_050 }, (_, i) => madeUpQueue('shop', `q${i}`));
   const namespaces = Array.from({ length: 1_000 }, (_, i) => madeUpNamespace(`n${i}`));
@@ -148,7 +148,7 @@ it('has some thousand series at most, and counts what it leaves out', async () =
   expect(await valuesOf(store, 'conclave_omitted')).toEqual({ queues: 4_650, namespaces: 900 });
 });
 
-it('reads counts, not jobs or locks, and once for all who ask at a time', async () => {
+it('reads only counts, not jobs or locks, and shares one read among concurrent scrapes', async () => {
   const store = new MadeUpStore();
   store.queues = Array.from({ length: 150 }, (_, i) => madeUpQueue('shop', `q${i}`));
   const metrics = new Metrics(store);
@@ -159,7 +159,7 @@ it('reads counts, not jobs or locks, and once for all who ask at a time', async 
   expect(store.requests).toHaveLength(6);
 });
 
-it('tells each who asks why there are none, and looks again the next time', async () => {
+it('rejects all concurrent scrapes if the read fails, and reads again for the next scrape', async () => {
   const store = new MadeUpStore();
   const metrics = new Metrics(store);
   const read = store.read.bind(store);

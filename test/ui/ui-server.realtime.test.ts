@@ -13,7 +13,7 @@ async function serve(options: Partial<UiServerOptions> = {}): Promise<string> {
   return server.url;
 }
 
-/** Not by `fetch`, which sets the host itself. */
+/** Uses `http.get` because `fetch` sets the Host header itself. */
 async function statusOf(url: string, headers: Record<string, string> = {}): Promise<number | undefined> {
   const [response] = (await once(get(url, { headers }), 'response')) as [IncomingMessage];
   return response.destroy().statusCode;
@@ -24,11 +24,11 @@ it.each([
   ['[::1]:8379', 200],
   ['shop.example', 403],
   ['127.0.0.1.shop.example', 403],
-])('without a token answers a request for %s with %i', async (host, status) => {
+])('without a token, responds to a request for host %s with %i', async (host, status) => {
   expect(await statusOf(`${await serve()}metrics`, { host })).toBe(status);
 });
 
-it('with a token gives the page to all, and data to those who have it', async () => {
+it('with a token, serves the dashboard to everyone but data only to requests with the token', async () => {
   const url = await serve({ token });
   expect(await statusOf(url, { host: 'shop.example' })).toBe(200);
   for (const path of ['metrics', 'live', 'do', 'below/metrics', '/metrics']) {
@@ -38,7 +38,7 @@ it('with a token gives the page to all, and data to those who have it', async ()
   expect(await statusOf(`${url}metrics`, { authorization: `Bearer ${token}` })).toBe(200);
 });
 
-it('answers a body that is too long', async () => {
+it('responds with 413 to a body that is too large', async () => {
   const request = { method: 'POST', headers: { 'x-conclave': '1' }, body: ' '.repeat(100_000) };
   expect((await fetch(`${await serve({ allowChanges: true })}do`, request)).status).toBe(413);
 });

@@ -43,7 +43,7 @@ function live(request: unknown = { view: 'locks' }, init?: RequestInit): Promise
   return send(`/live?request=${encodeURIComponent(JSON.stringify(request))}`, init);
 }
 
-/** Reads it from here on. */
+/** Starts collecting the chunks of a response body. */
 function follow({ body }: Response): { readonly chunks: string[]; hasEnded: boolean } {
   const seen = { chunks: [] as string[], hasEnded: false };
   void (async () => {
@@ -57,8 +57,8 @@ async function isPaused(): Promise<boolean> {
   return (await world.run(shop.queue('mails').inspect())).isPaused;
 }
 
-describe('the page', () => {
-  it('is less than 100 kB compressed, and may load nothing from elsewhere', async () => {
+describe('the dashboard', () => {
+  it('is less than 100 kB compressed and may not load anything from other origins', async () => {
     let bytes = 0;
     for (const path of ['/', '/app.js', '/style.css']) {
       const response = await send(path);
@@ -71,7 +71,7 @@ describe('the page', () => {
     expect(bytes).toBeLessThan(100_000);
   });
 
-  it('is found without its final slash', async () => {
+  it('redirects a URL without the trailing slash', async () => {
     expect(new URL((await send('')).headers.get('location')!, mount).href).toBe(`${mount}/`);
   });
 
@@ -82,13 +82,13 @@ describe('the page', () => {
     ['GET', '/live', 400],
     ['GET', '/live?request=null', 400],
     ['GET', '/live?request={"view":"all"}', 400],
-  ])('answers %s %s with %i', async (method, path, status) => {
+  ])('responds to %s %s with %i', async (method, path, status) => {
     expect((await send(path, { method })).status).toBe(status);
   });
 });
 
 describe('a stream of views', () => {
-  it('has each change, and a comment every 15 s', async () => {
+  it('sends each change, and a comment every 15 s', async () => {
     const { chunks } = follow(await live());
     await world.advance(1_000);
     await world.run(shop.mutex('orders/42').acquire());
@@ -98,7 +98,7 @@ describe('a stream of views', () => {
     expect(chunks.slice(1)).toContain(':\n\n');
   });
 
-  it('piles nothing up for a browser that does not read', async () => {
+  it('does not buffer views for a browser that is not reading', async () => {
     const response = await live();
     for (let i = 0; i < 50; i++) {
       await world.run(shop.mutex(`m${i}`).acquire());
@@ -110,7 +110,7 @@ describe('a stream of views', () => {
     expect(chunks.at(-1)).toContain('"count":50');
   });
 
-  it('ends after five minutes, so that the login is asked again', async () => {
+  it('ends after five minutes, so that authentication is checked again', async () => {
     const seen = follow(await live());
     await world.advance(299_000);
     expect(seen.hasEnded).toBe(false);
@@ -118,12 +118,12 @@ describe('a stream of views', () => {
     expect(seen.hasEnded).toBe(true);
   });
 
-  it('ends with its request, and with close', async () => {
+  it('ends when its request aborts and on close', async () => {
     const leaving = new AbortController();
     const streams = [follow(await live(undefined, { signal: leaving.signal })), follow(await live())];
     await new Promise((resolve) => setImmediate(resolve));
     setFlagsFromString('--expose-gc');
-    (runInNewContext('gc') as () => void)(); // a framework need not keep its Request
+    (runInNewContext('gc') as () => void)(); // a framework may drop its reference to the Request
     leaving.abort();
     await world.advance(1_000);
     expect(streams.map(({ hasEnded }) => hasEnded)).toEqual([true, false]);
@@ -142,7 +142,7 @@ describe('a change', () => {
     expect(logged).toEqual([]);
   });
 
-  it('is refused unless changes are allowed', async () => {
+  it('is rejected unless changes are allowed', async () => {
     ui = createUi(admin);
     expect(await change(pause)).toMatchObject({ status: 403 });
     expect(await isPaused()).toBe(false);
@@ -153,14 +153,14 @@ describe('a change', () => {
     { 'sec-fetch-site': 'same-site' },
     { origin: 'http://shop.example:81' },
     { origin: 'null' },
-  ])('is refused with %j, and so is a look', async (headers) => {
+  ])('is rejected with the headers %j, as are reads', async (headers) => {
     expect(await change(pause, headers)).toMatchObject({ status: 403 });
     expect((await live(undefined, { headers })).status).toBe(403);
     expect((await send('/metrics', { headers })).status).toBe(403);
     expect(await isPaused()).toBe(false);
   });
 
-  it('is refused as a form would send it, and made as the page does', async () => {
+  it('is rejected when sent as a form would send it, and applied when sent as the dashboard does', async () => {
     expect((await send('/do', { method: 'POST', body: JSON.stringify(pause) })).status).toBe(403);
     expect(await change(pause, { origin: 'http://shop.example' })).toEqual({
       status: 200,
@@ -170,13 +170,13 @@ describe('a change', () => {
     await change({ do: 'resume', thing: mails });
   });
 
-  it('is refused outside of the namespaces, and so is a look', async () => {
+  it('is rejected outside the configured namespaces, as are reads', async () => {
     ui = createUi(admin, { allowChanges: true, namespaces: ['billing'] });
     expect(await change(pause)).toMatchObject({ status: 403 });
     expect((await live({ view: 'queue', thing: mails })).status).toBe(403);
   });
 
-  it('is not made if beforeChange rejects', async () => {
+  it('is not applied if beforeChange rejects', async () => {
     ui = createUi(admin, {
       allowChanges: true,
       beforeChange: (action, { headers }) =>
@@ -194,14 +194,14 @@ describe('a change', () => {
     [{ do: 'drop', thing: mails }, 'id'],
     [{ do: 'force', thing: orders, reason: 'r' }, 'key'],
     [{ do: 'force', thing: orders, reason: 'r', key: 'k', fencingToken: '0x1' }, 'fencingToken'],
-  ])('is refused as %j', async (action, why) => {
+  ])('is rejected with 400 for the body %j', async (action, why) => {
     expect(await change(action)).toEqual({
       status: 400,
       error: expect.stringMatching(mentioning(why)) as string,
     });
   });
 
-  it('takes nothing from a later holder than the one that was shown', async () => {
+  it('does not force-release a later holder than the one that was shown', async () => {
     const shown = await world.run(shop.mutex('orders/42').acquire());
     await world.run(shown.release());
     const later = await world.run(shop.mutex('orders/42').acquire());
@@ -212,7 +212,7 @@ describe('a change', () => {
     expect(later.isHeld()).toBe(true);
   });
 
-  it.each(['retry', 'drop', 'run', 'cancel'])('says that there is no job to %s', async (what) => {
+  it.each(['retry', 'drop', 'run', 'cancel'])('responds with 409 if there is no job to %s', async (what) => {
     expect(await change({ do: what, thing: mails, id: 'gone' })).toMatchObject({ status: 409 });
   });
 });
@@ -223,6 +223,6 @@ it.each([
   { namespaces: [''] },
   { beforeChange: 1 },
   { token: 't' },
-])('createUi refuses %j', (options) => {
+])('createUi rejects %j', (options) => {
   expect(() => createUi(admin, options as UiOptions)).toThrow(TypeError);
 });

@@ -9,9 +9,12 @@ export interface Look {
   readonly colorScheme?: 'light' | 'dark';
 }
 
-/** A window of a browser for all tests of a file, one after the other: opening another one takes longer than most of them. */
+/**
+ * A browser window that the tests of a file use sequentially, because opening a new one takes longer than
+ * most tests.
+ */
 export class Chromium implements AsyncDisposable {
-  /** What it has objected to: errors, and what the content policy forbids. */
+  /** The page errors and console messages, including Content Security Policy violations. */
   readonly complaints: string[] = [];
   readonly #browser: Browser;
   readonly #page: Page;
@@ -22,7 +25,7 @@ export class Chromium implements AsyncDisposable {
     page.setDefaultTimeout(guardMs);
     page.on('pageerror', (error) => this.complaints.push(String(error)));
     page.on('console', (message) => {
-      // Servers that are away or say no do so on purpose.
+      // The tests cause unreachable servers and error responses on purpose.
       if (!message.text().startsWith('Failed to load resource')) this.complaints.push(message.text());
     });
   }

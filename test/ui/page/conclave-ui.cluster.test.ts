@@ -9,7 +9,7 @@ import { guardMs, patience } from '../../support/rig/patience.js';
 import { mentioning } from '../../support/mentioning.js';
 import { Chromium } from './browser.js';
 
-/** From end to end: a real browser, `conclave ui`, a real etcd. */
+/** End-to-end tests with a real browser, `conclave ui` and a real etcd. */
 const cli = commandLine();
 let browser: Chromium;
 
@@ -34,12 +34,12 @@ function headingButton(page: Page): Locator {
   return page.locator('.heading button');
 }
 
-/** The buttons of the table row that has this text in its first cell. */
+/** Locates the buttons in the table row whose first cell matches `name`. */
 function rowButtons(page: Page, name: string | RegExp): Locator {
   return page.locator('tbody tr', { has: page.getByRole('rowheader', { name }) }).getByRole('button');
 }
 
-/** Presses a button, and says yes to its question. */
+/** Clicks a button and confirms its dialog. */
 async function press(button: Locator, reason?: string): Promise<void> {
   await button.click();
   const dialog = button.page().getByRole('dialog');
@@ -55,7 +55,7 @@ function tokenFile(content: string): string {
   return join(folder, 'token');
 }
 
-it('shows a lock of another namespace, whose name is a script, while it is held', async () => {
+it('shows a held lock in another namespace whose name contains a script', async () => {
   const name = '</td><script>console.log(1)</script><img src=x onerror=console.log(2)>';
   const { url, program } = await startUi();
   const page = await browser.open(url);
@@ -71,7 +71,7 @@ it('shows a lock of another namespace, whose name is a script, while it is held'
   expect(await program.ended).toMatchObject({ status: 0, stderr: '' });
 });
 
-it('asks for a lock, takes it away, and prints both', async () => {
+it('requests the release of a lock, force-releases it and logs both actions', async () => {
   const { url, program } = await startUi('--allow-changes');
   const hold = await cli.other.mutex('orders/42').acquire();
   const page = await browser.open(`${url}#/mutex/conclave/orders%2F42`);
@@ -88,7 +88,7 @@ it('asks for a lock, takes it away, and prints both', async () => {
   );
 });
 
-it('steers a queue and its jobs, and opens a gate', async () => {
+it('controls a queue and its jobs, and opens a gate', async () => {
   const { url } = await startUi('--allow-changes');
   const mails = cli.other.queue('mails');
   for (const id of ['a', 'b']) {
@@ -102,7 +102,7 @@ it('steers a queue and its jobs, and opens a gate', async () => {
   await screen(page).toContain('mailbox is full');
   await screen(page).toContain('<b>sales</b>');
   await press(headingButton(page));
-  await screen(page, '.lead .holder').not.toBe(''); // who paused it
+  await screen(page, '.lead .holder').not.toBe(''); // the client that paused the queue
   await press(headingButton(page));
   await screen(page, '.lead .holder').toBe('');
   await press(rowButtons(page, /^a$/).first()); // retry
@@ -121,7 +121,7 @@ it('steers a queue and its jobs, and opens a gate', async () => {
   expect(await cli.keys('conclave/gate/')).toEqual([]);
 });
 
-it('shows nothing without its token, and takes that out of the address', async () => {
+it('shows nothing without the token, and removes the token from the URL', async () => {
   const token = 'dG9rZW4+b2Yv/YSB0ZXN0==';
   const { url } = await startUi('--token-file', tokenFile(`\ufeff${token}\r\n`));
   await using hold = await cli.other.mutex('payroll').acquire();
@@ -133,7 +133,7 @@ it('shows nothing without its token, and takes that out of the address', async (
   expect([page.url(), hold.isHeld()]).toEqual([`${url}#/`, true]);
 });
 
-it('makes a token for an address that it does not know as loopback', async () => {
+it('generates a token for an address that it does not recognize as loopback', async () => {
   const { url } = await startUi('--listen', '127.1');
   const [address = '', token = ''] = url.split('#token=');
   expect((await fetch(`${address}metrics`)).status).toBe(401);
@@ -141,7 +141,7 @@ it('makes a token for an address that it does not know as loopback', async () =>
   expect(await metrics.text()).toContain('conclave_up 1');
 });
 
-it('says what is wrong with a token, an address or a port', async () => {
+it('reports an invalid token, address, namespace or port', async () => {
   const taken = new URL(cli.cluster.endpoints[0]!).port;
   for (const [args, status, why] of [
     [['--token-file', tokenFile('\n')], 64, '16'],
@@ -155,7 +155,7 @@ it('says what is wrong with a token, an address or a port', async () => {
     });
 });
 
-it('keeps what it has shown while etcd is away, and goes on when it is back', async () => {
+it('keeps the last known state while etcd is unavailable and resumes when etcd returns', async () => {
   await cli.other.queue('reports').enqueue('before the outage');
   const page = await browser.open(`${(await startUi()).url}#/queue/conclave/reports`);
   await screen(page).toContain('before the outage');

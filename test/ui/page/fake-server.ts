@@ -8,9 +8,12 @@ const types = { 'index.html': 'text/html', 'app.js': 'text/javascript', 'style.c
 
 export type Answer = View | { readonly refusal: string } | undefined;
 
-/** Serves the built page below `/tools/conclave/`, and to it what the test says, by the protocol of the real one. */
+/**
+ * Serves the built dashboard under `/tools/conclave/`, with views set by the test, using the protocol of the
+ * real server.
+ */
 export class FakeServer {
-  /** Of the changes that were asked for. */
+  /** The actions that the dashboard requested. */
   readonly actions: Action[] = [];
   answerAction: (action: Action) => { readonly status: number; readonly body: unknown } = () => ({
     status: 200,
@@ -32,18 +35,18 @@ export class FakeServer {
     return `http://127.0.0.1:${this.#port}/tools/conclave/`;
   }
 
-  /** How many look. */
+  /** The number of open event streams. */
   get streams(): number {
     return this.#streams.size;
   }
 
-  /** What those who look at the page see from now on. */
+  /** Sets the views that all current and future streams receive. */
   show(views: (request: ViewRequest) => Answer): void {
     this.#show = views;
     for (const [stream, request] of this.#streams) this.#send(stream, request);
   }
 
-  /** On the port it had before, if it was closed meanwhile. */
+  /** Starts listening. After `close`, it reuses the previous port. */
   async open(): Promise<void> {
     this.#server = createServer((request, response) => void this.#answer(request, response));
     this.#server.on('connection', (socket: Socket) => {
@@ -54,7 +57,7 @@ export class FakeServer {
     this.#port = (this.#server.address() as AddressInfo).port;
   }
 
-  /** Also cuts the connections that there are. */
+  /** Stops listening and destroys the open connections. */
   async close(): Promise<void> {
     const closed = new Promise((resolve) => this.#server?.close(resolve));
     for (const socket of this.#sockets) socket.destroy();

@@ -6,7 +6,7 @@ import { Chromium } from './browser.js';
 import { FakeServer } from './fake-server.js';
 import * as sample from './sample-views.js';
 
-/** The page in a real browser, with a server that says what the test wants. */
+/** Tests the dashboard in a real browser against a fake server. */
 let browser: Chromium;
 let server: FakeServer;
 
@@ -43,7 +43,7 @@ function queuePage(more: Partial<Extract<View, { readonly view: 'queue' }>> = {}
 
 const changeable = { summary: sample.summary({ allowsChanges: true }) };
 
-/** The row of a table that begins with this name. */
+/** Locates the table row whose header matches `name`. */
 function row(page: Page, name: string) {
   return page.getByRole('row').filter({ has: page.getByRole('rowheader', { name }) });
 }
@@ -63,15 +63,18 @@ const confirmButton = 'dialog [type=submit]';
 const nextPage = 'nav.pages a[href*="after="]';
 const emptyHint = '.nothing code';
 
-/** Preact runs the effects of what it has drawn by a timer after the next frame. So does this, and it has asked later. */
+/**
+ * Waits until Preact has run its effects. Preact runs them from a timer after the next frame, and this
+ * function schedules the same kind of timer later.
+ */
 function effectsHaveRun(page: Page): Promise<void> {
   return page.evaluate(
     () => new Promise<void>((resolve) => requestAnimationFrame(() => setTimeout(resolve))),
   );
 }
 
-describe('at first sight', () => {
-  it('says who holds a lock, and why a queue is stuck', async () => {
+describe('the home page', () => {
+  it('shows the holder of a lock and why a queue is stuck', async () => {
     server.show(() => sample.busyHome());
     const page = await browser.open(server.url);
 
@@ -84,7 +87,7 @@ describe('at first sight', () => {
     await expect.poll(() => page.title()).toBe('(3) Conclave');
   });
 
-  it('shows who waits for whom in a circle', async () => {
+  it('shows the processes and locks of a wait cycle', async () => {
     server.show(() => sample.busyHome());
     const page = await browser.open(server.url);
 
@@ -95,15 +98,15 @@ describe('at first sight', () => {
     expect(await circle.locator('.wants a').allInnerTexts()).toEqual(['stock/7', 'orders/42']);
   });
 
-  it('explains an empty store', async () => {
+  it('shows a hint for an empty etcd', async () => {
     server.show(() => sample.home());
     const page = await browser.open(server.url);
     expect(await page.locator(emptyHint).innerText()).toContain('conclave lock');
   });
 });
 
-describe('what changes', () => {
-  it('is on the screen at once, and its age goes on', async () => {
+describe('a live update', () => {
+  it('appears immediately, and ages keep advancing', async () => {
     server.show(() => sample.home({ locks: pageOf(lock('orders/42', [ticket('api-7', 58)])) }));
     const page = await browser.open(server.url);
     const age = await ageIn(page, 'orders/42');
@@ -115,14 +118,14 @@ describe('what changes', () => {
     expect(await ageIn(page, 'orders/42')).toBeLessThan(age);
   });
 
-  it('leaves the rows where they are while somebody points at them', async () => {
+  it('keeps the rows in place while the pointer is over them', async () => {
     const locks = (...names: string[]): View =>
       sample.home({ locks: pageOf(...names.map((name) => lock(name, [ticket('api-7', 10)]))) });
     server.show(() => locks('a', 'b', 'c'));
     const page = await browser.open(server.url);
     const names = (): Promise<string[]> => page.getByRole('rowheader').allInnerTexts();
     await row(page, 'c').waitFor();
-    await effectsHaveRun(page); // only then does the table listen to the pointer
+    await effectsHaveRun(page); // the table listens for pointer events only after this
     await row(page, 'c').hover();
 
     server.show(() => locks('new', 'c', 'a'));
@@ -133,7 +136,7 @@ describe('what changes', () => {
     await expect.poll(names).toEqual(['new', 'c', 'a']);
   });
 
-  it('leaves the focus where it is', async () => {
+  it('preserves the focus', async () => {
     const locks = (...names: string[]): View =>
       sample.home({ locks: pageOf(...names.map((name) => lock(name, [ticket('api-7', 10)]))) });
     server.show(() => locks('a', 'b', 'c'));
@@ -145,7 +148,7 @@ describe('what changes', () => {
     expect(await page.locator(':focus').innerText()).toBe('b');
   });
 
-  it('is told to those who cannot see it', async () => {
+  it('is announced to screen readers', async () => {
     server.show(() => sample.home());
     const page = await browser.open(server.url);
     await page.locator(emptyHint).waitFor();
@@ -155,8 +158,8 @@ describe('what changes', () => {
   });
 });
 
-describe('by keyboard', () => {
-  it('finds a lock, opens it, and begins at its heading', async () => {
+describe('keyboard navigation', () => {
+  it('finds a lock, opens it and focuses its heading', async () => {
     server.show((request) =>
       request.view === 'home'
         ? sample.home({ locks: pageOf(request.search === '42' ? orders : stock) })
@@ -178,7 +181,7 @@ describe('by keyboard', () => {
     expect(page.url()).toContain('#/mutex/shop/orders%2F42');
   });
 
-  it('shows where the focus is, on everything that can be reached', async () => {
+  it('shows a focus outline on every focusable element', async () => {
     server.show(() => queuePage(changeable));
     const page = await browser.open(`${server.url}#/queue/shop/mails`);
     await row(page, 'j1').waitFor();
@@ -208,31 +211,31 @@ describe('by keyboard', () => {
 });
 
 describe('a change', () => {
-  it('is not offered where none is allowed', async () => {
+  it('is not offered unless changes are allowed', async () => {
     server.show(() => orderPage());
     const page = await browser.open(`${server.url}#/mutex/shop/orders%2F42`);
     await page.getByRole('heading', { name: 'orders/42' }).waitFor();
     expect(await page.getByRole('button').count()).toBe(0);
   });
 
-  it('asks before it is made, and does nothing by default', async () => {
+  it('asks for confirmation and defaults to cancel', async () => {
     server.show(() => orderPage(changeable));
     const page = await browser.open(`${server.url}#/mutex/shop/orders%2F42`);
 
     await row(page, 'api-7').getByRole('button').click();
     const question = page.getByRole('dialog', { name: mentioning('orders/42', 'api-7') });
-    expect(await question.locator('#consequence').innerText()).toContain('api-3'); // who gets the lock
+    expect(await question.locator('#consequence').innerText()).toContain('api-3'); // the next holder
     await page.keyboard.press('Enter');
     await page.locator('dialog').waitFor({ state: 'detached' });
 
     await row(page, 'api-7').getByRole('button').click();
-    await question.waitFor(); // it opens a frame after the click
+    await question.waitFor(); // the dialog opens one frame after the click
     await page.keyboard.press('Escape');
     await page.locator('dialog').waitFor({ state: 'detached' });
     expect(server.actions).toEqual([]);
   });
 
-  it('names the very ticket, and shows the answer', async () => {
+  it('targets the exact ticket and shows the response', async () => {
     server.show(() => orderPage(changeable));
     server.answerAction = () => ({ status: 200, body: { text: 'orders/42 was taken away from api-7.' } });
     const page = await browser.open(`${server.url}#/mutex/shop/orders%2F42`);
@@ -247,7 +250,7 @@ describe('a change', () => {
     expect(server.actions).toEqual([{ do: 'force', thing, reason: 'it hangs', key, fencingToken }]);
   });
 
-  it('whose answer is lost is not said to have failed', async () => {
+  it('whose response is lost is not reported as failed', async () => {
     server.show(() => queuePage(changeable));
     const page = await browser.open(`${server.url}#/queue/shop/mails`);
     await page.route('**/do', (route) => route.fetch().then(() => route.abort()), { times: 1 });
@@ -259,7 +262,7 @@ describe('a change', () => {
     expect(server.actions).toMatchObject([{ do: 'resume' }]);
   });
 
-  it('that failed says why, and can be tried again', async () => {
+  it('that failed shows the reason and can be retried', async () => {
     server.show(() => queuePage(changeable));
     server.answerAction = () => ({ status: 503, body: { error: 'etcd does not answer: nothing was done.' } });
     const page = await browser.open(`${server.url}#/queue/shop/mails`);
@@ -276,11 +279,12 @@ describe('a change', () => {
   });
 });
 
-describe('what is away', () => {
-  it('is etcd: the page says since when, ages stand still, and all goes on by itself', async () => {
+describe('the dashboard', () => {
+  it('shows the duration of an etcd outage, freezes the ages and recovers automatically', async () => {
     const locks = { locks: pageOf(lock('orders/42', [ticket('api-7', 100)])) };
     const store = { ...sample.summary().store, isAnswering: false, asOf: sample.ago(70), error: 'refused' };
-    // The page sets its clock by each view: both are of this moment, however long the browser takes to open.
+    // The dashboard sets its clock from each view, so create both views now, however long the browser takes
+    // to open.
     const [away, back] = [sample.home(locks, { summary: sample.summary({ store }) }), sample.home(locks)];
     server.show(() => away);
     const page = await browser.open(server.url);
@@ -296,7 +300,7 @@ describe('what is away', () => {
     expect(await notice.count()).toBe(0);
   });
 
-  it('is the server: the page keeps what it has, and goes on by itself', async () => {
+  it('keeps its data while the server is down and reconnects automatically', async () => {
     server.show(() => sample.home({ locks: pageOf(orders) }));
     const page = await browser.open(server.url);
     await row(page, 'orders/42').waitFor();
@@ -309,7 +313,7 @@ describe('what is away', () => {
     await page.locator('.stale').waitFor({ state: 'hidden' });
   });
 
-  it('is somebody who looks: a hidden page follows nothing', async () => {
+  it('closes its stream while the tab is hidden', async () => {
     server.show(() => sample.home());
     const page = await browser.open(server.url);
     await expect.poll(() => server.streams).toBe(1);
@@ -326,14 +330,14 @@ describe('what is away', () => {
   });
 });
 
-it('says why the server refuses a page', async () => {
+it('shows why the server rejected a request', async () => {
   server.show(() => ({ refusal: 'This user may not read the namespace shop.' }));
   const page = await browser.open(`${server.url}#/mutex/shop/orders%2F42`);
   await expect.poll(() => page.getByRole('alert').innerText()).toContain('may not read the namespace shop');
 });
 
-describe('names of others', () => {
-  it('stay text', async () => {
+describe('untrusted names', () => {
+  it('are rendered as text', async () => {
     const name = '<img src=x onerror=alert(1)><script>alert(1)</script>';
     server.show(() => sample.home({ locks: pageOf(lock(name, [ticket('"><b>api', 3)])) }));
     const page = await browser.open(server.url);
@@ -342,7 +346,7 @@ describe('names of others', () => {
     expect(await page.getByRole('cell').first().innerText()).toContain('"><b>api');
   });
 
-  it('cannot turn the text around them, and long ones fit', async () => {
+  it('cannot reverse the surrounding text and are shortened to fit', async () => {
     const backwards = 'pay\u202Egpj.exe';
     const long = `${'x'.repeat(480)}-the-end`;
     const found = pageOf(lock(backwards, [ticket(long, 3)]), lock(long, []));
@@ -354,7 +358,7 @@ describe('names of others', () => {
   });
 });
 
-/** By how much the page has to be scrolled sideways. */
+/** Returns the horizontal overflow of the page in pixels. */
 function overflow(page: Page): Promise<number> {
   return page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
 }
@@ -375,7 +379,7 @@ describe.each(pages)('%s', (_, address, view) => {
     ['a narrow window', { width: 360, height: 700 }],
     ['twice the size', { width: 640, height: 400 }],
     ['the dark', { colorScheme: 'dark' as const }],
-  ])('can be read in %s', async (__, options) => {
+  ])('is readable in %s', async (__, options) => {
     server.show(view);
     const page = await browser.open(server.url + address, options);
     await page.getByRole('heading', { level: 1 }).waitFor();
@@ -384,7 +388,7 @@ describe.each(pages)('%s', (_, address, view) => {
   });
 });
 
-/** Texts with a contrast below 4.5 (WCAG AA). Runs in the browser. */
+/** Returns the text with a contrast ratio below 4.5 (WCAG AA). Runs in the browser. */
 function faintTexts(): string[] {
   const pen = document.createElement('canvas').getContext('2d', { willReadFrequently: true })!;
   const luminance = (color: string): number => {
@@ -413,7 +417,7 @@ function faintTexts(): string[] {
   });
 }
 
-it('has names for all that a screen reader meets', async () => {
+it('has accessible names for all landmarks, tables and controls', async () => {
   server.show(() => sample.busyHome());
   const page = await browser.open(server.url);
   await row(page, 'orders/42').waitFor();
@@ -433,7 +437,7 @@ it('has names for all that a screen reader meets', async () => {
   expect(tree).not.toMatch(/- (searchbox|navigation|table|link|button):?$/m);
 });
 
-it('begins the next page of a list at its top', async () => {
+it('scrolls to the top for the next page of a list', async () => {
   server.show((request) => {
     const first = 'after' in request ? 100 : 0;
     const rows = Array.from({ length: 100 }, (_, i) => lock(`orders/${first + i}`, [ticket('api-7', 1)]));
@@ -447,7 +451,7 @@ it('begins the next page of a list at its top', async () => {
   await expect.poll(() => page.evaluate(() => scrollY)).toBe(0);
 });
 
-it('says how many permits are held, and that not all of etcd was asked', async () => {
+it('shows the number of held permits, and that not all etcd members were queried', async () => {
   const members = [{ name: 'one', address: 'one:2379', isLeader: true }];
   const summary = sample.summary({ store: { ...sample.summary().store, members, memberCount: 3 } });
   server.show(() => orderPage({ summary, line: { ...orders, kind: 'semaphore', limit: 5, used: 4 } }));
@@ -457,11 +461,11 @@ it('says how many permits are held, and that not all of etcd was asked', async (
   expect(await page.locator('.lead').innerText()).toMatch(/\b4\D+5\b/);
 });
 
-it('works in a browser that blocks site data, with a token and without', async () => {
+it('works in a browser that blocks site data, with and without a token', async () => {
   server.show(() => orderPage());
   const page = await browser.open('about:blank');
   await page.addInitScript(() => {
-    if (location.search !== '?blocked') return; // the window is that of other tests, too
+    if (location.search !== '?blocked') return; // other tests share this window
     Object.defineProperty(window, 'localStorage', {
       get: () => {
         throw new DOMException('Access is denied for this document.', 'SecurityError');

@@ -13,7 +13,7 @@ import type {
 } from '../../../src/overview/views.js';
 import type { Holder } from '../../../src/session/holder.js';
 
-/** Views as the server sends them, made up: each test changes what it is about. */
+/** Sample views in the format that the server sends. Each test overrides the fields that it is about. */
 
 export function ago(seconds: number): string {
   return new Date(Date.now() - seconds * 1_000).toISOString();
@@ -145,7 +145,7 @@ export const mailsPaused: Problem = {
   advice: 'If that is no longer wanted: conclave queue resume mails',
 };
 
-/** Many things at a time, one of them in trouble, and two sessions that wait for each other. */
+/** Returns a home view with many resources, a stuck queue and a wait cycle between two sessions. */
 export function busyHome(): Home {
   const group: GroupView = {
     namespace: 'shop',
