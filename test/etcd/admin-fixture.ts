@@ -3,7 +3,7 @@ import type { EtcdTransportOptions } from '../../src/etcd/options.js';
 import { EtcdTransport } from '../../src/etcd/transport.js';
 import { Store } from '../../src/store/store.js';
 
-/** A store of its own, closed at the end of the block. */
+/** Creates a separate `Store` that is closed at the end of the block. */
 export function storeOn(
   endpoints: readonly string[],
   options: Partial<EtcdTransportOptions> = {},

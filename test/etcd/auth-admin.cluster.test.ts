@@ -26,7 +26,7 @@ afterAll(async () => {
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 describe('users', () => {
-  it('are added, listed, changed and removed, each answer with its header', async () => {
+  it('can be added, listed, changed and removed, and each response has a header', async () => {
     const { users } = store.auth;
     for (const done of [
       await users.add('alice', { password: 'one' }),
@@ -43,7 +43,7 @@ describe('users', () => {
     expect((await users.list()).users).toEqual([]);
   });
 
-  it('that are there, or are not, are errors of their own', async () => {
+  it('produce AlreadyExistsError for a duplicate name and NotFoundError for an unknown name', async () => {
     const { users } = store.auth;
     await users.add('twice', { password: 'p' });
     await expect(users.add('twice', { password: 'p' })).rejects.toThrow(AlreadyExistsError);
@@ -60,7 +60,7 @@ describe('users', () => {
 });
 
 describe('roles', () => {
-  it('tell what they allow, in every kind of access and range', async () => {
+  it('list their permissions for every kind of access and range', async () => {
     const { roles } = store.auth;
     await roles.add('r');
     await roles.grantPermission('r', 'key', 'read');
@@ -75,11 +75,11 @@ describe('roles', () => {
       { access: 'read', range: { key: bytes('z'), end: new Uint8Array([0]) } },
     ]);
     expect(header.clusterId).toBeGreaterThan(0n);
-    // In etcd's own words.
+    // Cross-check with etcdctl.
     const told = await cluster.etcdctl('role', 'get', 'r');
     expect(told.replaceAll(/\s+/g, ' ')).toContain('KV Write: [p/, p0) (prefix p/)');
 
-    await roles.grantPermission('r', 'key', 'readwrite'); // in the place of the other
+    await roles.grantPermission('r', 'key', 'readwrite'); // replaces the earlier permission
     await roles.revokePermission('r', prefix('p/'));
     expect((await roles.get('r')).permissions.map(({ access }) => access)).toEqual([
       'readwrite',
@@ -91,7 +91,7 @@ describe('roles', () => {
     expect((await roles.list()).roles).toEqual([]);
   });
 
-  it('that are there, or are not, are errors of their own', async () => {
+  it('produce AlreadyExistsError for a duplicate name and NotFoundError for an unknown name', async () => {
     const { roles, users } = store.auth;
     await roles.add('twice');
     await users.add('someone', { password: 'p' });
@@ -112,15 +112,15 @@ describe('roles', () => {
 });
 
 describe('authentication', () => {
-  it('cannot be enabled without a root user, who would be locked out with everybody else', async () => {
+  it('cannot be enabled without a root user, because that would lock everyone out', async () => {
     await expect(store.auth.enable()).rejects.toThrow(InvalidRequestError);
   });
 
-  it('once enabled lets users do what their roles allow, and can be disabled by root', async () => {
+  it('restricts users to their roles once enabled, and can be disabled by root', async () => {
     const { users, roles } = store.auth;
     await users.add('root', { password: 'secret' });
     await users.grantRole('root', 'root').catch(async () => {
-      await roles.add('root'); // newer servers have that role from the start
+      await roles.add('root'); // newer servers have this role built in
       await users.grantRole('root', 'root');
     });
     await users.add('alice', { password: 'pw' });
@@ -143,7 +143,7 @@ describe('authentication', () => {
     await expect(alice.get('writer/k')).rejects.toThrow(AuthError);
     await expect(store.get('reader/k')).rejects.toThrow(AuthError);
 
-    // Only root administers; all may ask about themselves.
+    // Only root can administer, but all users can query their own account and roles.
     await expect(alice.auth.users.list()).rejects.toThrow(AuthError);
     await expect(alice.auth.disable()).rejects.toThrow(AuthError);
     expect((await alice.auth.users.get('alice')).roles).toEqual(['reader', 'writer']);
@@ -160,7 +160,7 @@ describe('authentication', () => {
     await store.get('reader/k');
   });
 
-  it('has a status, on servers that tell it', async () => {
+  it('reports its status on servers that support the call', async () => {
     const { version } = await store.maintenance.status();
     if (version.startsWith('3.4.')) {
       await expect(store.auth.status()).rejects.toThrow(UnsupportedError);

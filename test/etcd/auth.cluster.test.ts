@@ -45,7 +45,9 @@ class CountingClient extends Client {
   }
 }
 
-/** A client that has logged in once, and whose token etcd has forgotten, as it does when a token expires. */
+/**
+ * Returns a client that has logged in once and whose token etcd has discarded, as if the token had expired.
+ */
 async function withInvalidToken(username: string): Promise<CountingClient> {
   const addUser = async (): Promise<void> => {
     await cluster.etcdctl('user', 'add', `${username}:pw`);
@@ -60,19 +62,19 @@ async function withInvalidToken(username: string): Promise<CountingClient> {
 }
 
 describe('a login', () => {
-  it('is made once for many calls', async () => {
+  it('is shared by many calls', async () => {
     await using client = new CountingClient('root', 'secret');
     await Promise.all(Array.from({ length: 50 }, () => client.call('put', put('k', ''))));
     expect(client.logins).toBe(1);
   });
 
-  it('is renewed, once for many calls, when the server has forgotten the token', async () => {
+  it('is renewed once for many calls when the server has discarded the token', async () => {
     await using client = await withInvalidToken('carol');
     await Promise.all(Array.from({ length: 50 }, () => client.call('put', put('k', ''))));
     expect(client.logins).toBe(2);
   });
 
-  it('is made anew for each stream', async () => {
+  it('is repeated for each stream', async () => {
     await using client = await withInvalidToken('dave');
     const { stream, messages, ends } = client.watch();
     stream.send(watchOf(1n, toRange('k'), { startRevision: 1n }));
@@ -83,7 +85,7 @@ describe('a login', () => {
     expect([ends, client.logins]).toEqual([[], 2]);
   });
 
-  it('with a wrong password fails with the text of the server, and the request was never sent', async () => {
+  it("fails with the server's message if the password is wrong, and marks the request as never sent", async () => {
     await using client = new Client(endpoint, { username: 'root', password: 'wrong' });
     const refusal = {
       status: 'invalid-argument',
@@ -96,7 +98,7 @@ describe('a login', () => {
   });
 
   it.each(['secret\n', '\ufeffsecret', 'secret\r\n'])(
-    'is made with %j as a file has it',
+    'accepts the password %j as read from a file',
     async (password) => {
       await using client = new CountingClient('root', password);
       await client.call('put', put('k', ''));
@@ -104,7 +106,7 @@ describe('a login', () => {
     },
   );
 
-  it('is made with a password that has a line end itself', async () => {
+  it('accepts a password that really ends in a newline', async () => {
     await cluster.etcdctl('user', 'add', 'bob:pw\n');
     await using client = new Client(endpoint, { username: 'bob', password: 'pw\n' });
     expect(await client.failure('put', put('k', ''))).toMatchObject({ status: 'permission-denied' });
@@ -120,7 +122,7 @@ describe('a login', () => {
     expect(await client.call('put', put('k', ''))).toMatchObject({ header: { revision: 3n } });
   });
 
-  it('survives changes of the users and roles when tokens are signed ones', async () => {
+  it('survives changes to users and roles when tokens are JWTs', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'conclave-jwt-'));
     try {
       const [key, publicKey] = [join(directory, 'key.pem'), join(directory, 'pub.pem')];
@@ -130,7 +132,7 @@ describe('a login', () => {
       await using signed = await Cluster.start({ rootPassword: 'secret', flags: [flag] });
       await using client = new Client(signed.endpoints[0]!, { username: 'root', password: 'secret' });
       await client.call('put', put('k', ''));
-      await signed.etcdctl('role', 'add', 'another'); // now "revision of auth store is old"
+      await signed.etcdctl('role', 'add', 'another'); // causes "revision of auth store is old"
       expect(await client.call('put', put('k', ''))).toMatchObject({ header: { revision: 3n } });
     } finally {
       rmSync(directory, { recursive: true, force: true });
@@ -138,8 +140,8 @@ describe('a login', () => {
   });
 });
 
-describe('without the right to do it', () => {
-  it('a call is refused by name, and the login is not repeated', async () => {
+describe('without permission', () => {
+  it('a call fails with permission-denied and does not trigger another login', async () => {
     await using client = new CountingClient('alice', 'pw');
     await client.call('get', get('allowed'));
     expect(await client.failure('put', put('allowed', ''))).toMatchObject({
@@ -150,7 +152,7 @@ describe('without the right to do it', () => {
     expect(client.logins).toBe(1);
   });
 
-  it('a watch is cancelled without saying which, in the order of creation; the others on its stream go on', async () => {
+  it('a watch is canceled without an id, in creation order, and other watches on the stream continue', async () => {
     await using client = new Client(endpoint, { username: 'alice', password: 'pw' });
     const { stream, messages } = client.watch();
     stream.send(watchOf(1n, toRange('forbidden')));
@@ -167,7 +169,7 @@ describe('without the right to do it', () => {
     ]);
   });
 
-  it('a call without a login is refused', async () => {
+  it('a call without a login is rejected', async () => {
     await using client = new Client(endpoint);
     expect(await client.failure('get', get('k'))).toMatchObject({
       status: 'invalid-argument',
@@ -176,10 +178,10 @@ describe('without the right to do it', () => {
   });
 });
 
-describe('a password that is not given', () => {
+describe('a password function that returns no password', () => {
   const never = (): Promise<string> => new Promise(() => {});
 
-  it('does not keep a call past its signal', async () => {
+  it('does not block a call after its signal aborts', async () => {
     await using client = new Client(endpoint, { username: 'root', password: never });
     expect(await client.failure('get', get('k'), AbortSignal.timeout(50))).toMatchObject({
       status: 'cancelled',
@@ -187,7 +189,7 @@ describe('a password that is not given', () => {
     });
   });
 
-  it('does not keep a stream past the dial timeout', async () => {
+  it('does not block a stream beyond the dial timeout', async () => {
     await using client = new Client(endpoint, { username: 'root', password: never, dialTimeoutMs: 50 });
     const { ends } = client.watch();
     await vi.waitFor(
@@ -198,7 +200,7 @@ describe('a password that is not given', () => {
   });
 
   // security.md: credentials
-  it('since its function fails, is reported with the reason, and asked for again by the next call', async () => {
+  it('has its error reported if it throws, and is invoked again by the next call', async () => {
     let calls = 0;
     const password = (): string => {
       if (++calls === 1) throw new Error('the vault is sealed');

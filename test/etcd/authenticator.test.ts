@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 
 import { Authenticator } from '../../src/etcd/authenticator.js';
 
-/** Logins that a test answers one by one. */
+/** Creates an authenticator whose logins the test settles one by one. */
 function logins() {
   const asked: { succeed(token: string): void; fail(error: Error): void }[] = [];
   const authenticator = new Authenticator(
@@ -12,7 +12,7 @@ function logins() {
 }
 
 describe('an authenticator', () => {
-  it('logs in once for all who wait, streams included', async () => {
+  it('logs in once for all concurrent callers, including streams', async () => {
     const { authenticator, asked } = logins();
     const tokens = [authenticator.token(), authenticator.fresh(), authenticator.token()];
     asked[0]!.succeed('one');
@@ -20,7 +20,7 @@ describe('an authenticator', () => {
     expect(asked).toHaveLength(1);
   });
 
-  it('renews a refused token once, whoever reports it and however late', async () => {
+  it('renews a rejected token once, no matter how often or how late it is reported', async () => {
     const { authenticator, asked } = logins();
     const first = authenticator.token();
     asked[0]!.succeed('old');
@@ -33,7 +33,7 @@ describe('an authenticator', () => {
     expect(asked).toHaveLength(2);
   });
 
-  it('tries again after a login that failed', async () => {
+  it('retries after a failed login', async () => {
     const { authenticator, asked } = logins();
     const failed = authenticator.token();
     asked[0]!.fail(new Error('away'));
@@ -43,7 +43,7 @@ describe('an authenticator', () => {
     expect(await next).toBe('one');
   });
 
-  it('gives a stream a token of its own once the login before is done', async () => {
+  it('gives a stream a new token if the previous login has completed', async () => {
     const { authenticator, asked } = logins();
     const first = authenticator.token();
     asked[0]!.succeed('one');

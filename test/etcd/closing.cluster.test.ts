@@ -19,7 +19,7 @@ beforeAll(async () => {
 afterAll(() => cluster.dispose());
 
 describe('a reset', () => {
-  it('ends the calls and streams of the endpoint, and the next call dials anew', async () => {
+  it("fails the endpoint's calls and streams, and the next call reconnects", async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await using client = new Client(proxy.endpoint);
     const { stream, messages, ends } = client.watch();
@@ -37,7 +37,7 @@ describe('a reset', () => {
     expect(proxy.accepted).toBe(2);
   });
 
-  it('leaves a stream alone that its owner opens while he hears of the end of the last one', async () => {
+  it("does not affect a stream that is opened from the previous stream's ended callback", async () => {
     await using client = new Client(cluster.endpoints[0]!);
     let next: ReturnType<Client['watch']> | undefined;
     client.transport.watchStream(client.endpoint, {
@@ -67,7 +67,7 @@ describe('a reset', () => {
 });
 
 describe('a transport', () => {
-  it('uses one socket per endpoint, whatever it does there', async () => {
+  it('uses one socket per endpoint for all calls and streams', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await using client = new Client(proxy.endpoint);
     const { stream, messages } = client.watch();
@@ -82,7 +82,7 @@ describe('a transport', () => {
     expect(proxy.accepted).toBe(1);
   });
 
-  it('that is closed has ended its calls and streams, closed its sockets, and refuses new ones', async () => {
+  it('cancels its calls and streams on close, closes its sockets, and rejects new calls and streams', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     const client = new Client(proxy.endpoint);
     const watch = client.watch();
@@ -105,7 +105,7 @@ describe('a transport', () => {
   });
 });
 
-describe('a process ends by itself after it closed its transport', () => {
+describe('a process exits on its own after closing its transport', () => {
   const script = (endpoint: string, body: string): string => `
     import { EtcdTransport } from './etcd/transport.js';
     import { systemRuntime as runtime } from './base/runtime.js';
@@ -132,7 +132,7 @@ describe('a process ends by itself after it closed its transport', () => {
     return Number.parseInt(stdout);
   }
 
-  it('with streams open and calls under way', async () => {
+  it('with streams open and calls in flight', async () => {
     const body = `
       await call();
       transport.watchStream(endpoint, listener);
@@ -142,7 +142,7 @@ describe('a process ends by itself after it closed its transport', () => {
     expect(await timersLeft(cluster.endpoints[0]!, body)).toBe(0);
   });
 
-  it('while the server is silent, and so is a connection being made', async () => {
+  it('while it is still connecting to an unresponsive server', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await proxy.set('silent');
     const body = `
@@ -152,7 +152,7 @@ describe('a process ends by itself after it closed its transport', () => {
     expect(await timersLeft(proxy.endpoint, body)).toBe(0);
   });
 
-  it('while the server is frozen with calls on the way', async () => {
+  it('while the server is frozen with calls in flight', async () => {
     await using frozen = await Cluster.start();
     await using client = new Client(frozen.endpoints[0]!);
     const body = `
@@ -167,7 +167,7 @@ describe('a process ends by itself after it closed its transport', () => {
     expect(await timers).toBe(0);
   });
 
-  it('while the server is away', async () => {
+  it('while the server is down', async () => {
     const body = 'void quietly(call()); await quietly(call());';
     expect(await timersLeft(await refusingEndpoint(), body)).toBe(0);
   });

@@ -24,7 +24,7 @@ afterAll(() => cluster.dispose());
 
 describe('a learner', () => {
   it('is added, started, promoted and removed', async () => {
-    // Of its own: what goes wrong here may leave a cluster without a quorum.
+    // Use a separate cluster, because a failure here can leave it without a quorum.
     await using growing = await Cluster.start();
     const [first] = growing.endpoints;
     await using store = storeOn(growing.endpoints);
@@ -39,7 +39,7 @@ describe('a learner', () => {
     expect(added.header.clusterId).toBeGreaterThan(0n);
     const { id } = added.member;
     await expect(store.cluster.add([peerUrl])).rejects.toThrow(AlreadyExistsError);
-    // It has not even started.
+    // The learner has not started yet.
     await expect(store.cluster.promote(id)).rejects.toThrow(InvalidRequestError);
 
     await using learner = started(client, peer, before);
@@ -68,9 +68,9 @@ describe('a learner', () => {
 });
 
 describe('a member', () => {
-  // The only one: of two, the other may find nobody where this one is said to be, and be without a quorum. Not a learner:
-  // etcd 3.4 lists one that was moved as a voter.
-  it('is moved', async () => {
+  // Use a single-member cluster: with two members, the other one could fail to reach the new peer URL and
+  // lose quorum. A learner is not suitable either, because etcd 3.4 lists an updated learner as a voter.
+  it('can have its peer URLs updated', async () => {
     await using store = storeOn(cluster.endpoints);
     const [elsewhere = 0] = await freePorts(1);
     const [{ id, peerUrls }] = (await store.cluster.list()).members as [ClusterMember];
@@ -80,8 +80,8 @@ describe('a member', () => {
   });
 });
 
-describe('a member that is not there', () => {
-  it('is an error that says so', async () => {
+describe('an unknown member id', () => {
+  it('is rejected with NotFoundError', async () => {
     await using store = storeOn(cluster.endpoints);
     await expect(store.cluster.remove(nobody)).rejects.toThrow(NotFoundError);
     await expect(store.cluster.promote(nobody)).rejects.toThrow(NotFoundError);
@@ -90,7 +90,7 @@ describe('a member that is not there', () => {
 });
 
 describe('a sync', () => {
-  it('takes over what the members advertise, and goes on with calls and watches', async () => {
+  it('adopts the advertised endpoints without interrupting calls or watches', async () => {
     await using store = storeOn([endpoint.replace('127.0.0.1', 'localhost')]);
     const watch = store.watch('k');
     await Promise.all([watch.next(), store.put('k', 'before')]);
@@ -101,7 +101,7 @@ describe('a sync', () => {
     await watch.return();
   });
 
-  it('changes nothing when nobody answers where the members say they are', async () => {
+  it('changes nothing when the advertised endpoints are unreachable', async () => {
     const [port = 0] = await freePorts(1);
     await using elsewhere = await Cluster.start({
       flags: [`--advertise-client-urls=http://127.0.0.1:${port}`],
@@ -113,7 +113,7 @@ describe('a sync', () => {
     await store.put('k', 'v');
   });
 
-  it('leaves out the address of another cluster, and what is no address of the kind in use', async () => {
+  it('ignores endpoints that belong to another cluster or use another scheme', async () => {
     const [port = 0] = await freePorts(1);
     const tls = `https://127.0.0.1:${port}`;
     await using confused = await Cluster.start({ flags: [`--advertise-client-urls=${endpoint},${tls}`] });
@@ -127,7 +127,7 @@ describe('a sync', () => {
   });
 });
 
-/** A new member, which joins those there are. */
+/** Starts a new member that joins the existing members. */
 function started(client: number, peer: number, others: readonly ClusterMember[]): Member & AsyncDisposable {
   const directory = mkdtempSync(join(tmpdir(), 'conclave-learner-'));
   const initial = [

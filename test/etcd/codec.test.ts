@@ -20,8 +20,8 @@ import type { KeepAliveCommand, WatchCommand } from '../../src/store/transport.j
 import { keepAliveTranslation, methods, watchTranslation } from './reference/methods.js';
 
 /**
- * The codec against the definitions that etcd3 ships, in another implementation of protobuf: what one writes the other reads,
- * whatever the values are.
+ * Tests the codec against another protobuf implementation, using the definitions that etcd3 ships. For
+ * arbitrary values, each implementation must decode what the other encodes.
  */
 const definitions = new protobuf.Root();
 definitions.resolvePath = (_, name) =>
@@ -29,7 +29,7 @@ definitions.resolvePath = (_, name) =>
 definitions.loadSync('rpc.proto', { keepCase: true });
 
 const typeOf = (name: string): protobuf.Type => definitions.lookupType(`etcdserverpb.${name}`);
-/** As etcd3 has it. */
+/** The conversion options that etcd3 uses. */
 const conversion = { longs: String, enums: String, defaults: true, arrays: true, oneofs: true } as const;
 
 const bytes = fc.uint8Array({ maxLength: 300 });
@@ -114,7 +114,7 @@ const watchCommand: Arbitrary<WatchCommand> = fc.oneof(
 
 const keepAliveCommand: Arbitrary<KeepAliveCommand> = fc.record({ lease: int64 });
 
-describe('a request is read as what it says', () => {
+describe('an encoded request is decoded correctly by protobufjs', () => {
   const cases: readonly [
     string,
     Arbitrary<never>,
@@ -251,7 +251,7 @@ const answers: readonly [
   ],
 ] as never;
 
-/** Numbers that protobufjs takes for 64 bits are text. */
+/** Converts bigints to strings, which protobufjs accepts for 64-bit fields. */
 function toText(value: unknown): unknown {
   if (typeof value === 'bigint') return value.toString();
   if (Array.isArray(value)) return value.map(toText);
@@ -263,7 +263,7 @@ function encode(type: protobuf.Type, answer: object): Uint8Array {
   return type.encode(type.fromObject(toText(answer) as Record<string, unknown>)).finish();
 }
 
-it('what could not be written to its end is no part of the next request', () => {
+it('a request that fails to encode leaves no bytes in the next request', () => {
   const read = (): Buffer => toFrame(unaryRpcs.leaseRevoke, { id: 1n });
   const expected = read();
   const broken = { kind: 'put', key: undefined, value: Uint8Array.of(1), lease: 2n } as unknown as PutOp;
@@ -271,7 +271,7 @@ it('what could not be written to its end is no part of the next request', () => 
   expect(read()).toEqual(expected);
 });
 
-describe('an answer is read as what it says', () => {
+describe('a response encoded by protobufjs is decoded correctly', () => {
   it.each(answers)('%s #etcd-1', (name, responses, rpc, fromEtcd3) => {
     const type = typeOf(name);
     fc.assert(
@@ -285,8 +285,8 @@ describe('an answer is read as what it says', () => {
   });
 });
 
-describe('what is no answer', () => {
-  /** Bytes of a real answer with some of them changed, taken out or put twice; or any bytes at all. */
+describe('a malformed response', () => {
+  /** Generates random bytes, or a valid response with some bytes changed, removed or inserted. */
   function damaged(type: protobuf.Type, responses: Arbitrary<object>): Arbitrary<Uint8Array> {
     const change = fc.record({ at: fc.nat(), take: fc.nat(3), put: fc.uint8Array({ maxLength: 4 }) });
     return fc.oneof(
@@ -299,7 +299,7 @@ describe('what is no answer', () => {
     );
   }
 
-  it.each(answers)('is refused, or read to its end: %s', (name, responses, rpc) => {
+  it.each(answers)('is either decoded or rejected with MalformedMessage: %s', (name, responses, rpc) => {
     fc.assert(
       fc.property(damaged(typeOf(name), responses), (message) => {
         try {
@@ -312,11 +312,11 @@ describe('what is no answer', () => {
     );
   });
 
-  it('is refused, however deep it is nested', () => {
+  it('is rejected with MalformedMessage when it is deeply nested', () => {
     const writer = new Writer();
     for (let depth = 0; depth < 5_000; depth++) {
-      writer.message(4, 0); // the result of a transaction
-      writer.message(3, 0); // among the results of another one
+      writer.message(4, 0); // a transaction result
+      writer.message(3, 0); // nested in the results of another transaction
     }
     const message = writer.takeFrame().subarray(framePrefixBytes);
     expect(() => unaryRpcs.txn.read(message)).toThrow(MalformedMessage);

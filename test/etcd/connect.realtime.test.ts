@@ -16,7 +16,7 @@ it.each([
   ['in UTF-16', utf16, /tls.ca.*UTF-16/],
   ['in UTF-16, read as UTF-8', utf16.toString(), /tls.ca.*UTF-16/],
   ['on one line of an env file', pem.replaceAll('\n', '\\n'), /tls.ca.*(backslash|\\n)/],
-])('connect({ tls: { ca } }) says what is wrong with a certificate %s', async (_, ca, cause) => {
+])('connect({ tls: { ca } }) explains what is wrong with a certificate %s', async (_, ca, cause) => {
   const endpoints = (await refusingEndpoint()).replace('http:', 'https:');
   await expect(connect({ endpoints, tls: { ca } })).rejects.toThrow(errorMatching(TypeError, cause));
 });
@@ -47,7 +47,7 @@ describe.concurrent('connect explains why it cannot connect', () => {
   it('names the file of a unix socket that does not exist', () =>
     expectReported(`unix://${empty}/etcd.sock`, /ENOENT .*etcd\.sock.*\bfile\b/));
 
-  it('takes several unix sockets in one text', async () => {
+  it('accepts several unix sockets in one string', async () => {
     const connecting = connect({
       endpoints: `unix://${empty}/a.sock,${empty}/b.sock,unix:c.sock`,
       dialTimeoutMs: 100,
@@ -60,7 +60,7 @@ describe.concurrent('connect explains why it cannot connect', () => {
     ['https', 'HTTP/1.1 400 Bad Request\r\n\r\n', /SSL routines: wrong version number.*http:\/\//],
     ['http', '', /https:\/\//],
   ])(
-    'suggests the other scheme than %s:// if the server responds with %j',
+    'suggests the other scheme if a server reached over %s:// responds with %j',
     async (scheme, response, advice) => {
       await using other = createServer(
         (socket) => void socket.on('error', () => {}).once('data', () => socket.end(response)),

@@ -13,7 +13,7 @@ import { Client, failLookups, manualTimers } from './fixture.js';
 
 afterEach(() => vi.restoreAllMocks());
 
-it('a host with two addresses is reached at the first, though this process is busy meanwhile', async () => {
+it('connects to the first of two addresses of a host, even if the event loop is blocked while dialing', async () => {
   const server = createServer((socket) => socket.on('error', () => {}).resume());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const lookup = (_host: string, _options: unknown, found: (error: null, all: object[]) => void): void =>
@@ -75,7 +75,7 @@ describe('a request to another machine', () => {
     expect(asked).toEqual(['etcd.test:2379', `Basic ${Buffer.from('ann:secret').toString('base64')}`]);
   });
 
-  it('names the proxy if that refuses it, without its password', async () => {
+  it('fails with an error that names the proxy, but not its password, if the proxy rejects it', async () => {
     status = 407;
     await using client = new Client('http://etcd.test:2379');
     const { port } = proxy.address() as AddressInfo;
@@ -86,7 +86,7 @@ describe('a request to another machine', () => {
     });
   });
 
-  it('leaves no way through the proxy, though nobody answers at its end', async () => {
+  it('leaves no proxy tunnel open when the server behind it never responds', async () => {
     const ways = new Set<Socket>();
     proxy.removeAllListeners('connect').on('connect', (_, way: Socket) => {
       ways.add(way);
@@ -109,7 +109,7 @@ describe('a request to another machine', () => {
     await vi.waitFor(() => expect(ways.size).toBe(0), patience);
   });
 
-  it('does not, if the options say so', async () => {
+  it('bypasses the proxy if the options disable it', async () => {
     const etcd3 = { hosts: 'http://etcd.invalid:2379', grpcOptions: { 'grpc.enable_http_proxy': 0 } };
     await using client = new Client('http://etcd.invalid:2379', { endpoints: undefined as never, etcd3 });
     expect(await client.failure('get', get('k'))).toMatchObject({ neverSent: true });

@@ -14,7 +14,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster.dispose());
 
-describe('a call was surely never sent', () => {
+describe('a call is reported as never sent', () => {
   it('when the connection is refused', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await proxy.set('refuse');
@@ -26,7 +26,7 @@ describe('a call was surely never sent', () => {
     });
   });
 
-  it('when the name of the host is not known', async () => {
+  it('when the host name cannot be resolved', async () => {
     failLookups();
     await using client = new Client('http://no-such-host.localhost:2379');
     expect(await client.failure('put', put('k', ''))).toMatchObject({
@@ -36,7 +36,7 @@ describe('a call was surely never sent', () => {
     });
   });
 
-  it('when the connection is lost before the server greeted', async () => {
+  it('when the connection is lost before the HTTP/2 handshake completes', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await proxy.set('silent');
     await using client = new Client(proxy.endpoint);
@@ -46,7 +46,7 @@ describe('a call was surely never sent', () => {
     expect(await failure).toMatchObject({ status: 'unavailable', neverSent: true });
   });
 
-  it('when its signal had aborted before', async () => {
+  it('when its signal is already aborted', async () => {
     await using client = new Client(cluster.endpoints[0]!);
     const reason = new Error('enough');
     expect(await client.failure('put', put('k', ''), AbortSignal.abort(reason))).toMatchObject({
@@ -56,7 +56,7 @@ describe('a call was surely never sent', () => {
     });
   });
 
-  it('when the endpoint is none of the transport', async () => {
+  it('when the endpoint is unknown to the transport', async () => {
     await using client = new Client(cluster.endpoints[0]!);
     const options = { signal: AbortSignal.timeout(guardMs), requireLeader: false };
     const call = client.transport.unary('http://127.0.0.1:1', 'get', get('k'), options);
@@ -65,7 +65,7 @@ describe('a call was surely never sent', () => {
 });
 
 describe('a call may have been executed', () => {
-  it('when the connection is lost after the request, and it was', async () => {
+  it('when the connection is lost after etcd applied the request', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await using client = new Client(proxy.endpoint);
     await client.call('put', put('lost', 'before'));
@@ -78,10 +78,10 @@ describe('a call may have been executed', () => {
 
     await proxy.set('pass');
     const { kvs } = await client.call('get', get('lost'));
-    expect(kvs[0]).toMatchObject({ version: 2n }); // once, not again by a retry below us
+    expect(kvs[0]).toMatchObject({ version: 2n }); // applied once: no lower layer retried it
   });
 
-  it('when the server is killed while it is on the way', async () => {
+  it('when the server is killed while the call is in flight', async () => {
     await using single = await Cluster.start();
     await using client = new Client(single.endpoints[0]!);
     await client.call('put', put('k', ''));
@@ -93,7 +93,7 @@ describe('a call may have been executed', () => {
     expect(await client.failure('put', put('k', ''))).toMatchObject({ neverSent: true });
   });
 
-  it('when it is cancelled after it was sent', async () => {
+  it('when it is canceled after it was sent', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await using client = new Client(proxy.endpoint);
     await client.call('put', put('k', ''));
@@ -106,8 +106,8 @@ describe('a call may have been executed', () => {
   });
 });
 
-describe('a silent server', () => {
-  it('does not keep a call past its signal, on an old connection or a new one', async () => {
+describe('an unresponsive server', () => {
+  it('does not block a call after its signal aborts, on an existing or a new connection', async () => {
     const member = await cluster.leader();
     await using old = new Client(cluster.endpoints[member]!);
     await using fresh = new Client(cluster.endpoints[member]!);
@@ -124,8 +124,8 @@ describe('a silent server', () => {
   });
 });
 
-describe('a connection that was lost', () => {
-  it('is dialled anew by the next call, without a pause', async () => {
+describe('a lost connection', () => {
+  it('is re-established by the next call without backoff', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     // No timer ever fires, so a backoff would block the call.
     await using client = new Client(proxy.endpoint, { runtime: manualTimers().runtime });
@@ -139,8 +139,8 @@ describe('a connection that was lost', () => {
   });
 });
 
-describe('a member that knows no leader', () => {
-  it('refuses calls that require one and ends streams, both with its own text', async () => {
+describe('a member without a leader', () => {
+  it('rejects calls that require a leader and closes streams, both with the "no leader" message', async () => {
     await using minority = await Cluster.start({ members: 3 });
     await using client = new Client(minority.endpoints[0]!);
     const { stream, messages, ends } = client.watch();

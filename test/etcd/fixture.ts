@@ -18,7 +18,7 @@ import { guardMs } from '../support/rig/patience.js';
 type Request<M extends Method> = Calls[M]['request'];
 type Response<M extends Method> = Calls[M]['response'];
 
-/** A transport to one endpoint, with the arguments a test does not care about filled in. */
+/** A transport to one endpoint, with defaults for the arguments that most tests do not need. */
 export class Client implements AsyncDisposable {
   readonly transport: EtcdTransport;
   readonly endpoint: string;
@@ -41,7 +41,7 @@ export class Client implements AsyncDisposable {
     return this.transport.unary(this.endpoint, method, request, { signal, requireLeader: false });
   }
 
-  /** The error of a call that is expected to fail. */
+  /** Makes a call that is expected to fail, and returns its error. */
   async failure<M extends Method>(
     method: M,
     request: Request<M>,
@@ -63,7 +63,7 @@ export class Client implements AsyncDisposable {
   }
 }
 
-/** A stream and everything it said. */
+/** A stream, with the messages and errors that it has delivered. */
 export interface Recorded<Message, S> {
   readonly stream: S;
   readonly messages: Message[];
@@ -91,7 +91,7 @@ export async function errorOf(promise: Promise<unknown>): Promise<TransportError
   throw error;
 }
 
-/** A command that watches one range, with the fields a test does not care about filled in. */
+/** Builds a command that watches one range, with defaults for the fields that most tests do not need. */
 export function watchOf(
   watchId: bigint,
   range: { key: Uint8Array; end?: Uint8Array },
@@ -106,7 +106,7 @@ export function manualTimers(): { runtime: Runtime; clock: ManualRuntime } {
   return { runtime: { ...systemRuntime, setTimer: clock.setTimer.bind(clock) }, clock };
 }
 
-/** Makes every host name unknown for the rest of the test, without asking the machine's resolver. */
+/** Makes every DNS lookup fail for the rest of the test, without using the system resolver. */
 export function failLookups(): void {
   const lookup = (host: string, _options: unknown, done: (error: Error) => void): void =>
     process.nextTick(done, Object.assign(new Error(`getaddrinfo ENOTFOUND ${host}`), { code: 'ENOTFOUND' }));

@@ -24,14 +24,14 @@ import { Proxy } from '../support/rig/proxy.js';
 import { patience } from '../support/rig/patience.js';
 import { Client, manualTimers } from './fixture.js';
 
-/** A server of the test's own, which does what no etcd can be made to do. */
+/** A stub server for behavior that a real etcd cannot be made to produce. */
 let server: Http2Server;
 let serve: (stream: ServerHttp2Stream) => void;
 const sessions: ServerHttp2Session[] = [];
 
 beforeEach(async () => {
   server = createServer({ settings: { initialWindowSize: 65_535 } });
-  server.on('connection', (socket: Socket) => socket.on('error', () => {})); // a client may be gone before its answer
+  server.on('connection', (socket: Socket) => socket.on('error', () => {})); // a client may disconnect before the response
   server.on('session', (session) => {
     sessions.push(session);
     session.on('error', () => {});
@@ -64,7 +64,7 @@ const pingEveryMs = 10_000;
 const [headersFrame, resetFrame] = [1, 3];
 const grpc = { ':status': 200, 'content-type': 'application/grpc' };
 
-/** An answer whose header says the revision 1; with `size` bytes of a field that nobody knows. */
+/** Builds a response whose header has revision 1, padded with an unknown field of `size` bytes. */
 function answer(size = 0): Buffer {
   const length = [
     0x80 | (size & 0x7f),
@@ -89,7 +89,7 @@ function reply(
 }
 
 describe('a request', () => {
-  it('and its answer may have 9 MB', async () => {
+  it('and its response can each be 9 MB', async () => {
     let received = 0;
     serve = (stream) => {
       stream.on('data', (chunk: Buffer) => (received += chunk.length));
@@ -101,7 +101,7 @@ describe('a request', () => {
     expect(received).toBeGreaterThan(9_000_000);
   });
 
-  it('says who asks, and as whose', async () => {
+  it('carries the configured authority and user agent', async () => {
     const asked: unknown[] = [];
     serve = (stream) => reply(stream);
     server.on('stream', (_, headers) => asked.push(headers[':authority'], headers['user-agent']));
@@ -115,7 +115,7 @@ describe('a request', () => {
     expect(asked).toEqual(['etcd.test', 'billing conclave', 'etcd:99999', 'billing conclave']);
   });
 
-  it('that is longer than it may be is not sent', async () => {
+  it('is not sent if it exceeds the size limit', async () => {
     await using etcd = client({ 'grpc.max_send_message_length': 100 });
     expect(await etcd.failure('put', put('k', 'v'.repeat(100)))).toMatchObject({
       status: 'invalid-argument',
@@ -125,7 +125,7 @@ describe('a request', () => {
   });
 });
 
-describe('an answer that is none of etcd’s is an error that says so:', () => {
+describe('a response that etcd would not send produces a descriptive error:', () => {
   it.each<[string, (stream: ServerHttp2Stream) => void, object]>([
     [
       'a web page',
@@ -177,7 +177,7 @@ describe('an answer that is none of etcd’s is an error that says so:', () => {
 });
 
 describe('a connection', () => {
-  it('that the server wants to come to an end serves what is under way; the next request dials anew #etcd-3', async () => {
+  it('completes in-flight requests after a graceful GOAWAY, and the next request reconnects #etcd-3', async () => {
     const streams: ServerHttp2Stream[] = [];
     serve = (stream) => void streams.push(stream);
     await using etcd = client();
@@ -195,13 +195,13 @@ describe('a connection', () => {
     await vi.waitFor(() => expect(sessions[0]!.destroyed).toBe(true), patience);
   });
 
-  it('on which the server refuses a stream has not carried its request #etcd-4', async () => {
+  it('reports a request as never sent if the server refuses its stream #etcd-4', async () => {
     serve = (stream) => stream.close(constants.NGHTTP2_REFUSED_STREAM);
     await using etcd = client();
     expect(await etcd.failure('put', put('k', ''))).toMatchObject({ status: 'unavailable', neverSent: true });
   });
 
-  it('is not reset for each request that is refused: servers take that for an attack', async () => {
+  it('does not reset the stream of every rejected request, which servers treat as an attack', async () => {
     serve = (stream) => stream.respond({ ...grpc, 'grpc-status': 9 }, { endStream: true });
     await using proxy = await Proxy.start(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
     const sent: Buffer[] = [];
@@ -215,7 +215,7 @@ describe('a connection', () => {
     expect(types.filter((type) => type === resetFrame).length).toBeLessThan(10);
   });
 
-  it('is not held by a stream that the server has ended, and this side has not', async () => {
+  it('is not kept open by a stream that only the server has ended', async () => {
     const streams: ServerHttp2Stream[] = [];
     serve = (stream) => void streams.push(stream);
     const connection = await openHttp2(dial((server.address() as AddressInfo).port, '127.0.0.1'), {
@@ -232,7 +232,7 @@ describe('a connection', () => {
     await vi.waitFor(() => expect(sessions[0]!.destroyed).toBe(true), patience);
   });
 
-  it('that ends as if it had refused everything may have carried its requests', async () => {
+  it('reports its requests as possibly sent after a GOAWAY with REFUSED_STREAM', async () => {
     serve = (stream) => stream.session?.goaway(constants.NGHTTP2_REFUSED_STREAM, 2 ** 31 - 1);
     await using etcd = client();
     expect(await etcd.failure('put', put('k', ''))).toMatchObject({
@@ -241,7 +241,7 @@ describe('a connection', () => {
     });
   });
 
-  it('does not keep the process alive if nobody waits for it any more', async () => {
+  it('does not keep the process alive if no call is waiting for it', async () => {
     serve = (stream) => reply(stream);
     const { port } = server.address() as AddressInfo;
     let greet = (): void => {};
@@ -264,13 +264,13 @@ describe('a connection', () => {
       process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap').length;
     const idle = sockets();
     await etcd.call('get', get('k'));
-    await roundTrip(); // nothing is under way
+    await roundTrip(); // nothing is in flight
     expect(sockets()).toBe(idle);
     expect(sessions).toHaveLength(1);
     slow.close();
   });
 
-  it('that ends with an error says which', async () => {
+  it('reports the error code that it was closed with', async () => {
     serve = (stream) => stream.session?.goaway(constants.NGHTTP2_ENHANCE_YOUR_CALM);
     await using etcd = client();
     expect(await etcd.failure('put', put('k', ''))).toMatchObject({
@@ -280,7 +280,7 @@ describe('a connection', () => {
     });
   });
 
-  it('to a peer that is gone without a word ends, once something is expected from it', async () => {
+  it('detects an unresponsive peer with a ping while a request is in flight', async () => {
     serve = () => {};
     const { runtime, clock } = manualTimers();
     await using proxy = await Proxy.start(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
@@ -297,7 +297,7 @@ describe('a connection', () => {
     });
   });
 
-  it('is pinged only while something is under way: etcd takes more for an attack #etcd-5', async () => {
+  it('sends pings only while a request is in flight, because etcd treats other pings as an attack #etcd-5', async () => {
     serve = () => {};
     const { runtime, clock } = manualTimers();
     await using etcd = client({}, { runtime });
@@ -318,12 +318,12 @@ describe('a connection', () => {
   });
 });
 
-/** Resolves when both sides of the first connection have read what the other had sent before. */
+/** Resolves when each side of the first connection has read everything that the other side sent earlier. */
 function roundTrip(): Promise<unknown> {
   return new Promise((resolve) => sessions[0]!.ping(resolve));
 }
 
-/** The type of each HTTP/2 frame that a client has sent on one connection. */
+/** Returns the type of each HTTP/2 frame that a client sent on one connection. */
 function frameTypes(bytes: Buffer): number[] {
   const [prefaceBytes, headerBytes] = [24, 9];
   const types: number[] = [];

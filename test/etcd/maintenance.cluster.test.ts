@@ -12,14 +12,14 @@ import { Cluster } from '../support/rig/cluster.js';
 import { patience } from '../support/rig/patience.js';
 import { storeOn } from './admin-fixture.js';
 
-describe('a cluster of three', () => {
+describe('a three-member cluster', () => {
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await Cluster.start({ members: 3 });
   });
   afterAll(() => cluster.dispose());
 
-  it('has a status for each member, which agree on who leads', async () => {
+  it('reports a status for each member, and all members agree on the leader', async () => {
     await using store = storeOn(cluster.endpoints);
     const { members } = await store.cluster.list();
     const statuses = await Promise.all(
@@ -57,7 +57,7 @@ describe('a cluster of three', () => {
     expect(other?.hash).not.toBe(same.hash);
   });
 
-  it('has no hash of a revision that is to come, or is gone', async () => {
+  it('rejects a hash request for a future or compacted revision', async () => {
     await using store = storeOn(cluster.endpoints);
     const { header } = await store.put('k', 'w');
     await expect(store.maintenance.hash({ revision: header.revision + 1_000n })).rejects.toThrow(
@@ -67,7 +67,7 @@ describe('a cluster of three', () => {
     await expect(store.maintenance.hash({ revision: 1n })).rejects.toThrow(CompactedError);
   });
 
-  it('has another leader after moveLeader, wherever calls go to', async () => {
+  it('changes its leader on moveLeader, whichever endpoint the client uses', async () => {
     await using store = storeOn(cluster.endpoints);
     const { leader } = await store.maintenance.status();
     const { members } = await store.cluster.list();
@@ -78,15 +78,15 @@ describe('a cluster of three', () => {
     );
     expect(statuses.some((status) => status.leader === target.id)).toBe(true);
     expect(await cluster.leader()).toBe(Number(target.name.slice(1)));
-    await store.maintenance.moveLeader(target.id); // it is already
+    await store.maintenance.moveLeader(target.id); // already the leader
   });
 
-  it('does not make nobody its leader', async () => {
+  it('rejects moveLeader to an unknown member', async () => {
     await using store = storeOn(cluster.endpoints);
     await expect(store.maintenance.moveLeader(42n)).rejects.toThrow(InvalidRequestError);
   });
 
-  it('says so when the leader is at none of the endpoints', async () => {
+  it('rejects moveLeader with a hint when none of the endpoints is the leader', async () => {
     const leader = await cluster.leader();
     const others = cluster.endpoints.filter((_, i) => i !== leader);
     await using store = storeOn(others);
@@ -97,7 +97,7 @@ describe('a cluster of three', () => {
     await expect(move).rejects.toBeInstanceOf(UnavailableError);
   });
 
-  it('says what it knows on a member that knows no leader', async () => {
+  it('serves the status and member list from a member without a leader', async () => {
     const leader = await cluster.leader();
     const [alone = 0, ...others] = [0, 1, 2].filter((i) => i !== leader).concat(leader);
     for (const other of others) cluster.stop(other);
@@ -115,8 +115,8 @@ describe('a cluster of three', () => {
   });
 });
 
-describe('a store that is full', () => {
-  it('raises an alarm, which is listed, and disarmed once there is space again', async () => {
+describe('an etcd that is over quota', () => {
+  it('raises an alarm that is listed and can be disarmed after space is freed', async () => {
     await using cluster = await Cluster.start({ flags: ['--quota-backend-bytes=300000'] });
     await using store = storeOn(cluster.endpoints);
     const [endpoint = ''] = cluster.endpoints;
@@ -139,6 +139,6 @@ describe('a store that is full', () => {
     for (const alarm of alarms) await store.maintenance.disarm(alarm);
     expect(await store.maintenance.alarms()).toMatchObject({ alarms: [] });
     await store.put('small', '');
-    await store.maintenance.disarm(alarms[0]!); // it is no longer raised
+    await store.maintenance.disarm(alarms[0]!); // already disarmed
   });
 });

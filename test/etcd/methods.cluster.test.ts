@@ -20,7 +20,7 @@ afterAll(async () => {
 });
 
 describe('a lease', () => {
-  it('is granted with the id the client chose, or one of the server', async () => {
+  it('is granted with an id chosen by the client or by the server', async () => {
     const id = systemRuntime.id();
     expect(await client.call('leaseGrant', { id, ttlSeconds: 60 })).toMatchObject({ id, ttlSeconds: 60 });
     const other = await client.call('leaseGrant', { id: 0n, ttlSeconds: 1 });
@@ -29,7 +29,7 @@ describe('a lease', () => {
     expect((await client.call('leaseList', {})).leases).toEqual(expect.arrayContaining([id, other.id]));
   });
 
-  it('takes ids of 63 bits', async () => {
+  it('supports 63-bit ids', async () => {
     const id = 2n ** 63n - 1n;
     expect((await client.call('leaseGrant', { id, ttlSeconds: 60 })).id).toBe(id);
     await client.call('put', put('63 bits', '', { lease: id }));
@@ -46,7 +46,7 @@ describe('a lease', () => {
     });
   });
 
-  it('tells its time and its keys, and takes them with it when it is revoked', async () => {
+  it('reports its remaining TTL and its keys, and deletes the keys when revoked', async () => {
     const { id } = await client.call('leaseGrant', { id: 0n, ttlSeconds: 60 });
     await client.call('put', put('leased', '', { lease: id }));
     const alive = await client.call('leaseTimeToLive', { id, keys: true });
@@ -65,8 +65,8 @@ describe('a lease', () => {
   });
 });
 
-describe('an error of the server', () => {
-  it('keeps its status and its text', async () => {
+describe('a server error', () => {
+  it('keeps its status and its message', async () => {
     const { header } = await client.call('put', put('k', ''));
     await client.call('put', put('k', ''));
     await client.call('compact', { revision: header.revision + 1n, physical: true });
@@ -95,7 +95,7 @@ describe('an error of the server', () => {
   });
 });
 
-it('reads the status of the member asked', async () => {
+it('returns the status of the queried member', async () => {
   const status = await client.call('status', {});
   expect(status).toMatchObject({ version: expect.stringMatching(/^3\./) as string });
   expect(status.leader).toBe(status.header.memberId);
@@ -104,7 +104,7 @@ it('reads the status of the member asked', async () => {
   expect(status.header.raftTerm).toBeGreaterThan(0n);
 });
 
-it('returns answers larger than the 4 MB that gRPC allows by default', async () => {
+it("returns responses larger than gRPC's default limit of 4 MB", async () => {
   const value = new Uint8Array(1_000_000).fill(7);
   for (let i = 0; i < 6; i++) await client.call('put', put(`big/${i}`, value));
   const { kvs } = await client.call('get', get({ key: Buffer.from('big/'), end: Buffer.from('big0') }));

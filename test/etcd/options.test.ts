@@ -20,7 +20,7 @@ describe('the options', () => {
     'unix://name:0',
     'unixs:///run/etcd.sock',
     `unix:${'x'.repeat(107)}`,
-  ])('take the endpoint %s', (good) => {
+  ])('accept the endpoint %s', (good) => {
     expect(open({ endpoints: [good] }).endpoints).toEqual([good]);
   });
 
@@ -35,29 +35,29 @@ describe('the options', () => {
     '',
     'unix:',
     'unixs://',
-  ])('refuse the endpoint "%s"', (bad) => {
+  ])('reject the endpoint "%s"', (bad) => {
     expect(() => open({ endpoints: [bad] })).toThrow(TypeError);
   });
 
   it.each([
     ['unix://run/etcd.sock', /unix:\/\/\/run\/etcd.sock.*unix:run\/etcd.sock/],
     [`unix:///${'ü'.repeat(54)}`, /\b107\b.*\b109\b/],
-  ])('refuse the unix socket %s, and say why', (bad, why) => {
+  ])('reject the unix socket %s with a reason', (bad, why) => {
     expect(() => open({ endpoints: [bad] })).toThrow(errorMatching(TypeError, why));
   });
 
-  it('need endpoints, each once', () => {
+  it('require at least one endpoint, without duplicates', () => {
     expect(() => open({})).toThrow(errorMatching(TypeError, 'endpoints'));
     expect(() => open({ endpoints: [] })).toThrow(errorMatching(TypeError, 'endpoints'));
     expect(() => open({ endpoints: [endpoint, endpoint] })).toThrow(errorMatching(TypeError, 'endpoints'));
   });
 
-  it('need username and password together', () => {
+  it('require username and password together', () => {
     expect(() => open({ endpoints: [endpoint], username: 'root' })).toThrow(TypeError);
     expect(() => open({ endpoints: [endpoint], password: 'secret' })).toThrow(TypeError);
   });
 
-  it('refuse certificates for an endpoint that would not use them', () => {
+  it('reject certificates for an endpoint that does not use TLS', () => {
     expect(() => open({ endpoints: [endpoint], tls: {} })).toThrow(errorMatching(TypeError, /tls.*https/));
     expect(() => open({ endpoints: [endpoint], tls: () => ({}) })).toThrow(
       errorMatching(TypeError, /tls.*https/),
@@ -67,7 +67,7 @@ describe('the options', () => {
     );
   });
 
-  it('refuse certificates that cannot be read', () => {
+  it('reject certificates that cannot be parsed', () => {
     const endpoints = ['https://127.0.0.1:2379'];
     expect(() => open({ endpoints, tls: { ca: 'no certificate' } })).toThrow(
       errorMatching(TypeError, /tls.ca.*BEGIN/),
@@ -94,7 +94,7 @@ describe('the options', () => {
     );
   });
 
-  it('refuse pings that etcd would punish, and a dial timeout that is none', () => {
+  it('reject ping settings that etcd would not tolerate, and an invalid dial timeout', () => {
     const opened = (grpcOptions: Record<string, number>) => () =>
       open({ etcd3: { hosts: endpoint, grpcOptions } });
     expect(opened({ 'grpc.keepalive_time_ms': 4_999 })).toThrow(RangeError);
@@ -104,8 +104,8 @@ describe('the options', () => {
   });
 });
 
-describe('the options of etcd3', () => {
-  it('name hosts as etcd3 does', () => {
+describe('the etcd3 options', () => {
+  it('accept hosts in the same forms as etcd3', () => {
     expect(open({ etcd3: { hosts: '127.0.0.1:2379' } }).endpoints).toEqual([endpoint]);
     expect(open({ etcd3: { hosts: [endpoint] } }).endpoints).toEqual([endpoint]);
     expect(open({ etcd3: { hosts: '127.0.0.1:2379', credentials: {} } }).endpoints).toEqual([
@@ -114,7 +114,7 @@ describe('the options of etcd3', () => {
   });
 
   it.each(['faultHandling', 'dialTimeout', 'defaultCallOptions', 'unheardOf'])(
-    'refuse %s by name',
+    'reject %s with an error that names it',
     (name) => {
       expect(() => open({ etcd3: { hosts: endpoint, [name]: {} } })).toThrow(
         errorMatching(TypeError, `etcd3.${name}`),
@@ -122,14 +122,14 @@ describe('the options of etcd3', () => {
     },
   );
 
-  it('refuse call options of the login', () => {
+  it('reject auth.callOptions', () => {
     const auth = { username: 'root', password: 'secret', callOptions: {} };
     expect(() => open({ etcd3: { hosts: endpoint, auth } })).toThrow(
       errorMatching(TypeError, 'etcd3.auth.callOptions'),
     );
   });
 
-  it('may not contradict the direct ones', () => {
+  it('must not conflict with the top-level options', () => {
     expect(() => open({ endpoints: [endpoint], etcd3: { hosts: endpoint } })).toThrow(
       errorMatching(TypeError, /endpoints.*etcd3/),
     );

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { throughProxy } from '../../src/etcd/dial.js';
 import { proxyFor } from '../../src/etcd/proxy.js';
 
-describe('the proxy on the way to a host', () => {
+describe('the proxy for a connection', () => {
   const proxy = 'http://proxy.test:3128';
   afterEach(() => void vi.unstubAllEnvs());
 
@@ -26,18 +26,18 @@ describe('the proxy on the way to a host', () => {
     ['127.0.0.1', { grpc_proxy: proxy }, undefined],
     ['127.8.9.10', { https_proxy: proxy }, undefined],
     ['::1', { http_proxy: proxy }, undefined],
-  ])('to %s with %j is named by %s #etcd-6', (host, environment, variable) => {
+  ])('to %s with %j is taken from %s #etcd-6', (host, environment, variable) => {
     expect(proxyFor(host, environment)?.variable).toBe(variable);
   });
 
-  it('is none to a unix socket', async () => {
+  it('is not used for a unix socket', async () => {
     vi.stubEnv('http_proxy', proxy);
     const { signal } = new AbortController();
     expect(await throughProxy('unix:///run/etcd.sock', signal)).toBeUndefined();
     expect(await throughProxy('unix://name:0', signal)).toBeUndefined();
   });
 
-  it('may want a login', () => {
+  it('can have credentials', () => {
     const environment = { http_proxy: 'http://ann:p%40ss@[fd00::1]' };
     expect(proxyFor('etcd.test', environment)).toEqual({
       host: 'fd00::1',

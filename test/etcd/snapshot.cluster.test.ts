@@ -38,7 +38,7 @@ afterEach(() => rmSync(directory, { recursive: true, force: true }));
 const files = (): string[] => readdirSync(directory);
 
 describe('a snapshot', () => {
-  it('is a file that etcd restores a cluster from', async () => {
+  it('is a file from which etcd can restore a cluster', async () => {
     await using store = storeOn(cluster.endpoints);
     const before = await store.get('k7');
     const progress: SnapshotProgress[] = [];
@@ -55,7 +55,7 @@ describe('a snapshot', () => {
 
     const env = { ...process.env, ETCDCTL_API: '3' };
     await run('etcdctl', ['snapshot', 'status', path], { env });
-    // Its restore writes what servers of its own line read.
+    // etcdctl restores data only for servers of its own minor version.
     const [, line = ''] =
       /version: (\d+\.\d+\.)/.exec((await run('etcdctl', ['version'], { env })).stdout) ?? [];
     if (!(await store.maintenance.status()).version.startsWith(line)) return;
@@ -64,7 +64,7 @@ describe('a snapshot', () => {
     await vi.waitFor(async () => expect((await other.get('k7')).kvs).toEqual(before.kvs), patience);
   });
 
-  it('does not overwrite a file, unless it is told to', async () => {
+  it('does not overwrite a file unless overwrite is set', async () => {
     await using store = storeOn(cluster.endpoints);
     writeFileSync(path, 'precious');
     await expect(store.maintenance.snapshot(path)).rejects.toThrow(AlreadyExistsError);
@@ -74,14 +74,14 @@ describe('a snapshot', () => {
     expect(files()).toEqual(['backup.db']);
   });
 
-  it('does not overwrite a file that has come meanwhile', async () => {
+  it('does not overwrite a file that was created during the download', async () => {
     await using store = storeOn(cluster.endpoints);
     const onProgress = (): void => writeFileSync(path, 'precious');
     await expect(store.maintenance.snapshot(path, { onProgress })).rejects.toThrow(AlreadyExistsError);
     expect([files(), readFileSync(path, 'utf8')]).toEqual([['backup.db'], 'precious']);
   });
 
-  it('that is cancelled leaves nothing behind', async () => {
+  it('leaves no file behind when canceled', async () => {
     await using store = storeOn(cluster.endpoints);
     const stop = new AbortController();
     const seen: string[][] = [];
@@ -94,10 +94,10 @@ describe('a snapshot', () => {
     );
     expect(seen).toEqual([[expect.stringMatching(/^backup\.db\.[0-9a-f]+\.part$/)]]);
     expect(files()).toEqual([]);
-    await store.put('k', 'v'); // the connection is as good as before
+    await store.put('k', 'v'); // the connection is still usable
   });
 
-  it('whose reader throws leaves nothing behind', async () => {
+  it('leaves no file behind when onProgress throws', async () => {
     await using store = storeOn(cluster.endpoints);
     const onProgress = (): void => {
       throw new Error('disk of the reader is full');
@@ -108,7 +108,7 @@ describe('a snapshot', () => {
     expect(files()).toEqual([]);
   });
 
-  it('that is cut off by the network leaves nothing behind, and goes to the next member', async () => {
+  it('leaves no file behind when the connection is lost, and fails over to the next member', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await using store = storeOn([proxy.endpoint]);
     let pieces = 0;
@@ -126,21 +126,21 @@ describe('a snapshot', () => {
     expect(endpoint).toBe(cluster.endpoints[0]);
   });
 
-  it('ends with the store', async () => {
+  it('fails when the store is closed', async () => {
     const store = storeOn(cluster.endpoints);
     const onProgress = (): void => void store.close();
     await expect(store.maintenance.snapshot(path, { onProgress })).rejects.toThrow(ClosedError);
     expect(files()).toEqual([]);
   });
 
-  it('needs a directory to stand in', async () => {
+  it('fails if the target directory does not exist', async () => {
     await using store = storeOn(cluster.endpoints);
     await expect(store.maintenance.snapshot(join(directory, 'none', 'x.db'))).rejects.toThrow('ENOENT');
   });
 });
 
 describe('with authentication', () => {
-  it('only root may take one', async () => {
+  it('only root can take a snapshot', async () => {
     await using guarded = await Cluster.start({ rootPassword: 'secret' });
     await guarded.etcdctl('user', 'add', 'alice:pw');
     await using alice = storeOn(guarded.endpoints, { username: 'alice', password: 'pw' });
@@ -152,14 +152,15 @@ describe('with authentication', () => {
   });
 });
 
-/** A cluster of one that begins with what is in the file. */
+/** Starts a single-member cluster restored from the snapshot file. */
 async function restore(file: string): Promise<{ readonly endpoint: string } & AsyncDisposable> {
   const [client = 0, peer = 0] = await freePorts(2);
   const endpoint = `http://127.0.0.1:${client}`;
   const peerUrl = `http://127.0.0.1:${peer}`;
   const data = join(directory, 'restored');
   const same = ['--name=m', `--initial-cluster=m=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`];
-  // Until 3.5 this was etcdctl's, since 3.6 it is etcdutl's alone; here it is of the installed release.
+  // etcdctl can restore up to 3.5; from 3.6, only etcdutl can. This test uses the etcdctl of the installed
+  // release.
   await run('etcdctl', ['snapshot', 'restore', file, `--data-dir=${data}`, ...same], {
     env: { ...process.env, ETCDCTL_API: '3' },
   });

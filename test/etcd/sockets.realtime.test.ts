@@ -10,19 +10,19 @@ import type { TransportError } from '../../src/store/transport.js';
 import { guardMs, patience } from '../support/rig/patience.js';
 import { Client, errorOf } from './fixture.js';
 
-/** What the other side does with a connection. */
+/** How the server handles a connection. */
 type Manner = (socket: Socket) => void;
 
-/** It accepts, and says nothing. */
+/** Accepts the connection and never responds. */
 const silent: Manner = (socket) => void socket.resume();
 const resetting: Manner = (socket) => void socket.resetAndDestroy();
-/** It speaks HTTP/2. */
+/** Serves HTTP/2 on the connection. */
 const serving = (serve: (stream: ServerHttp2Stream) => void): Manner => {
   const http2 = createHttp2Server().on('stream', serve);
   return (socket) => http2.emit('connection', socket);
 };
 
-/** With a status of gRPC. */
+/** Rejects the request with a gRPC status. */
 const refuse = (stream: ServerHttp2Stream): void =>
   stream.respond({ 'content-type': 'application/grpc', 'grpc-status': '9' }, { endStream: true });
 
@@ -53,8 +53,8 @@ afterEach(() => {
 const clientOver = (scheme: string): Client =>
   new Client(`${scheme}://127.0.0.1:${(server.address() as AddressInfo).port}`);
 
-describe('no connection is left', () => {
-  it.each(['http', 'https'])('by resets while the other side of %s:// is silent', async (scheme) => {
+describe('no connection is left open', () => {
+  it.each(['http', 'https'])('by resets while a %s:// server is unresponsive', async (scheme) => {
     await using client = clientOver(scheme);
     for (const time of [1, 2, 3]) {
       const failure = client.failure('get', get('k'));
@@ -66,7 +66,7 @@ describe('no connection is left', () => {
     }
   });
 
-  it('by a dial that failed', async () => {
+  it('by a failed dial', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout'] });
     manner = resetting;
     await using client = clientOver('http');
@@ -81,17 +81,17 @@ describe('no connection is left', () => {
   });
 });
 
-it('a dial that failed when nobody waited for it any more costs the next call nothing', async () => {
+it('an abandoned dial that fails does not affect the next call', async () => {
   await using client = clientOver('http');
   client.keepAlive().stream.close();
   await vi.waitFor(() => expect(accepted).toBe(1), patience);
   for (const socket of open) socket.resetAndDestroy();
   manner = serving(refuse);
-  for (let turns = 0; turns < 100; turns++) await turn(); // until the client has read it
+  for (let turns = 0; turns < 100; turns++) await turn(); // wait until the client has seen the reset
   expect(await client.failure('get', get('k'))).toMatchObject({ status: 'failed-precondition' });
 });
 
-describe('no connection of grpc-js is left, which administers', () => {
+describe('no grpc-js admin connection is left open', () => {
   const status = (client: Client, signal = AbortSignal.timeout(guardMs)): Promise<TransportError> =>
     errorOf(
       client.transport.admin.unary(
@@ -102,7 +102,7 @@ describe('no connection of grpc-js is left, which administers', () => {
       ),
     );
 
-  it('when the transport is closed while the other side is silent #etcd-7', async () => {
+  it('when the transport is closed while the server is unresponsive #etcd-7', async () => {
     await using client = clientOver('http');
     const failure = status(client);
     await vi.waitFor(() => expect(open.size).toBe(1), patience);
@@ -111,7 +111,7 @@ describe('no connection of grpc-js is left, which administers', () => {
     await vi.waitFor(() => expect(open.size).toBe(0), patience);
   });
 
-  it('by a dial that failed: it would repeat it, though its connection was thrown away #etcd-8', async () => {
+  it('by a failed dial, which grpc-js would retry even after its channel was discarded #etcd-8', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout'] });
     manner = resetting;
     await using client = clientOver('http');
@@ -119,20 +119,20 @@ describe('no connection of grpc-js is left, which administers', () => {
     const dialled = accepted;
 
     manner = serving(refuse);
-    vi.advanceTimersByTime(5_000); // its back-off is about one second
+    vi.advanceTimersByTime(5_000); // the grpc-js backoff is about one second
     expect(await status(client)).toMatchObject({ status: 'failed-precondition' });
 
     expect(accepted).toBe(dialled + 1);
   });
 
-  it('when a call has failed on it, but only after the others that are under way #etcd-9', async () => {
+  it('after a call fails on it and the other in-flight calls have finished #etcd-9', async () => {
     const streams: ServerHttp2Stream[] = [];
     manner = serving((stream) => void streams.push(stream));
     await using client = clientOver('http');
     const [first, second] = [status(client), status(client)];
     await vi.waitFor(() => expect(streams).toHaveLength(2), patience);
 
-    streams[0]?.respond({ ':status': 503 }, { endStream: true }); // the connection is dropped for it
+    streams[0]?.respond({ ':status': 503 }, { endStream: true }); // this makes the client discard the connection
     expect(await first).toMatchObject({ status: 'unavailable' });
     await turn();
     expect(open.size).toBe(1);
@@ -143,7 +143,7 @@ describe('no connection of grpc-js is left, which administers', () => {
   });
 });
 
-it('a call that is under way keeps its connection when another one has failed there #etcd-10', async () => {
+it('an in-flight call keeps its connection when another call fails on it #etcd-10', async () => {
   const streams: ServerHttp2Stream[] = [];
   manner = serving((stream) => void streams.push(stream));
   await using client = clientOver('http');
@@ -151,7 +151,7 @@ it('a call that is under way keeps its connection when another one has failed th
   const second = client.failure('get', get('k'));
   await vi.waitFor(() => expect(streams).toHaveLength(2), patience);
 
-  streams[0]?.respond({ ':status': 503 }, { endStream: true }); // the connection is dropped for it
+  streams[0]?.respond({ ':status': 503 }, { endStream: true }); // this makes the client discard the connection
   expect(await first).toMatchObject({ status: 'unavailable' });
   await turn();
   expect(open.size).toBe(1);

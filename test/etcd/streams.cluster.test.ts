@@ -31,7 +31,7 @@ const eventsOf = (messages: readonly WatchMessage[], watchId: bigint): string[] 
     .map(({ type, kv }) => `${type} ${toText(kv.key)}=${toText(kv.value)}`);
 
 describe('a watch stream', () => {
-  it('delivers what happens in the watched ranges, each under the id the client chose', async () => {
+  it('delivers the events of each watched range under the id that the client chose', async () => {
     const { stream, messages } = client.watch();
     stream.send(watchOf(7n, toRange('w/a')));
     stream.send(watchOf(9n, prefix('w/')));
@@ -49,7 +49,7 @@ describe('a watch stream', () => {
     stream.close();
   });
 
-  it('starts in the past, and returns the pairs before if asked', async () => {
+  it('starts from an old revision, and includes previous key-values on request', async () => {
     const { header } = await client.call('put', put('p', 'old'));
     await client.call('put', put('p', 'new'));
     await client.call('remove', remove('p'));
@@ -63,7 +63,7 @@ describe('a watch stream', () => {
     stream.close();
   });
 
-  it('leaves out puts or deletes if asked', async () => {
+  it('filters out puts or deletes on request', async () => {
     const { stream, messages } = client.watch();
     stream.send(watchOf(1n, toRange('f'), { exclude: ['put'] }));
     stream.send(watchOf(2n, toRange('f'), { exclude: ['delete'] }));
@@ -77,7 +77,7 @@ describe('a watch stream', () => {
     stream.close();
   });
 
-  it('answers a request for progress with a header and the id -1', async () => {
+  it('responds to a progress request with a header and the watch id -1', async () => {
     const { stream, messages } = client.watch();
     stream.send(watchOf(1n, toRange('progress')));
     await created(messages, 1n);
@@ -88,7 +88,7 @@ describe('a watch stream', () => {
     stream.close();
   });
 
-  it('says that a watch was cancelled, and which revision is the oldest left', async () => {
+  it('reports a canceled watch, and the oldest available revision after a compaction', async () => {
     await client.call('put', put('c', '1'));
     const { header } = await client.call('put', put('c', '2'));
     await client.call('compact', { revision: header.revision, physical: true });
@@ -104,14 +104,15 @@ describe('a watch stream', () => {
     stream.close();
   });
 
-  it('gets a large revision whole', async () => {
+  it('delivers a large revision in one message', async () => {
     const { stream, messages } = client.watch();
     stream.send(watchOf(1n, prefix('big/'), { prevKv: true }));
     await created(messages, 1n);
     const value = new Uint8Array(1_200_000);
     for (const key of ['big/1', 'big/2', 'big/3']) await client.call('put', put(key, value));
     await client.call('remove', remove(prefix('big/')));
-    // The number alone: an assertion that prints megabytes of values leaves no time to receive any.
+    // Compare only the count. A failed assertion that formats megabytes of values would leave no time to
+    // receive events.
     await vi.waitFor(() => expect(eventsOf(messages, 1n).length).toBe(6), patience);
     const deletes = messages.filter(({ events }) => events.some(({ type }) => type === 'delete'));
     expect(deletes.map(({ events }) => events.length)).toEqual([3]);
@@ -135,7 +136,7 @@ describe('a watch stream', () => {
 });
 
 describe('a keep-alive stream', () => {
-  it('renews 1,000 leases, and says of an absent one that it has no time left', async () => {
+  it('renews 1,000 leases, and reports a TTL of 0 for an unknown lease', async () => {
     const grants = Array.from({ length: 1_000 }, () => client.call('leaseGrant', { id: 0n, ttlSeconds: 60 }));
     const leases = (await Promise.all(grants)).map(({ id }) => id);
     const { stream, messages } = client.keepAlive();
@@ -150,7 +151,7 @@ describe('a keep-alive stream', () => {
 });
 
 describe('the end of a stream', () => {
-  it('is silent when it comes from this side', async () => {
+  it('is not reported when the client closes the stream', async () => {
     const { stream, messages, ends } = client.watch();
     stream.send(watchOf(1n, toRange('silent')));
     await created(messages, 1n);
@@ -161,12 +162,12 @@ describe('the end of a stream', () => {
     await client.call('put', put('silent', ''));
     const { stream: later, messages: seen } = client.watch();
     later.send(watchOf(1n, toRange('silent'), { startRevision: 1n }));
-    await vi.waitFor(() => expect(seen.length).toBeGreaterThan(0), patience); // time in which the first could have heard
+    await vi.waitFor(() => expect(seen.length).toBeGreaterThan(0), patience); // long enough for the first stream to have received the event
     expect([messages.length, ends]).toEqual([before, []]);
     later.close();
   });
 
-  it('is silent also when it was not open yet', async () => {
+  it('is not reported when the client closes the stream before it has opened', async () => {
     const { stream, messages, ends } = client.watch();
     stream.send(watchOf(1n, toRange('k')));
     stream.close();
@@ -174,7 +175,7 @@ describe('the end of a stream', () => {
     expect([messages, ends]).toEqual([[], []]);
   });
 
-  it('is reported once when the connection is lost, and what is sent after it goes nowhere', async () => {
+  it('is reported once when the connection is lost, and later commands are discarded', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await using proxied = new Client(proxy.endpoint);
     const watch = proxied.watch();
@@ -197,14 +198,14 @@ describe('the end of a stream', () => {
     await proxy.set('refuse');
     await using proxied = new Client(proxy.endpoint);
     const { ends } = proxied.watch();
-    expect(ends).toEqual([]); // never before the stream was returned
+    expect(ends).toEqual([]); // never reported before the stream is returned
     await vi.waitFor(
       () => expect(ends).toMatchObject([{ status: 'unavailable', neverSent: true }]),
       patience,
     );
   });
 
-  it('is reported for an endpoint the transport does not have', async () => {
+  it('is reported for an endpoint that is unknown to the transport', async () => {
     const ends: unknown[] = [];
     client.transport.watchStream('http://127.0.0.1:1', {
       message: () => {},

@@ -35,12 +35,12 @@ const failsWith = (text: string): object => ({
 });
 
 describe('with TLS', () => {
-  it('a client with the right authority and certificate is served', async () => {
+  it('a client with the correct CA and certificate can make calls', async () => {
     await using client = new Client(endpoint, { tls: { ca: ours.authority.cert, ...identity() } });
     expect(await client.call('get', get('k'))).toMatchObject({ count: 0 });
   });
 
-  it('certificates may be bytes, or the credentials of an etcd3 client', async () => {
+  it('certificates can be passed as bytes or as etcd3 credentials', async () => {
     const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
     const credentials = {
       rootCertificate: bytes(ours.authority.cert),
@@ -54,7 +54,7 @@ describe('with TLS', () => {
     expect(await client.call('get', get('k'))).toMatchObject({ count: 0 });
   });
 
-  it('the environment may name the authorities, and a request says that it is safe', async () => {
+  it('an environment variable can specify the CAs, and requests use the https scheme', async () => {
     const asked: unknown[] = [];
     const { cert, key } = ours.server;
     const server = createSecureServer({ cert, key }).on('stream', (stream, headers) => {
@@ -70,14 +70,14 @@ describe('with TLS', () => {
     server.close();
   });
 
-  it('a server of another authority is not trusted, and the error says so', async () => {
+  it('a server certificate from another CA is rejected with a descriptive error', async () => {
     await using client = new Client(endpoint, { tls: { ca: theirs.authority.cert, ...identity() } });
     expect(await client.failure('get', get('k'))).toMatchObject(failsWith('unable to verify'));
     await using noAuthority = new Client(endpoint);
     expect(await noAuthority.failure('get', get('k'))).toMatchObject(failsWith('unable to verify'));
   });
 
-  it('a client without a certificate the server trusts is refused, and the error says so', async () => {
+  it('a client without a trusted certificate is rejected with a descriptive error', async () => {
     const ca = ours.authority.cert;
     await using none = new Client(endpoint, { tls: { ca } });
     expect(await none.failure('get', get('k'))).toMatchObject(failsWith('alert'));
@@ -87,7 +87,7 @@ describe('with TLS', () => {
     expect(await foreign.failure('get', get('k'))).toMatchObject(failsWith('alert'));
   });
 
-  it('the name in the certificate of the server is checked, or another one if given', async () => {
+  it('the server certificate is checked against serverName if it is set', async () => {
     const tls = { ca: ours.authority.cert, ...identity() };
     await using good = new Client(endpoint, { tls: { ...tls, serverName: 'etcd.test' } });
     await good.call('get', get('k'));
@@ -97,7 +97,7 @@ describe('with TLS', () => {
     );
   });
 
-  it('a login works together with another server name', async () => {
+  it('a login works together with serverName', async () => {
     await using secured = await Cluster.start({ certificates: ours, rootPassword: 'secret' });
     await using client = new Client(secured.endpoints[0]!, {
       tls: { ca: ours.authority.cert, serverName: 'etcd.test' },
@@ -108,7 +108,7 @@ describe('with TLS', () => {
   });
 
   // security.md: credentials
-  it('a function is asked for certificates at each new connection, so that they can be replaced', async () => {
+  it('a tls function is called for each new connection, so that certificates can be rotated', async () => {
     await using proxy = await Proxy.start(endpoint);
     const authorities = [theirs.authority.cert, ours.authority.cert, ours.authority.cert];
     await using client = new Client(proxy.endpoint, {
@@ -123,14 +123,14 @@ describe('with TLS', () => {
     expect(authorities).toHaveLength(0);
   });
 
-  it('a function that returns what is no certificate is asked again by the next call', async () => {
+  it('a tls function that returns an invalid certificate is invoked again by the next call', async () => {
     const authorities = ['no certificate', ours.authority.cert];
     await using client = new Client(endpoint, { tls: () => ({ ca: authorities.shift()!, ...identity() }) });
     expect(await client.failure('get', get('k'))).toMatchObject(failsWith('tls.ca'));
     await client.call('get', get('k'));
   });
 
-  it('a function that does not answer is bounded by the dial timeout', async () => {
+  it('a tls function that never settles is bounded by the dial timeout', async () => {
     await using client = new Client(endpoint, { tls: () => new Promise(() => {}), dialTimeoutMs: 50 });
     expect(await client.failure('get', get('k'))).toMatchObject(failsWith('50 ms'));
   });

@@ -42,14 +42,14 @@ const succeeds = async (...conditions: Compare[]): Promise<boolean> =>
 const keysOf = async (options: GetOptions): Promise<string[]> =>
   (await client.call('get', get(prefix('k'), options))).kvs.map((kv) => toText(kv.key));
 
-describe('a compare', () => {
+describe('a comparison', () => {
   const holds = (result: CompareResult, sign: number): boolean =>
     ({ '=': sign === 0, '!=': sign !== 0, '<': sign < 0, '>': sign > 0 })[result];
   const results: CompareResult[] = ['=', '!=', '<', '>'];
 
-  // All four numbers differ, so a target taken for another one gives a wrong answer.
+  // All four numbers differ, so confusing two targets produces a wrong result.
   it.each(['version', 'createRevision', 'modRevision', 'lease'] as const)(
-    'of %s means what it says, with each of the four results',
+    'of %s is evaluated correctly with each of the four operators',
     async (target) => {
       const { id: lease } = await client.call('leaseGrant', { id: 0n, ttlSeconds: 60 });
       await client.call('put', put('k', 'a'));
@@ -65,7 +65,7 @@ describe('a compare', () => {
     },
   );
 
-  it('of value means what it says, with each of the four results', async () => {
+  it('of value is evaluated correctly with each of the four operators', async () => {
     await client.call('put', put('k', 'm'));
     for (const result of results)
       for (const [operand, sign] of [
@@ -80,7 +80,7 @@ describe('a compare', () => {
         ]);
   });
 
-  it('over a range holds if it holds for every key of the range, and no other', async () => {
+  it('over a range succeeds only if it holds for every key in the range', async () => {
     await client.call('put', put('r1', 'x'));
     await client.call('put', put('r2', 'x'));
     await client.call('put', put('s', 'y'));
@@ -90,14 +90,14 @@ describe('a compare', () => {
     expect(await succeeds(compare.value(fromKey('r2'), '=', 'x'))).toBe(false);
   });
 
-  it('of a single key does not look at the keys after it', async () => {
+  it('of a single key ignores the keys after it', async () => {
     await client.call('put', put('a', 'x'));
     await client.call('put', put('b', 'y'));
     expect(await succeeds(compare.value('a', '=', 'x'))).toBe(true);
     expect(await succeeds(compare.createRevision('0', '=', 0n))).toBe(true);
   });
 
-  it('is joined with the others by and', async () => {
+  it('is combined with the other comparisons by logical AND', async () => {
     const yes = compare.version('absent', '=', 0n);
     const no = compare.version('absent', '>', 0n);
     expect(await succeeds(yes, yes)).toBe(true);
@@ -106,7 +106,7 @@ describe('a compare', () => {
 });
 
 describe('a get', () => {
-  // Every target orders these three keys in its own way.
+  // Each sort target orders these three keys differently.
   const orders: Record<SortTarget, string[]> = {
     key: ['k1', 'k2', 'k3'],
     version: ['k2', 'k3', 'k1'],
@@ -120,7 +120,7 @@ describe('a get', () => {
     await client.call('put', put('k3', 'c'));
     await client.call('put', put('k1', 'b'));
     await client.call('remove', remove('k2'));
-    await client.call('put', put('k2', 'a')); // a new life: the youngest creation, and version 1
+    await client.call('put', put('k2', 'a')); // re-created: the newest create revision, and version 1
     await client.call('put', put('k1', 'b'));
   }
 
@@ -132,7 +132,7 @@ describe('a get', () => {
     }
   });
 
-  it('has a limit, and says that there is more', async () => {
+  it('applies a limit and reports that there are more keys', async () => {
     await writeKeys();
     const limited = await client.call('get', get(prefix('k'), { limit: 2 }));
     expect([limited.kvs.length, limited.more, limited.count]).toEqual([2, true, 3]);
@@ -140,21 +140,21 @@ describe('a get', () => {
     expect([whole.kvs.length, whole.more, whole.count]).toEqual([3, false, 3]);
   });
 
-  it('reads one key without those after it, also inside a transaction', async () => {
+  it('reads a single key without the keys after it, even inside a transaction', async () => {
     await writeKeys();
     expect((await client.call('get', get('k1'))).kvs).toHaveLength(1);
     const answer = await client.call('txn', txn({ then: [get('k1')] }));
     expect(answer.responses[0]).toMatchObject({ kind: 'get', count: 1 });
   });
 
-  it('reads the past', async () => {
+  it('reads at an old revision', async () => {
     const { header } = await client.call('put', put('k', 'old'));
     await client.call('put', put('k', 'new'));
     const { kvs } = await client.call('get', get('k', { revision: header.revision }));
     expect(toText(kvs[0]!.value)).toBe('old');
   });
 
-  it('leaves out values, or everything but the count', async () => {
+  it('returns only the keys or only the count on request', async () => {
     await client.call('put', put('k', 'value'));
     const keys = await client.call('get', get('k', { keysOnly: true, serializable: true }));
     expect(keys.kvs.map((kv) => [toText(kv.key), kv.value.length])).toEqual([['k', 0]]);
@@ -172,7 +172,7 @@ describe('a get', () => {
     expect(await keysOf({ maxCreateRevision: first })).toEqual(['k1']);
   });
 
-  it('carries any bytes, and returns plain ones', async () => {
+  it('supports arbitrary bytes and returns plain Uint8Arrays', async () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, i) => i);
     await client.call('put', put(bytes, bytes));
     const { kvs } = await client.call('get', get(bytes));
@@ -183,14 +183,14 @@ describe('a get', () => {
 });
 
 describe('a put', () => {
-  it('returns the pair before it if asked', async () => {
+  it('returns the previous key-value on request', async () => {
     expect((await client.call('put', put('k', 'a', { prevKv: true }))).prevKv).toBeUndefined();
     expect((await client.call('put', put('k', 'b'))).prevKv).toBeUndefined();
     const { prevKv } = await client.call('put', put('k', 'c', { prevKv: true }));
     expect([toText(prevKv!.value), prevKv!.version]).toEqual(['b', 2n]);
   });
 
-  it('keeps value or lease if asked', async () => {
+  it('keeps the existing value or lease on request', async () => {
     const { id: lease } = await client.call('leaseGrant', { id: 0n, ttlSeconds: 60 });
     await client.call('put', put('k', 'a'));
     await client.call('put', put('k', '', { lease, ignoreValue: true }));
@@ -201,7 +201,7 @@ describe('a put', () => {
 });
 
 describe('a remove', () => {
-  it('removes one key, or a range, and returns the pairs if asked', async () => {
+  it('deletes a key or a range, and returns the deleted key-values on request', async () => {
     for (const key of ['a', 'b', 'c']) await client.call('put', put(key, key));
     const one = await client.call('remove', remove('a', { prevKv: true }));
     expect([one.deleted, one.prevKvs.map((kv) => toText(kv.value))]).toEqual([1, ['a']]);
@@ -211,7 +211,7 @@ describe('a remove', () => {
 });
 
 describe('a transaction', () => {
-  it('runs one branch and returns each result in order, also of nested transactions', async () => {
+  it('runs one branch and returns the results in order, including nested transactions', async () => {
     const nested = txn({
       if: [compare.version('k', '=', 0n)], // sees the state before the outer transaction
       then: [put('n', '1'), txn({ else: [get('never')] })],
@@ -234,7 +234,7 @@ describe('a transaction', () => {
     expect(new Set(kvs.map((kv) => kv.modRevision))).toEqual(new Set([answer.header.revision]));
   });
 
-  it('runs the other branch if a condition fails', async () => {
+  it('runs the else branch if a comparison fails', async () => {
     const operation = txn({ if: [compare.version('k', '>', 0n)], then: [put('k', '')], else: [get('k')] });
     const answer = await client.call('txn', operation);
     expect(answer).toMatchObject({ succeeded: false, responses: [{ kind: 'get', count: 0 }] });

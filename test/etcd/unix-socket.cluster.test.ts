@@ -13,7 +13,7 @@ let directory: string;
 let certificates: Certificates;
 const members: Member[] = [];
 
-/** An etcd for which `address` is a file in `directory`. */
+/** Starts an etcd that listens on `address`, a socket file in `directory`. */
 async function start(address: string, flags: readonly string[] = []): Promise<void> {
   const [port = 0] = await freePorts(1);
   const peer = `http://127.0.0.1:${port}`;
@@ -48,7 +48,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** Once it has started. */
+/** Connects as soon as etcd has started. */
 async function connected(options: ConnectOptions): Promise<Conclave> {
   return vi.waitFor(() => connect(options), patience);
 }

@@ -22,7 +22,10 @@ import type {
 } from '../../../src/store/model/results.js';
 import type { WatchMessage } from '../../../src/store/transport.js';
 
-/** What etcd3 parsed (64-bit numbers as decimal text, bytes as Buffers) as results of the store. */
+/**
+ * These functions convert messages parsed by etcd3 (64-bit numbers as decimal strings, bytes as Buffers) to
+ * `Store` results.
+ */
 
 export function decodeHeader(header: IResponseHeader): Header {
   return {
@@ -74,12 +77,18 @@ export function decodeWatchMessage(response: IWatchResponse): WatchMessage {
   };
 }
 
-/** A copy, since etcd3 hands out a window on the whole message, which would live as long as the smallest key in it. */
+/**
+ * Copies the bytes. etcd3 returns a view of the whole message, so even a small key would keep the message in
+ * memory.
+ */
 export function decodeBytes(bytes: Buffer): Uint8Array {
   return new Uint8Array(bytes);
 }
 
-/** etcd3's types say that all four are there; the wire has the one that ran. */
+/**
+ * etcd3's types declare all four fields as present, but the wire message has only the one for the operation
+ * that ran.
+ */
 function decodeOp(op: Partial<IResponseOp>): OpResult {
   if (op.response_range) return decodeGet(op.response_range);
   if (op.response_put) return decodePut(op.response_put);
@@ -96,7 +105,7 @@ function decodeEvent(event: IEvent): StoreEvent {
   };
 }
 
-/** etcd3's types say that it is always there; on the wire an absent one is null. */
+/** etcd3's types declare the previous key-value as always present, but it is null on the wire when absent. */
 function decodePrevious(kv: IKeyValue | null): { prevKv?: KeyValue } {
   return kv ? { prevKv: decodeKeyValue(kv) } : {};
 }

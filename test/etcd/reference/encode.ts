@@ -22,7 +22,10 @@ import type {
 } from '../../../src/store/model/operations.js';
 import type { WatchCommand } from '../../../src/store/transport.js';
 
-/** Operations as the objects that etcd3's definitions of protobuf expect: what the codec is compared with. */
+/**
+ * These functions convert operations to the objects that etcd3's protobuf definitions expect. They are the
+ * reference for the codec tests.
+ */
 
 export function encodeGet(op: GetOp): IRangeRequest {
   const [target, order] = op.sort ?? [];
@@ -136,12 +139,15 @@ function encodeOp(op: Op): IRequestOp {
   }
 }
 
-/** A single key must have no `range_end` at all: etcd takes an empty one for "all keys from here on". */
+/**
+ * Omits `range_end` for a single key, because etcd treats an empty `range_end` as "all keys from this one
+ * on".
+ */
 export function encodeRange({ key, end }: KeyRange): { key: Buffer; range_end?: Buffer } {
   return end?.length ? { key: asBuffer(key), range_end: asBuffer(end) } : { key: asBuffer(key) };
 }
 
-/** The same bytes, not a copy: an operation owns what it was built from. */
+/** Wraps the bytes without copying them, which is safe because an operation owns its bytes. */
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

@@ -42,7 +42,7 @@ import {
 } from './decode.js';
 import { encodeGet, encodePut, encodeRemove, encodeTxn, encodeWatchCommand } from './encode.js';
 
-/** Request and response of each method on the wire. */
+/** The request and response wire types of each method. */
 export interface Wire {
   get: [IRangeRequest, IRangeResponse];
   put: [IPutRequest, IPutResponse];
@@ -63,7 +63,7 @@ interface Translation<M extends Method> {
   readonly decode: (response: Wire[M][1]) => Calls[M]['response'];
 }
 
-/** How each method of the transport is said in the objects that etcd3's definitions of protobuf expect. */
+/** Maps each transport method to and from the objects that etcd3's protobuf definitions expect. */
 export const methods: { readonly [M in Method]: Translation<M> } = {
   get: {
     encode: encodeGet,
