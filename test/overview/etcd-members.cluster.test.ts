@@ -4,7 +4,7 @@ import { askMembers, unknownEtcd } from '../../src/overview/etcd-members.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { guardMs } from '../support/rig/patience.js';
 
-it('tells a member that is down, by its name, from those that have no space', async () => {
+it('reports a member that is down by name, separately from a NOSPACE alarm', async () => {
   await using cluster = await Cluster.start({ members: 3, flags: ['--quota-backend-bytes=500000'] });
   const { endpoints } = cluster;
   await using all = await connect({ endpoints });

@@ -3,7 +3,7 @@ import { UnavailableError } from '../../src/index.js';
 import { askMembers, unknownEtcd } from '../../src/overview/etcd-members.js';
 import type { Store } from '../../src/store/store.js';
 
-it('does not take a slow start of its own for a member that is down', async () => {
+it('does not report a member as down because its own first request was slow', async () => {
   const status = vi
     .fn()
     .mockRejectedValueOnce(new UnavailableError('too late'))

@@ -21,7 +21,7 @@ function everyView(namespace: string): readonly ViewRequest[] {
   ];
 }
 
-/** Something for every view, in which `holder` is to be seen. */
+/** Creates data for every view, so that `holder` appears in each of them. */
 async function fill(namespace: string, holder: string): Promise<void> {
   const client = await scene.world.client({ namespace, holder });
   await scene.wait(client.mutex('orders').acquire());
@@ -41,7 +41,7 @@ function showing(views: readonly (View | undefined)[], text: string): number {
 }
 
 describe('an overview', () => {
-  it('answers every view of an empty store, without a problem', async () => {
+  it('returns every view of an empty etcd and reports no problems', async () => {
     const { summary, circles, first } = await scene.read({ view: 'home' });
 
     expect(summary).toMatchObject({ problems: [], problemCount: 0, allowsChanges: false });
@@ -53,7 +53,7 @@ describe('an overview', () => {
       expect(await scene.read({ view })).toMatchObject({ page: { rows: [], count: 0 } });
   });
 
-  it('shows who holds and who waits, in all namespaces', async () => {
+  it('shows holders and waiters in all namespaces', async () => {
     const ann = await scene.world.client({ holder: 'ann' });
     const ben = await scene.world.client({ holder: 'ben', namespace: 'billing/eu' });
     await using hold = await ann.mutex('orders/42').acquire();
@@ -81,7 +81,7 @@ describe('an overview', () => {
     await (await waiting).release();
   });
 
-  it('counts queues, and shows the jobs of one', async () => {
+  it('shows the job counts of queues and the jobs of one queue', async () => {
     const queue = scene.looker.queue('mails');
     await queue.enqueue({ to: 'ann' });
     await queue.enqueue({ to: 'ben' }, { delayMs: 60_000 });
@@ -99,7 +99,7 @@ describe('an overview', () => {
 });
 
 describe('lists', () => {
-  it('go on by pages, and are searched by names of things and of holders', async () => {
+  it('are paginated and searchable by resource name and holder name', async () => {
     await scene.plant(times(150, (i) => `conclave/lock/l${i}/1`));
     await scene.api.mutex('z').acquire();
     const { page: first } = await scene.read({ view: 'locks' });
@@ -112,7 +112,7 @@ describe('lists', () => {
     await expect(scene.read({ view: 'locks', after: 'x' })).rejects.toThrow(RangeError);
   });
 
-  it('show what a holder waits for, however much its waiters hold', async () => {
+  it('show the lock that a holder waits for, however many locks its waiters hold', async () => {
     const third = await scene.world.client();
     await Promise.all(times(30, (i) => scene.worker.mutex(`a${i}`).acquire()));
     await Promise.all([scene.api.mutex('m').acquire(), third.mutex('z').acquire()]);
@@ -123,7 +123,7 @@ describe('lists', () => {
   });
 
   it.each(['', 'null', '{"v":99}', '{"v":1,"enqueuedAt":1e99,"since":1e99,"holder":7}'])(
-    'stand the value %j at any key',
+    'tolerate the value %j at any key',
     async (value) => {
       const ofQueue = [
         'job/j',
@@ -159,7 +159,7 @@ describe('lists', () => {
     },
   );
 
-  it('refuse a request that means nothing, before any I/O', async () => {
+  it('reject an invalid request before any I/O', async () => {
     const bad: readonly (readonly [unknown, string])[] = [
       [null, 'view'],
       [{ view: 'x' }, 'view'],
@@ -176,7 +176,7 @@ describe('lists', () => {
 });
 
 describe('namespaces', () => {
-  it('come and go, with their watches', async () => {
+  it('appear and disappear together with their watches', async () => {
     expect(await scene.namespaces()).toEqual(['conclave']);
     const watches = scene.world.watches(scene.looker).length;
     await scene.plant(['billing/gate/g', 'billing/queue/q/puts', 'other/config/x']);
@@ -189,7 +189,7 @@ describe('namespaces', () => {
     expect(scene.world.watches(scene.looker)).toHaveLength(watches);
   });
 
-  it('are in the first view also behind thousands of keys that are no text', async () => {
+  it('are found for the first view even after thousands of keys that are not UTF-8', async () => {
     await scene.plant([
       ...times(3_500, (i) => Uint8Array.of(97, 255, 128 + (i >> 7), 128 + (i % 128))),
       'z/gate/g',
@@ -197,7 +197,7 @@ describe('namespaces', () => {
     expect(await scene.namespaces()).toEqual(['conclave', 'z']);
   });
 
-  it('that are not named are in no view, and no key of theirs is asked for', async () => {
+  it('that are not selected appear in no view, and none of their keys are requested', async () => {
     await fill('conclave', 'secret');
     await fill('shop', 'public');
     scene.overview = openOverview(scene.looker, { namespaces: ['shop'] });
@@ -215,7 +215,7 @@ describe('namespaces', () => {
     expect([...starts]).toEqual(['shop/']);
   });
 
-  it('that are made up cost nothing', async () => {
+  it('that do not exist cause no requests', async () => {
     await readAll();
     const { length } = scene.world.calls(scene.looker);
     for (let i = 0; i < 20; i++) await readAll(`made-up-${i}`);
@@ -224,7 +224,7 @@ describe('namespaces', () => {
 });
 
 describe('queues', () => {
-  it('are found beside one whose name begins as theirs, and behind keys of others', async () => {
+  it('are found next to a queue whose name is a prefix of theirs, and after many keys of other queues', async () => {
     await scene.plant(
       ['%', 'mails', 'mails-eu'].flatMap((name) => times(250, (i) => `conclave/queue/${name}/result/${i}`)),
     );
@@ -235,7 +235,7 @@ describe('queues', () => {
     expect((await scene.queues()).map(({ name }) => name)).toEqual(['mails', 'mails-eu', 'mails-us', 'z']);
   });
 
-  it('tell since when the oldest job waits, whatever its priority', async () => {
+  it('report the age of the oldest waiting job, regardless of priority', async () => {
     const queue = scene.api.queue('mails');
     const ageMs = async (): Promise<number> => {
       const { summary, page } = await scene.read({ view: 'queues' });
@@ -250,7 +250,7 @@ describe('queues', () => {
     expect(await ageMs()).toBe(1_500);
   });
 
-  it('have rates, and again after their watch has fallen behind a compaction', async () => {
+  it('report rates, even after their watch has fallen behind a compaction', async () => {
     const queue = scene.api.queue('mails');
     const work = async (seconds: number): Promise<void> => {
       for (let i = 0; i < seconds; i++) {
@@ -272,7 +272,7 @@ describe('queues', () => {
     expect(await scene.queues()).toMatchObject([{ perMinute: { enqueued: 120, ended: 60 } }]);
   });
 
-  it('show who runs a job, dead letters by pages, and the next run of a schedule', async () => {
+  it('show the worker of a job, pages of dead-letter jobs and the next occurrence of a schedule', async () => {
     const queue = scene.worker.queue('mails');
     await queue.enqueueAll(times(22, () => ({ value: 'x'.repeat(3_000) })));
     for (let i = 0; i < 21; i++) await (await queue.receive()).fail('bounced');
@@ -301,7 +301,7 @@ describe.each([
   ['is silent', false],
   ['refuses', true],
 ])('while etcd %s', (_, refuses) => {
-  it('from the start, every view says so; the first one that does not is whole', async () => {
+  it('from the start, every view reports the outage, and the first view after recovery is complete', async () => {
     await fill('conclave', 'before');
     scene.world.partition(scene.looker, { refuses });
     const watchers = everyView('conclave').map((request) => scene.watch(request));
@@ -319,7 +319,7 @@ describe.each([
     ).toBe(9);
   });
 
-  it('every view shows what was, at once, and recovers over a compaction', async () => {
+  it('every view returns the last known state immediately and recovers across a compaction', async () => {
     await fill('conclave', 'before');
     const watchers = everyView('conclave').map((request) => scene.watch(request));
     await scene.world.settle();
@@ -344,14 +344,14 @@ describe.each([
         'meanwhile',
       ),
     ).toBe(9);
-    // Problems of etcd and of an incomplete read are about no resource.
+    // Problems with etcd or with an incomplete read do not refer to a resource.
     const { problems } = (await scene.read({ view: 'home' })).summary;
     expect(problems.filter(({ about }) => about === undefined)).toEqual([]);
   });
 });
 
 describe('the cost', () => {
-  it('is the same for one watcher as for fifty, who get the very same views', async () => {
+  it('is the same for one watcher as for fifty, which share the same view objects', async () => {
     await fill('conclave', 'api');
     const requestsFor = async (count: number): Promise<number> => {
       const { length } = scene.world.calls(scene.looker);
@@ -367,7 +367,7 @@ describe('the cost', () => {
     expect(await requestsFor(50)).toBe(await requestsFor(1));
   });
 
-  it('is four views a second at most, and none without a change', async () => {
+  it('is at most four views per second, and none without a change', async () => {
     const { views } = scene.watch({ view: 'locks' });
     await scene.world.advance(5_000);
     expect(views).toHaveLength(1);
@@ -379,7 +379,7 @@ describe('the cost', () => {
     expect(views.at(-1)).toMatchObject({ page: { count: 100 } });
   });
 
-  it('is pages of locks, and a few keys of a queue of any length', async () => {
+  it('is paginated reads for locks, and a bounded number of keys for a queue of any length', async () => {
     await scene.plant(times(2_100, (i) => `conclave/lock/${i}/1`));
     await scene.plant(times(2_000, (i) => `conclave/queue/mails/ready/0/${i}-0/${i}`));
     const [gets, txns] = [vi.spyOn(scene.looker.store, 'get'), vi.spyOn(scene.looker.store, 'txn')];
@@ -395,7 +395,7 @@ describe('the cost', () => {
     expect(ofQueue.flatMap(({ kvs }) => kvs).length).toBeLessThan(250);
   });
 
-  it('is nothing two minutes after the last look, until the next', async () => {
+  it('drops to zero from two minutes after the last use until the next use', async () => {
     const over = new AbortController();
     const { ended } = scene.watch({ view: 'home' }, over.signal);
     await scene.world.advance(130_000);
@@ -411,24 +411,27 @@ describe('the cost', () => {
   });
 });
 
-describe('the end', () => {
-  it.each([0, 15, 25, 35, 45, 2_000])('after %d ms ends who watches, and leaves nothing', async (ms) => {
-    await fill('conclave', 'api');
-    scene.world.latency(scene.looker, { replyMs: 10 });
-    const { ended } = scene.watch({ view: 'queue', thing: mails });
-    await scene.world.advance(ms);
-    await scene.overview[Symbol.asyncDispose]();
-    await scene.world.advance(100);
-    await ended;
-    const { length } = scene.world.calls(scene.looker);
-    await expect(scene.overview.read({ view: 'home' })).rejects.toThrow(ClosedError);
-    await scene.world.advance(20_000);
+describe('closing', () => {
+  it.each([0, 15, 25, 35, 45, 2_000])(
+    'the overview after %d ms ends its watchers and stops all watches and requests',
+    async (ms) => {
+      await fill('conclave', 'api');
+      scene.world.latency(scene.looker, { replyMs: 10 });
+      const { ended } = scene.watch({ view: 'queue', thing: mails });
+      await scene.world.advance(ms);
+      await scene.overview[Symbol.asyncDispose]();
+      await scene.world.advance(100);
+      await ended;
+      const { length } = scene.world.calls(scene.looker);
+      await expect(scene.overview.read({ view: 'home' })).rejects.toThrow(ClosedError);
+      await scene.world.advance(20_000);
 
-    expect(scene.world.watches(scene.looker)).toEqual([]);
-    expect(scene.world.calls(scene.looker)).toHaveLength(length);
-  });
+      expect(scene.world.watches(scene.looker)).toEqual([]);
+      expect(scene.world.calls(scene.looker)).toHaveLength(length);
+    },
+  );
 
-  it('of a watch does not wait for etcd', async () => {
+  it('a watcher does not wait for etcd', async () => {
     scene.world.partition(scene.looker);
     const over = new AbortController();
     const { views, ended } = scene.watch({ view: 'home' }, over.signal);
@@ -437,7 +440,7 @@ describe('the end', () => {
     expect(views).toEqual([]);
   });
 
-  it('of its Conclave is told to who watches, and is not shown as an empty store', async () => {
+  it('the Conclave client rejects the watchers instead of showing an empty etcd', async () => {
     await fill('conclave', 'before');
     const { views, ended } = scene.watch({ view: 'locks' });
     const told = ended.catch((error: unknown) => error);
@@ -454,7 +457,7 @@ it.each([
   ['shop', 'shop/'],
   ['shop', 'shop/invoice-'],
   ['shop', '/registry/pods/'],
-])('finds the namespace %s behind many keys of another program at %s', async (namespace, start) => {
+])('finds the namespace %s after many keys of another application under %s', async (namespace, start) => {
   await scene.plant([...times(1_000, (i) => `${start}${i}`), `${namespace}/lock/m/1`]);
   expect(await scene.namespaces()).toEqual(['conclave', namespace]);
 });

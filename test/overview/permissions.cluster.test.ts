@@ -18,7 +18,7 @@ async function reader(name: string, start: string): Promise<Conclave> {
   const { roles, users } = root.store.auth;
   await roles.add(name);
   await roles.grantPermission(name, prefix(start), 'read');
-  await roles.grantPermission(name, prefix('shop/session/'), 'read'); // `connect` reads there
+  await roles.grantPermission(name, prefix('shop/session/'), 'read'); // `connect` reads this prefix
   await cluster.etcdctl('user', 'add', `${name}:${password}`);
   await users.grantRole(name, name);
   return login(name);
@@ -39,10 +39,11 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-// A view shows what was read within a few seconds, and later views add the rest: so these tests poll.
+// These tests poll, because a view contains only what was read within a few seconds and later views add the
+// rest.
 const polling = { timeout: guardMs };
 
-it('shows root all namespaces, and the members of etcd', async () => {
+it('shows all namespaces and the etcd members to root', async () => {
   await using overview = openOverview(root);
   await expect
     .poll(async () => (await overview.read({ view: 'home' })).summary, polling)
@@ -52,7 +53,7 @@ it('shows root all namespaces, and the members of etcd', async () => {
     });
 });
 
-it('shows a user who may read one namespace that one, and refuses another', async () => {
+it('shows a user the namespace that it may read and rejects another namespace', async () => {
   await using conclave = await reader('shop', 'shop/');
   await using overview = openOverview(conclave);
   const jobsIn = (namespace: string): Promise<unknown> =>
@@ -72,7 +73,7 @@ it('shows a user who may read one namespace that one, and refuses another', asyn
 it.each([
   ['lock', { locks: 1, jobs: 0 }],
   ['queue', { locks: 0, jobs: 1 }],
-])('tells a user who may read only %s/ that this is not all', async (folder, counts) => {
+])('reports an incomplete view to a user that may read only %s/', async (folder, counts) => {
   await using conclave = await reader(folder, `shop/${folder}/`);
   await using overview = openOverview(conclave);
   await eventually(async () => {

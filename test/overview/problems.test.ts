@@ -15,24 +15,24 @@ async function problemsAfter(seconds: number): Promise<readonly string[]> {
 }
 
 describe('a lock', () => {
-  it('is a problem once it was waited for for a minute; an election never is', async () => {
+  it('is a problem after a waiter has waited for a minute, unlike an election', async () => {
     for (const client of [scene.api, scene.worker, scene.looker])
       await scene.wait(Promise.all([client.mutex('m').acquire(), client.election('e').campaign('v')]));
     expect(await problemsAfter(59)).toEqual([]);
     expect(await problemsAfter(2)).toEqual([problem('warning', 'worker', '1 m', 'api')]);
   });
 
-  it('does not blame its new holder for the time in which that has waited', async () => {
+  it('does not attribute to its new holder the time that the holder spent waiting', async () => {
     const hold = await scene.api.mutex('m').acquire();
     for (const client of [scene.worker, scene.looker]) await scene.wait(client.mutex('m').acquire());
     await scene.world.advance(60_000);
     await hold.release();
     const problems = await scene.problems();
     expect(problems).toEqual([problem('warning', 'looker', '1 m', 'worker')]);
-    expect(problems.join().match(/\d+ [ms]\b/g)).toEqual(['1 m']); // the wait, and no age of the hold
+    expect(problems.join().match(/\d+ [ms]\b/g)).toEqual(['1 m']); // only the wait time, not the age of the hold
   });
 
-  it('is critical, and the first in its list, if its holder has no lease', async () => {
+  it('is critical and listed first if its holder has no lease', async () => {
     await scene.plant(['conclave/lock/z/1']);
     await scene.api.mutex('a').acquire();
     for (const name of ['a', 'z']) await scene.wait(scene.worker.mutex(name).acquire());
@@ -43,7 +43,7 @@ describe('a lock', () => {
     ]);
   });
 
-  it('may be held by nobody', async () => {
+  it('is a problem if it has a waiter but no holder', async () => {
     await scene.plant(['conclave/semaphore/s/limit'], '1');
     await scene.plant(
       ['conclave/semaphore/s/t/1'],
@@ -53,8 +53,8 @@ describe('a lock', () => {
   });
 });
 
-describe('a circle of waiting', () => {
-  it('is told once, over locks of any kind: after 10 s, as critical after a minute, until it is broken', async () => {
+describe('a wait cycle', () => {
+  it('across any kinds of lock is reported once, as a warning after 10 s and as critical after a minute, until it is broken', async () => {
     const { api, worker, looker } = scene;
     const hold = await api.mutex('a').acquire();
     await worker.rwLock('b').read.acquire();
@@ -79,7 +79,7 @@ describe('a circle of waiting', () => {
     expect((await scene.read({ view: 'home' })).circles).toEqual([]);
   });
 
-  it('is not closed by a candidate, nor by two tasks of one process', async () => {
+  it('is not formed by an election candidate or by two tasks of one process', async () => {
     const { api, worker } = scene;
     await Promise.all([api.rwLock('a').read.acquire(), worker.election('e').campaign('v')]);
     await scene.wait(
@@ -94,33 +94,33 @@ describe('a circle of waiting', () => {
 });
 
 describe('a queue', () => {
-  it('that is paused is a problem when a job waits', async () => {
+  it('that is paused is a problem once a job is waiting', async () => {
     await scene.api.queue('mails').pause();
     expect(await problemsAfter(180)).toEqual([]);
     await scene.api.queue('mails').enqueue(1);
     expect(await problemsAfter(2)).toEqual([problem('critical', 'mails', 'api', '3 m', 1)]);
   });
 
-  it('has no worker', async () => {
+  it('is critical if it has jobs but no worker', async () => {
     await scene.api.queue('mails').enqueue(1);
     expect(await problemsAfter(10)).toEqual([]);
     expect(await problemsAfter(10)).toEqual([problem('critical', 'mails', 1, '20 s')]);
   });
 
-  it('has no worker for a job that was tried before, at the first look', async () => {
+  it('is critical on the first read if a retried job has no worker', async () => {
     await scene.api.queue('mails').enqueue(1, { attempts: 3 });
     await (await scene.worker.queue('mails').receive()).retry({ delayMs: 100 });
     await scene.world.advance(5_000);
     await scene.worker.close();
     const problems = await problemsAfter(20);
     expect(problems).toEqual([problem('critical', 'mails', 1)]);
-    expect(problems.join()).not.toMatch(/\d [ms]\b/); // its age is unknown
+    expect(problems.join()).not.toMatch(/\d [ms]\b/); // the age of the job is unknown
   });
 
   it.each([
     [1, [1]],
     [3, [2, '40 s']],
-  ])('of %d has lost its last worker over a job', async (jobs, parts) => {
+  ])('with %d jobs is critical if its last worker crashed while running one', async (jobs, parts) => {
     scene.world.allowKeys('conclave/queue/mails/active/');
     await scene.api.queue('mails').enqueueAll(times(jobs, (value) => ({ value })));
     await scene.worker.queue('mails').receive();
@@ -129,7 +129,7 @@ describe('a queue', () => {
     expect(await scene.queues()).toMatchObject([{ jobs: { running: 1 }, claims: 0 }]);
   });
 
-  it('is well while its worker waits for its rate', async () => {
+  it('is not a problem while its worker waits for the rate limit', async () => {
     await scene.api.queue('mails').enqueueAll(times(5, (value) => ({ value })));
     await scene.wait(scene.worker.queue('mails').work(() => {}, { rate: { max: 1, perMs: 60_000 } }));
     expect(await problemsAfter(1)).toEqual([]);
@@ -137,7 +137,7 @@ describe('a queue', () => {
     expect(await scene.queues()).toMatchObject([{ jobs: { ready: 3, running: 1 }, claims: 1 }]);
   });
 
-  it('falls behind', async () => {
+  it('is a warning if its workers fall behind', async () => {
     await scene.api.queue('mails').enqueueAll(times(3, (value) => ({ value })));
     const job = await scene.worker.queue('mails').receive();
     expect(await problemsAfter(298)).toEqual([]);
@@ -145,7 +145,7 @@ describe('a queue', () => {
     await job.ack();
   });
 
-  it('falls behind with jobs that were delayed, though each is the first for a moment only', async () => {
+  it('is a warning if its workers fall behind on delayed jobs, even though each job is first only briefly', async () => {
     const queue = scene.worker.queue('mails');
     await queue.enqueueAll(times(20, (value) => ({ value, delayMs: 50 })));
     await scene.wait(queue.work(() => scene.world.sleep(scene.worker, 20_000)));
@@ -159,7 +159,7 @@ describe('a queue', () => {
     await scene.world.advance(60_000);
   });
 
-  it('has a job that is overdue, a dead letter, or a schedule that nobody fires', async () => {
+  it('is a problem if it has an overdue job, a dead-letter job or a schedule that no process fires', async () => {
     await scene.api.queue('a').enqueue(1);
     await (await scene.api.queue('a').receive()).fail('no');
     await scene.api.queue('b').schedule('s', { everyMs: 3_600_000 }, 1);
@@ -172,7 +172,7 @@ describe('a queue', () => {
     ]);
   });
 
-  it('has jobs of a newer version', async () => {
+  it('is a warning if it has jobs from a newer version', async () => {
     await scene.api.queue('mails').enqueue(1, { id: 'j' });
     await scene.plant(['conclave/queue/mails/job/j'], '{"v":99}');
     expect((await scene.read({ view: 'queue', thing: mails })).queue.problem).toMatchObject({
@@ -181,7 +181,7 @@ describe('a queue', () => {
     });
   });
 
-  it('cannot be counted, though etcd answers', async () => {
+  it('is a warning if its jobs cannot be counted although etcd is reachable', async () => {
     const txn = vi.spyOn(scene.looker.store, 'txn').mockRejectedValue(new UnavailableError('too slow'));
     expect(await scene.problems()).toEqual([problem('warning', 'conclave', 'too slow')]);
     txn.mockRestore();
@@ -190,7 +190,7 @@ describe('a queue', () => {
 });
 
 describe('shards', () => {
-  it('are shown with their owners, and are a problem 15 s after the last one has gone', async () => {
+  it('are shown with their owners, and are a problem 15 s after the last owner has left', async () => {
     const clients = [scene.api, scene.worker];
     for (const client of clients)
       await scene.wait(
@@ -211,7 +211,7 @@ describe('shards', () => {
     expect(await problemsAfter(16)).toEqual([problem('critical', 'g', 4)]);
   });
 
-  it('that are found without an owner one after the other do not add up', () => {
+  it('that lack an owner at different times do not accumulate an age', () => {
     const orphans = new Orphans();
     const group = { namespace: 'conclave', kind: 'group', name: 'g', members: [], memberCount: 0 } as const;
     const ageAt = (now: number, ...orphanShards: number[]): number | undefined =>
@@ -225,7 +225,7 @@ describe('shards', () => {
     ]);
   });
 
-  it('without an owner at the first look are told without an age', async () => {
+  it('without an owner on the first read are reported without an age', async () => {
     await scene.api.group('g').join('v');
     await scene.plant(['conclave/shards/g'], '{"owners":[0,0]}');
     const problems = await scene.problems();
@@ -235,7 +235,7 @@ describe('shards', () => {
   });
 });
 
-it('a gate is a problem after a minute, until it is opened', async () => {
+it('a closed gate is a problem after a minute, until it is opened', async () => {
   await scene.api.gate('deploy').close();
   expect(await problemsAfter(59)).toEqual([]);
   expect(await problemsAfter(2)).toEqual([problem('warning', 'deploy', 'api', '1 m')]);
@@ -243,7 +243,7 @@ it('a gate is a problem after a minute, until it is opened', async () => {
   expect(await problemsAfter(1)).toEqual([]);
 });
 
-it('of many problems 50 are told, and all counted', async () => {
+it('lists at most 50 problems but counts all of them', async () => {
   await scene.plant(times(60, (i) => `conclave/gate/${i}`));
   const { summary } = await scene.read({ view: 'home' });
   expect([summary.problems.length, summary.problemCount, summary.criticalCount]).toEqual([50, 60, 0]);
@@ -260,7 +260,7 @@ it.each<[string, string, Partial<StoreView>]>([
   ['corrupt', 'critical', { alarms: ['corrupt'] }],
   ['connection refused', 'warning', { members: [{ ...member, error: 'connection refused' }] }],
   ['1.8 GiB', 'warning', { members: [{ ...member, databaseBytes: 1.8 * 2 ** 30 }] }],
-])('etcd: "%s" is %s', (text, severity, state) => {
+])('the etcd problem "%s" has the severity %s', (text, severity, state) => {
   const store = { isAnswering: true, asOf: '', endpoints: [], members: [], alarms: [], ...state };
   const problems = problemsOfStore(store, 0).map((each) => each.problem);
   expect(problems).toMatchObject([{ severity }]);

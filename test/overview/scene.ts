@@ -7,7 +7,7 @@ import { put } from '../../src/store/model/operations.js';
 import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 
-/** The answer to a request of this `view`. */
+/** The type of the response to a request for the view `Name`. */
 type Answer<Name, Each = View> = Each extends { readonly view: infer Views }
   ? Name extends Views
     ? Each
@@ -21,7 +21,7 @@ export function problem(severity: Problem['severity'], ...parts: readonly (strin
   return expect.stringMatching(`^(?=${severity}: )${mentioning(...parts).source}`) as string;
 }
 
-/** A World, and an overview of it in a process of its own. */
+/** A World with an overview that runs on its own client. */
 export class Scene {
   world!: World;
   looker!: Conclave;
@@ -48,7 +48,7 @@ export class Scene {
     return (await this.read({ view: 'queues' })).page.rows;
   }
 
-  /** `views` grows as they come. */
+  /** Starts watching. Each view is appended to `views` as it arrives. */
   watch(
     request: ViewRequest,
     signal: AbortSignal = new AbortController().signal,
@@ -60,13 +60,13 @@ export class Scene {
     return { views, ended: collect() };
   }
 
-  /** Stands in line, if need be until the world ends. */
+  /** Lets an acquisition join the wait queue, where it may remain until the world is disposed of. */
   async wait(acquiring: Promise<unknown>): Promise<void> {
     acquiring.catch(() => {});
     await this.world.settle();
   }
 
-  /** As another program would. */
+  /** Writes raw keys, as another etcd client would. */
   async plant(keys: readonly (string | Uint8Array)[], value = ''): Promise<void> {
     this.world.allowKeys('');
     for (let i = 0; i < keys.length; i += 100)
@@ -74,7 +74,10 @@ export class Scene {
   }
 }
 
-/** To be called once in a file. Each test fails if the overview leaves a watch or a timer behind. */
+/**
+ * Sets up a scene for each test. Call it once per file. A test fails if the overview leaks a watch or a
+ * timer.
+ */
 export function sceneForEach(): Scene {
   const scene = new Scene();
   beforeEach(async () => {
