@@ -14,7 +14,8 @@ import { differencesOf } from './known-differences.js';
 import { comparable, plain } from './plain.js';
 import { Inbox, textOf } from './support.js';
 
-// What the random comparison cannot do: it would stop the one by the alarm, and wait in the other for the server's clock.
+// Covers two cases that the randomized comparison cannot: an alarm would block its writes, and lease expiry
+// would make it wait for the server's clock.
 
 describe.each(etcdVersions)('etcd (%s)', (version) => {
   const runtime = new ManualRuntime();
@@ -74,7 +75,7 @@ describe.each(etcdVersions)('etcd (%s)', (version) => {
     expect(response.ok).toBe(true);
   }
 
-  it('refuses under the alarm what a real etcd refuses', async () => {
+  it('rejects the same requests as a real etcd while the NOSPACE alarm is raised', async () => {
     const differences = differencesOf((await status()).version);
     await expectSame('leaseGrant', { id: 7n, ttlSeconds: 600 });
     await expectSame('put', put('a', '1', { lease: 7n }));
@@ -94,7 +95,7 @@ describe.each(etcdVersions)('etcd (%s)', (version) => {
     await expectSame('get', get(prefix('')));
   });
 
-  it('deletes the keys of an expired lease in the revision and the order in which a real etcd does', async () => {
+  it('deletes the keys of an expired lease in the same revision and order as a real etcd', async () => {
     const inboxes = [memory, server].map((transport) => {
       const inbox = new Inbox<WatchMessage>();
       transport.watchStream(transport.endpoints[0]!, inbox).send({

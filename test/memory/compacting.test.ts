@@ -10,7 +10,7 @@ import { useVirtualClock } from '../support/virtual-clock.js';
 import { refusalOf, settled, TestWatch } from './support.js';
 
 const kept = 1_000;
-/** It compacts a hundred revisions at a time. */
+/** The engine compacts 100 revisions at a time. */
 const most = kept + 100;
 
 const open = (): { engine: Engine; store: Store } => {
@@ -19,10 +19,13 @@ const open = (): { engine: Engine; store: Store } => {
   return { engine, store: new Store(new MemoryTransport(engine), { runtime }) };
 };
 
-/** Names that are in no order, as those of tickets. */
+/** Generates key names in no particular order, like real tickets. */
 const ticket = (use: number): string => `lock/${((use * 7_919) % 1_000_003).toString(36)}`;
 
-/** As a lock does: a ticket is put while the line is read, and deleted. Two revisions. */
+/**
+ * Simulates one use of a lock in two revisions: creates a ticket while reading the wait queue, then deletes
+ * the ticket.
+ */
 function use(engine: Engine, ticketKey: string): void {
   engine.execute('txn', txn({ then: [put(ticketKey, 'x'), get(prefix('lock/'))] }));
   engine.execute('remove', remove(ticketKey));
@@ -30,15 +33,15 @@ function use(engine: Engine, ticketKey: string): void {
 
 const revisionOf = (engine: Engine): bigint => engine.execute('status', {}).header.revision;
 
-/** Also those that are deleted and not forgotten. */
+/** Counts the keys in the engine, including deleted keys that have not been compacted yet. */
 function keysIn(engine: Engine): number {
   const before = engine.keysWalked;
   engine.execute('get', get(prefix('')));
   return engine.keysWalked - before;
 }
 
-describe('an engine that keeps so many revisions', () => {
-  it('has no more keys and revisions after 5,000 uses of a lock, and a use looks at none of the past #memory-1', () => {
+describe('an engine with keptRevisions', () => {
+  it('stays bounded in keys and revisions after 5,000 uses of a lock, and a use scans no old tickets #memory-1', () => {
     const { engine } = open();
     engine.execute('put', put('config', 'stays'));
     for (let i = 0; i < 5_000; i++) use(engine, ticket(i));
@@ -53,7 +56,7 @@ describe('an engine that keeps so many revisions', () => {
     looks.mockRestore();
   });
 
-  it('can be read as it was at each of them', () => {
+  it('can be read at any retained revision', () => {
     const { engine } = open();
     for (let i = 0; i < 5_000; i++) engine.execute('put', put('n', String(i)));
     const now = revisionOf(engine);
@@ -63,7 +66,7 @@ describe('an engine that keeps so many revisions', () => {
     }
   });
 
-  it('forgets many keys that were deleted at a time little by little #memory-2', () => {
+  it('discards the keys of a bulk delete incrementally #memory-2', () => {
     const { engine } = open();
     for (let i = 0; i < 5_000; i++) engine.execute('put', put(`job/${i}`, ''));
     engine.execute('remove', remove(prefix('job/')));
@@ -78,8 +81,8 @@ describe('an engine that keeps so many revisions', () => {
   });
 });
 
-describe('a watch on it', () => {
-  it('that begins within what is kept sees all; before that it is told that history is compacted', async () => {
+describe('a watch on an engine with keptRevisions', () => {
+  it('gets every event if it starts at a retained revision, and is canceled as compacted if it starts earlier', async () => {
     const { engine } = open();
     for (let i = 0; i < 5_000; i++) use(engine, ticket(i));
     const now = revisionOf(engine);
@@ -94,9 +97,9 @@ describe('a watch on it', () => {
     expect(before.inbox.messages.at(-1)?.compactRevision).toBeGreaterThan(now - BigInt(most));
   });
 
-  it('misses nothing while its reader pauses, or ends with CompactedError where something would be missing', async () => {
+  it('misses no events while its reader pauses, or fails with CompactedError if it would', async () => {
     const { engine, store } = open();
-    /** Reads one event, pauses while so many come, and reads on. */
+    /** Reads one event, pauses while `writes` more are written, then continues reading. */
     const readOn = async (writes: number): Promise<{ seen: number[]; error: unknown }> => {
       const first = revisionOf(engine) + 1n;
       const seen: number[] = [];
@@ -147,7 +150,7 @@ describe('`memory:`', () => {
   });
 });
 
-it('an engine that is not told so keeps everything', () => {
+it('an engine without keptRevisions keeps all history', () => {
   const engine = new Engine({ runtime: new ManualRuntime() });
   for (let i = 0; i < 20_000; i++) engine.execute('put', put('n', String(i)));
   expect(engine.execute('get', get('n', { revision: 2n })).kvs).toHaveLength(1);

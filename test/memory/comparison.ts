@@ -7,39 +7,39 @@ import { Side, patienceMs } from './side.js';
 
 const maxReadsInFlight = 64;
 
-/** How much was compared: a run that never saw a certain refusal or an event proves nothing about it. */
+/** Counts what a run compared. A run proves nothing about an error or event that it never saw. */
 export interface Tally {
   answers: number;
   watchEvents: number;
-  /** By the server's text. */
+  /** The number of rejections, by server error message. */
   readonly refusals: Map<string, number>;
 }
 
-/** The two did not agree. The message says on what, and how to see it again. */
+/** The engine and the server disagreed. The message describes the difference and how to reproduce it. */
 export class Difference extends Error {
   override readonly name = 'Difference';
 }
 
-/** Sends each request to an engine and to a server, and compares what comes back. */
+/** Sends each request to an engine and to a server, and compares the responses. */
 export class Comparison {
   readonly engine: Side;
   readonly server: Side;
   readonly tally: Tally = { answers: 0, watchEvents: 0, refusals: new Map() };
   differences: KnownDifferences = differencesOf('');
-  /** Of the operation under way, for the message of a difference. */
+  /** The index of the current operation, for error messages. */
   index = 0;
   readonly #replay: string;
-  /** Comparisons under way: reads do not wait for each other. */
+  /** The read comparisons in flight. Reads do not wait for each other. */
   #reads: Promise<void>[] = [];
 
-  /** `replay` tells how to see a difference again. */
+  /** `replay` is the command that reproduces a difference. */
   constructor(engine: Transport, server: Transport, replay: string) {
     this.engine = new Side(engine);
     this.server = new Side(server);
     this.#replay = replay;
   }
 
-  /** Learns what is known of the server's release. */
+  /** Looks up the known differences for the server's version. */
   async begin(): Promise<void> {
     const status = await this.server.call('status', {});
     if (status instanceof TransportError) throw status;
@@ -51,7 +51,9 @@ export class Comparison {
     return [this.engine, this.server];
   }
 
-  /** A read runs beside others; the engine answers before anything else is sent to it. */
+  /**
+   * Compares a read concurrently with other reads. The engine responds before anything else is sent to it.
+   */
   async read<M extends Method>(method: M, request: Calls[M]['request']): Promise<void> {
     const index = this.index;
     const expected = await this.engine.call(method, request);
@@ -63,7 +65,7 @@ export class Comparison {
     if (this.#reads.length >= maxReadsInFlight) await this.finishReads();
   }
 
-  /** A write must find both stores in the same state. */
+  /** Compares a write. It waits for pending reads first, so that both sides are in the same state. */
   async write<M extends Method>(
     method: M,
     request: Calls[M]['request'],
@@ -80,7 +82,9 @@ export class Comparison {
     await Promise.all(reads);
   }
 
-  /** Sends a command to both sides and waits for its answer, which comes under the id given or under none. */
+  /**
+   * Sends a command to both sides and waits for the response, which carries either the given watch id or -1.
+   */
   async command(command: WatchCommand, watchId: bigint): Promise<void> {
     const sizes = (side: Side): number => side.log.lines(watchId).length + side.log.lines(-1n).length;
     const before = sizes(this.server);
@@ -89,7 +93,9 @@ export class Comparison {
     this.#compareLogs(plain(command), { finished: false });
   }
 
-  /** Waits until the server has delivered what the engine has; then both must have delivered the same. */
+  /**
+   * Waits until the server has caught up with the engine, then checks that both delivered the same messages.
+   */
   async settle(): Promise<void> {
     await this.finishReads();
     const { log: expected } = this.engine;
@@ -109,7 +115,7 @@ export class Comparison {
     for (const id of new Set([...this.engine.log.watchIds, ...this.server.log.watchIds])) {
       const expected = this.engine.log.lines(id);
       const actual = this.server.log.lines(id);
-      // The server may lag; it must not differ.
+      // The server may lag, but it must not differ.
       const length = finished ? expected.length : Math.min(expected.length, actual.length);
       if (finished) this.tally.watchEvents += expected.filter((line) => line.startsWith('event')).length;
       this.compare(

@@ -11,7 +11,7 @@ import { ManualRuntime } from '../support/fixtures/manual-runtime.js';
 const wanted = process.env['CONCLAVE_DIFF_OPS'];
 const seed = Number(process.env['CONCLAVE_DIFF_SEED'] ?? 1);
 
-/** All that a run should come across. */
+/** The errors that a full run must encounter. */
 const refusals = [
   'etcdserver: key is not provided',
   'etcdserver: key not found',
@@ -30,7 +30,7 @@ describe.each(etcdVersions)('etcd (%s)', (version) => {
   const operations = Number(wanted ?? (version === 'installed' ? 20_000 : 5_000));
   beforeEach(skipWithout(version));
 
-  it('answers as the engine does', { timeout: 60_000 + operations * 10 }, async () => {
+  it('returns the same responses as the engine', { timeout: 60_000 + operations * 10 }, async () => {
     console.log(`${operations} operations, seed ${seed}`);
     const engine = new Engine({ runtime: new ManualRuntime() });
     await using cluster = await Cluster.start({ version });
@@ -44,7 +44,7 @@ describe.each(etcdVersions)('etcd (%s)', (version) => {
         operations,
       });
       console.log(tally);
-      if (operations < 20_000) return; // a short replay need not see everything
+      if (operations < 20_000) return; // a short replay does not need full coverage
       expect(tally.watchEvents).toBeGreaterThan(1_000);
       for (const text of refusals) expect(tally.refusals.get(text) ?? 0, text).toBeGreaterThan(0);
     } finally {

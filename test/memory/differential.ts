@@ -14,11 +14,12 @@ export interface DifferentialOptions {
 }
 
 /**
- * Sends the same random operations to an engine and to a real server, both empty, and compares every answer, every
- * error and every watch event.
+ * Sends the same random operations to an engine and to a real server, both initially empty, and compares
+ * every response, error and watch event.
  *
- * Not compared: ids of members, clusters and leases the server chose, raft terms, remaining TTLs, the order of equal
- * sort keys, how watch events are cut into messages, and the known differences between releases.
+ * These are not compared: member ids, cluster ids, server-chosen lease ids, raft terms, remaining TTLs, the
+ * order of equal sort keys, how watch events are batched into messages, and the known differences between
+ * releases.
  * @throws Difference
  */
 export async function compareTransports(options: DifferentialOptions): Promise<Tally> {
@@ -114,7 +115,7 @@ class Differential {
       })
     ) {
       case 'grant': {
-        // No lease may expire on the way: only the server would see the time pass.
+        // No lease may expire during the run, because time passes only on the server.
         const ttlSeconds = this.#random.pick([3600, 86_400, 9_000_000_000, 9_000_000_001]);
         await this.#write('leaseGrant', { id, ttlSeconds });
         return;
@@ -135,7 +136,9 @@ class Differential {
     }
   }
 
-  /** A lease with an id and a TTL of the server's choice: it goes at once, before it can expire. */
+  /**
+   * Grants a lease whose id and TTL the server chooses, and revokes it immediately so that it cannot expire.
+   */
   async #grantAnonymous(): Promise<void> {
     await this.#both.finishReads();
     const request = { id: 0n, ttlSeconds: this.#random.pick([-1, 0, 1, 2, 3, 60]) };
@@ -168,7 +171,7 @@ class Differential {
       case 'create':
         if (this.#watches.length >= maxWatches) return this.#cancelWatch(this.#watches[0]!);
         return this.#createWatch(this.#nextWatchId++);
-      case 'cancel': // of an id never used, too
+      case 'cancel': // sometimes with an id that was never used
         return this.#cancelWatch(this.#random.pick([...this.#watches, this.#nextWatchId + 1000n]));
       case 'again':
         return this.#createWatch(this.#random.pick([...this.#watches, this.#nextWatchId++]));
@@ -201,7 +204,7 @@ class Differential {
   }
 
   async #cancelWatch(watchId: bigint): Promise<void> {
-    // Events on their way are lost at a cancel.
+    // Canceling a watch drops the events in flight.
     await this.#both.settle();
     const isKnown = this.#watches.includes(watchId);
     this.#watches = this.#watches.filter((id) => id !== watchId);
@@ -211,18 +214,22 @@ class Differential {
   }
 
   /**
-   * The server serves the watches that start in the past all together, every 100 ms: once it has served one that is
-   * sure to get an event, it has served those before it, too.
+   * Waits until the server's watches have caught up. The server syncs all watches that start at an old
+   * revision together, every 100 ms. Once a new watch of that kind receives an event, all earlier ones have
+   * been synced too.
    */
   async #catchUp(): Promise<void> {
     const watchId = await this.#watchMarker(await this.#mark());
     await this.#forget(watchId);
   }
 
-  /** What the stream was sent before has been answered after this, or never will be. */
+  /**
+   * When this resolves, every earlier command on the stream has received its response or will never receive
+   * one.
+   */
   async #fence(): Promise<void> {
-    const watchId = await this.#watchMarker(0n); // created behind the commands before it
-    await this.#mark(); // an event comes behind the answers before it
+    const watchId = await this.#watchMarker(0n); // processed after the earlier commands
+    await this.#mark(); // the event is delivered after the earlier responses
     await this.#forget(watchId);
   }
 

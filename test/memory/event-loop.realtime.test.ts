@@ -6,7 +6,7 @@ const computing = (ms: number): void => {
   while (performance.now() < end);
 };
 
-/** How often a timer fires while `work` goes on. */
+/** Counts how often a timer fires while `work` runs. */
 async function ticksDuring(work: () => Promise<unknown>): Promise<number> {
   let ticks = 0;
   const clock = setInterval(() => ticks++, 1);
@@ -15,7 +15,7 @@ async function ticksDuring(work: () => Promise<unknown>): Promise<number> {
   return ticks;
 }
 
-it('timers run beside a loop of locks, and beside one of reads', async () => {
+it('a loop of locks or reads does not starve timers', async () => {
   await using conclave = await connect('memory:');
   const locking = async (): Promise<void> => {
     for (let row = 0; row < 20; row++) await conclave.mutex('import').run(() => computing(10));
@@ -27,7 +27,7 @@ it('timers run beside a loop of locks, and beside one of reads', async () => {
   expect(await ticksDuring(reading)).toBeGreaterThan(5);
 });
 
-it('timers run beside a loop of attempts that are refused in this process #memory-3', async () => {
+it('a loop of tryAcquire calls that fail locally does not starve timers #memory-3', async () => {
   await using conclave = await connect('memory:');
   const mutex = conclave.mutex('m');
   const hold = await mutex.acquire();
@@ -39,7 +39,7 @@ it('timers run beside a loop of attempts that are refused in this process #memor
   expect(isReleased).toBe(true);
 });
 
-it('timers run beside a callback that gets what it holds once more, again and again', async () => {
+it('a loop of reentrant acquisitions does not starve timers', async () => {
   await using conclave = await connect('memory:');
   const mutex = conclave.mutex('m', { reentrant: true });
   const ticksInside = await mutex.run(async () => {

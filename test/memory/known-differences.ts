@@ -1,18 +1,26 @@
-/** Where a release of etcd answers otherwise than the engine. */
+/** The ways in which an etcd release responds differently from the engine. */
 export interface KnownDifferences {
-  /** It tells its progress always, also while a watch of the stream waits for a revision to come. */
+  /**
+   * The release always responds to a progress request, even while a watch on the stream waits for a future
+   * revision.
+   */
   readonly alwaysTellsProgress: boolean;
-  /** It takes a watch from a negative revision for one from somewhere, and does not refuse it. */
+  /** The release accepts a watch with a negative start revision instead of rejecting it. */
   readonly watchesFromNegative: boolean;
-  /** A watch that begins at the compacted revision misses what was deleted there. */
+  /** A watch that starts at the compacted revision misses the deletions in that revision. */
   readonly losesCompactedRevision: boolean;
-  /** It refuses a transaction for the first operation that is wrong; the others look at all puts first. */
+  /**
+   * The release rejects a transaction for its first invalid operation. Other releases check all puts first.
+   */
   readonly checksInOrder: boolean;
-  /** Under the alarm it refuses puts in transactions within a transaction, too. */
+  /** While the NOSPACE alarm is raised, the release also rejects puts in nested transactions. */
   readonly countsNestedPuts: boolean;
 }
 
-/** From etcd's changelogs, and from what the comparison has found. */
+/**
+ * Returns the known differences of a version. They come from etcd's changelogs and from the differential
+ * test.
+ */
 export function differencesOf(version: string): KnownDifferences {
   return {
     alwaysTellsProgress: isBefore(version, { 3.4: 38, 3.5: 22, 3.6: 2 }),
@@ -23,7 +31,7 @@ export function differencesOf(version: string): KnownDifferences {
   };
 }
 
-/** @param patches by line of releases: the first that is not before */
+/** @param patches for each minor version, the first patch release for which the result is false */
 function isBefore(version: string, patches: Readonly<Record<string, number>>): boolean {
   const [major, minor, patch] = version.split('.');
   return Number(patch) < (patches[`${major}.${minor}`] ?? 0);

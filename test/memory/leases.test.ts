@@ -6,14 +6,14 @@ import { Inbox, TestWatch, open, refusalOf, settled } from './support.js';
 
 const grant = (id: bigint, ttlSeconds = 10): { id: bigint; ttlSeconds: number } => ({ id, ttlSeconds });
 
-it('grants at least two seconds, under the id asked for or one of its own', () => {
+it('grants a TTL of at least two seconds, with the requested id or a generated one', () => {
   const { engine } = open();
   expect(engine.execute('leaseGrant', grant(7n, -1))).toMatchObject({ id: 7n, ttlSeconds: 2 });
   expect(engine.execute('leaseGrant', grant(0n, 3)).id).not.toBe(0n);
   expect(engine.execute('leaseList', {}).leases).toHaveLength(2);
 });
 
-it('refuses an id that is taken, and a TTL beyond all measure', () => {
+it('rejects an id that is in use and a TTL that is too large', () => {
   const { engine } = open();
   engine.execute('leaseGrant', grant(7n));
   expect(refusalOf(() => engine.execute('leaseGrant', grant(7n)))).toBe(
@@ -37,7 +37,7 @@ it('deletes the keys of a revoked lease in key order in one revision', async () 
   );
 });
 
-it('leaves a key alone that was detached, deleted and put again, or moved to another lease', () => {
+it('keeps a key that was detached, deleted and re-created, or moved to another lease', () => {
   const { engine } = open();
   engine.execute('leaseGrant', grant(7n));
   engine.execute('leaseGrant', grant(8n));
@@ -52,7 +52,7 @@ it('leaves a key alone that was detached, deleted and put again, or moved to ano
   expect(keys.map(toText)).toEqual(['moved']);
 });
 
-it('tells the time a lease has left, and -1 for one that is gone', () => {
+it('reports the remaining TTL of a lease, and -1 for an unknown lease', () => {
   const { engine, runtime } = open();
   engine.execute('leaseGrant', grant(7n));
   runtime.advance(3_100);
@@ -67,7 +67,7 @@ it('tells the time a lease has left, and -1 for one that is gone', () => {
   });
 });
 
-it('expires a lease at the first scan after its time', () => {
+it('expires a lease at the first scan after its TTL has elapsed', () => {
   const { engine, runtime } = open();
   runtime.advance(123);
   engine.execute('leaseGrant', grant(7n, 2));
@@ -78,7 +78,7 @@ it('expires a lease at the first scan after its time', () => {
   expect(engine.execute('get', get('a')).count).toBe(0);
 });
 
-it('renews a lease to its full time, and answers 0 for one that is gone', async () => {
+it('renews a lease to its full TTL, and responds with 0 for an unknown lease', async () => {
   const { engine, runtime } = open();
   engine.execute('leaseGrant', grant(7n, 2));
   const inbox = new Inbox<KeepAliveMessage>();
@@ -95,7 +95,7 @@ it('renews a lease to its full time, and answers 0 for one that is gone', async 
   ]);
 });
 
-it('answers a renewal after the expiry only once the lease is revoked, and holds up those behind it', async () => {
+it('responds to the renewal of an expired lease only after revoking it, which delays later renewals', async () => {
   const { engine, runtime } = open();
   engine.execute('leaseGrant', grant(8n, 60));
   runtime.advance(100); // so that the lease below expires between two scans
@@ -112,7 +112,7 @@ it('answers a renewal after the expiry only once the lease is revoked, and holds
   expect(inbox.messages.map(({ ttlSeconds }) => ttlSeconds)).toEqual([0, 60]);
 });
 
-it('starts every TTL again on a change of the leader, also for one just expired', async () => {
+it('resets every TTL on a leader change, even for a lease that has just expired', async () => {
   const { engine, runtime } = open();
   engine.execute('leaseGrant', grant(8n, 60));
   runtime.advance(100);
@@ -126,13 +126,13 @@ it('starts every TTL again on a change of the leader, also for one just expired'
   expect(inbox.messages).toMatchObject([{ ttlSeconds: 2 }]);
   runtime.advance(1_900);
   expect(engine.execute('leaseTimeToLive', { id: 7n, keys: false })).toMatchObject({
-    ttlSeconds: 0, // and not -1
+    ttlSeconds: 0, // not -1
     grantedTtlSeconds: 2,
     header: { raftTerm: 3n },
   });
 });
 
-it('expires a lease before its time when told to', () => {
+it('expires a lease early on expireLease()', () => {
   const { engine } = open();
   engine.execute('leaseGrant', grant(7n));
   engine.execute('put', put('a', '', { lease: 7n }));
@@ -141,7 +141,7 @@ it('expires a lease before its time when told to', () => {
   expect(engine.execute('get', get('a')).count).toBe(0);
 });
 
-it('has a timer only while there is a lease', () => {
+it('runs a timer only while a lease exists', () => {
   const { engine, runtime } = open();
   expect(runtime.pendingTimers).toBe(0);
   engine.execute('leaseGrant', grant(7n, 2));

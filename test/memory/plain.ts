@@ -2,12 +2,15 @@ import type { GetOp, Op } from '../../src/store/model/operations.js';
 import type { GetResult, KeyValue, OpResult } from '../../src/store/model/results.js';
 import { type Calls, type Method, TransportError } from '../../src/store/transport.js';
 
-/** A value as text, for comparing and for printing. Of a header only the revision: the rest differs between servers. */
+/**
+ * Serializes a value for comparing and printing. Only the revision of a header is kept, because the other
+ * fields differ between servers.
+ */
 export function plain(value: unknown): string {
   return JSON.stringify(value, (key, inner: unknown) => {
     if (key === 'header') return { revision: (inner as { revision: bigint }).revision };
     if (typeof inner === 'bigint') return `${inner}n`;
-    // A Buffer has become its own JSON form by now.
+    // JSON.stringify has already called toJSON() on a Buffer.
     if (isBufferJson(inner)) return Buffer.from(inner.data).toString('latin1');
     if (inner instanceof Uint8Array) return Buffer.from(inner).toString('latin1');
     if (typeof inner === 'object' && inner !== null && !Array.isArray(inner))
@@ -20,14 +23,17 @@ function isBufferJson(value: unknown): value is { data: number[] } {
   return typeof value === 'object' && value !== null && 'type' in value && value.type === 'Buffer';
 }
 
-/** An answer with all left out or put in order that may differ between two servers in the same state. */
+/**
+ * Normalizes a response by omitting or sorting everything that may differ between two servers in the same
+ * state.
+ */
 export function comparable(
   request: Calls[Method]['request'],
   answer: Calls[Method]['response'] | TransportError,
 ): unknown {
   if (answer instanceof TransportError) return { refused: answer.status, detail: answer.detail };
   if (isOp(request) && 'kind' in answer) return canonical(request, answer);
-  // Leases: not the remaining TTL, not an order that depends on it.
+  // For leases, ignore the remaining TTL and any order that depends on it.
   if ('keys' in answer)
     return { ...answer, ttlSeconds: Math.sign(answer.ttlSeconds), keys: answer.keys.map(plain).sort() };
   if ('leases' in answer) return { ...answer, leases: answer.leases.map(plain).sort() };
@@ -41,7 +47,7 @@ function isOp(request: Calls[Method]['request']): request is Op {
   return 'kind' in request;
 }
 
-/** The result of an operation, with everything in a fixed order that the server may give in any order. */
+/** Sorts the parts of a result that the server may return in any order. */
 function canonical(op: Op, result: OpResult): OpResult {
   if (op.kind === 'get' && result.kind === 'get') return canonicalGet(op, result);
   if (op.kind !== 'txn' || result.kind !== 'txn') return result;
@@ -57,7 +63,7 @@ const sortFields = {
   value: 'value',
 } as const;
 
-/** Pairs with equal sort keys can come in any order, and any of them can be the ones that a limit cuts off. */
+/** Key-values with equal sort keys can be returned in any order, and a limit can cut off any of them. */
 function canonicalGet(op: GetOp, result: GetResult): GetResult {
   if (op.sort === undefined) return result;
   const field = sortFields[op.sort[0]];

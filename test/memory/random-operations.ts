@@ -22,7 +22,10 @@ import type { Random } from './random.js';
 
 const bytes = (...values: readonly number[]): Uint8Array => Uint8Array.from(values);
 
-/** Few, so that they collide; with keys that are prefixes of others and with the extreme bytes. */
+/**
+ * A small set of keys, so that operations collide. It includes prefixes of other keys and the bytes 0x00 and
+ * 0xff.
+ */
 const keys: readonly Uint8Array[] = [
   ...['a', 'a/', 'a/b', 'a/b/c', 'a/c', 'a0', 'aa', 'b', 'b/1', 'b/2', 'b/3', 'c', 'd'].map((key) =>
     Buffer.from(key),
@@ -35,15 +38,15 @@ const keys: readonly Uint8Array[] = [
 ];
 const values = ['', '0', '1', '2', '10', 'x', 'longer than the others'];
 
-/** Leases with ids of the client's choice: among them the largest one and a negative one. */
+/** Client-chosen lease ids, including the largest id and a negative id. */
 export const leases: readonly bigint[] = [1n, 2n, 77n, 2n ** 63n - 1n, -5n];
 const sortTargets: readonly SortTarget[] = ['key', 'version', 'create', 'mod', 'value'];
 const sortOrders: readonly SortOrder[] = ['ascend', 'descend'];
 const compareResults: readonly CompareResult[] = ['=', '!=', '<', '>'];
 
-/** Random operations of every kind, mostly sensible ones, about a store of which it knows the revision. */
+/** Generates random, mostly valid operations of every kind, based on the current revision. */
 export class RandomOperations {
-  /** The newest revision, and the compacted one: most choices are made near them. */
+  /** The latest revision and the compacted revision. Most generated revisions are close to them. */
   revision = 1n;
   compacted = 0n;
   readonly #random: Random;
@@ -62,7 +65,7 @@ export class RandomOperations {
         return { key: this.key() };
       case 'prefix':
         return prefix(this.key());
-      case 'between': // as often as not upside down, thus empty
+      case 'between': // reversed about half of the time, and therefore empty
         return range(this.key(), this.key());
       case 'fromKey':
         return fromKey(this.key());
@@ -73,7 +76,10 @@ export class RandomOperations {
     }
   }
 
-  /** Ranges are put in afterwards: the builders refuse the empty key, and what the server says of it is to be compared. */
+  /**
+   * Sets the range after building the operation, because the builders reject the empty key and the test must
+   * compare the server's response to it.
+   */
   get(): GetOp {
     const random = this.#random;
     const op = get('any', {
@@ -112,11 +118,11 @@ export class RandomOperations {
     return { ...op, range: this.range() };
   }
 
-  /** With transactions in it, and in those again, while `depth` lasts. */
+  /** Generates a transaction with nested transactions up to `depth` levels deep. */
   txn(depth = 2): TxnOp {
     const op = this.#random.chance(0.01) ? this.#longTxn() : this.#txn(depth);
-    // A delete from a key on passes the check for duplicates; a put after it that keeps the value it has just deleted
-    // crashes a real server.
+    // An open-ended delete passes etcd's duplicate key check. If a later put tries to keep the value that was
+    // just deleted, a real server crashes.
     return keepsSomething(op) && removesFromKey(op) ? this.txn(depth) : op;
   }
 
@@ -142,7 +148,7 @@ export class RandomOperations {
     }
   }
 
-  /** Mostly one that can be read; sometimes compacted, sometimes in the future. */
+  /** Returns a revision that is usually readable, but sometimes compacted or in the future. */
   nearRevision(): bigint {
     const random = this.#random;
     if (random.chance(0.3)) return max(1n, this.compacted - 2n + BigInt(random.below(5)));
@@ -168,7 +174,7 @@ export class RandomOperations {
     }
   }
 
-  /** Around the limit of 128 operations. */
+  /** Generates a transaction close to the limit of 128 operations. */
   #longTxn(): TxnOp {
     const random = this.#random;
     const reads = (count: number): Op[] => random.list(count, () => get(this.key()));
@@ -176,7 +182,7 @@ export class RandomOperations {
     return txn({ then: [...reads(124 + random.below(5)), inner], else: reads(random.below(130)) });
   }
 
-  /** 0 half of the time. */
+  /** Returns a revision bound, which is 0 (no bound) 90% of the time. */
   #bound(): bigint {
     return this.#random.chance(0.1) ? this.nearRevision() : 0n;
   }

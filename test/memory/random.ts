@@ -1,4 +1,4 @@
-/** Chance that can be replayed: the same seed gives the same choices (mulberry32). */
+/** A seeded random number generator (mulberry32). The same seed produces the same choices. */
 export class Random {
   #state: number;
 
@@ -6,7 +6,7 @@ export class Random {
     this.#state = seed >>> 0;
   }
 
-  /** A whole number from 0 up to but without `end`. */
+  /** Returns an integer from 0 (inclusive) to `end` (exclusive). */
   below(end: number): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0;
     let bits = this.#state;
@@ -23,7 +23,7 @@ export class Random {
     return items[this.below(items.length)]!;
   }
 
-  /** One of the keys, each as often as its weight says. */
+  /** Picks a key with a probability proportional to its weight. */
   weighted<Key extends string>(weights: Record<Key, number>): Key {
     const entries = Object.entries<number>(weights) as [Key, number][];
     let left = this.below(entries.reduce((sum, [, weight]) => sum + weight, 0));

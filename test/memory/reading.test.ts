@@ -24,12 +24,12 @@ function keysOf(engine: Engine, target: RangeLike, options?: GetOptions): string
   return kvs.map(({ key }) => Buffer.from(key).toString()).join(' ');
 }
 
-describe('ranges', () => {
-  it('begin at revision 1, like an empty etcd', () => {
+describe('range reads', () => {
+  it('start at revision 1, like an empty etcd', () => {
     expect(open().engine.execute('get', get('a')).header.revision).toBe(1n);
   });
 
-  it('come in the order of bytes, a key before those it is a prefix of', () => {
+  it('return keys in byte order, with a prefix before the keys that extend it', () => {
     const engine = filled('b', 'a/b', 'a', 'a/', 'a0');
     expect(keysOf(engine, prefix(''))).toBe('a a/ a/b a0 b');
     expect(keysOf(engine, prefix('a/'))).toBe('a/ a/b');
@@ -37,11 +37,11 @@ describe('ranges', () => {
     expect(keysOf(engine, fromKey('a/b'))).toBe('a/b a0 b');
   });
 
-  it('are empty when they end before they begin', () => {
+  it('are empty when the end precedes the start', () => {
     expect(keysOf(filled('a', 'b'), range('b', 'a'))).toBe('');
   });
 
-  it('tell by `count` how many keys are in the range, before bounds and limit', () => {
+  it('report in `count` the number of keys in the range, before filters and limit', () => {
     const engine = filled('a', 'b', 'c');
     const answer = engine.execute('get', get(prefix(''), { limit: 1, minModRevision: 3n }));
     expect(answer).toMatchObject({ count: 3, more: true });
@@ -54,7 +54,7 @@ describe('ranges', () => {
     });
   });
 
-  it('are bounded by the revisions of creation and of the last change', () => {
+  it('are filtered by create and mod revision', () => {
     const engine = filled('a', 'b', 'c'); // 2, 3, 4
     engine.execute('put', put('a', 'again')); // 5
     expect(keysOf(engine, prefix(''), { minModRevision: 4n })).toBe('a c');
@@ -63,7 +63,7 @@ describe('ranges', () => {
     expect(keysOf(engine, prefix(''), { minCreateRevision: 4n })).toBe('c');
   });
 
-  it('are sorted by any field, before the limit', () => {
+  it('are sorted by any field before the limit is applied', () => {
     const engine = filled('a', 'b', 'c');
     engine.execute('put', put('a', 'z'));
     expect(keysOf(engine, prefix(''), { sort: ['key', 'descend'] })).toBe('c b a');
@@ -73,7 +73,7 @@ describe('ranges', () => {
     expect(keysOf(engine, prefix(''), { sort: ['version', 'descend'] })).toBe('a b c');
   });
 
-  it('leave values out on demand, though they sort by them', () => {
+  it('omit values on request, even when sorting by value', () => {
     const answer = filled('a', 'b').execute(
       'get',
       get(prefix(''), { keysOnly: true, sort: ['value', 'descend'] }),
@@ -82,7 +82,7 @@ describe('ranges', () => {
     expect(Buffer.from(answer.kvs[0]!.key).toString()).toBe('b');
   });
 
-  it('share no bytes with the caller', () => {
+  it('share no buffers with the caller', () => {
     const { engine } = open();
     const key = Buffer.from('a');
     const value = Buffer.from('1');
@@ -93,7 +93,7 @@ describe('ranges', () => {
     expect(Buffer.from(engine.execute('get', get('a')).kvs[0]!.value).toString()).toBe('1');
   });
 
-  it('walk only the keys of the range', () => {
+  it('scan only the keys in the range', () => {
     const engine = filled(
       ...Array.from({ length: 3000 }, (_, i) => `key/${String(i * 7919).padStart(8, '0')}`),
     );
@@ -105,8 +105,8 @@ describe('ranges', () => {
   });
 });
 
-describe('reads of the past', () => {
-  it('see the store as it was', () => {
+describe('reads at old revisions', () => {
+  it('return the data as of that revision', () => {
     const engine = filled('a', 'b'); // 2, 3
     engine.execute('remove', remove('a')); // 4
     engine.execute('put', put('a', 'new')); // 5
@@ -116,14 +116,14 @@ describe('reads of the past', () => {
     expect(engine.execute('get', get('a')).kvs[0]).toMatchObject({ createRevision: 5n, version: 1n });
   });
 
-  it('at a negative revision see the present; within a transaction it counts as compacted', () => {
+  it('treat a negative revision as current, or as compacted inside a transaction', () => {
     const engine = filled('a', 'b');
     const op = { ...get('b'), revision: -2n };
     expect(engine.execute('get', op).count).toBe(1);
     expect(refusalOf(() => engine.execute('txn', txn({ then: [op] })))).toMatch(/compacted$/);
   });
 
-  it('are refused before the compacted revision and after the present one', () => {
+  it('are rejected before the compacted revision and after the current revision', () => {
     const engine = filled('a', 'b', 'c');
     engine.execute('compact', { revision: 3n, physical: true });
     expect(keysOf(engine, prefix(''), { revision: 3n })).toBe('a b');
@@ -137,7 +137,7 @@ describe('reads of the past', () => {
 });
 
 describe('compaction', () => {
-  it('is refused for a revision already compacted and for a future one', () => {
+  it('is rejected for a revision that is already compacted or in the future', () => {
     const engine = filled('a', 'b');
     engine.execute('compact', { revision: 2n, physical: false });
     expect(refusalOf(() => engine.execute('compact', { revision: 2n, physical: false }))).toMatch(
@@ -148,7 +148,7 @@ describe('compaction', () => {
     );
   });
 
-  it('forgets deleted keys, so that reads no longer walk them', () => {
+  it('discards deleted keys, so that reads do not scan them', () => {
     const engine = filled('a', 'b');
     engine.execute('remove', remove('a'));
     engine.execute('compact', { revision: 4n, physical: true });
@@ -157,7 +157,7 @@ describe('compaction', () => {
     expect(engine.keysWalked - before).toBe(1);
   });
 
-  it('may come before the first write', () => {
+  it('is allowed before the first write', () => {
     const { engine } = open();
     expect(engine.execute('compact', { revision: 0n, physical: false }).header.revision).toBe(1n);
     engine.execute('put', put('a', ''));

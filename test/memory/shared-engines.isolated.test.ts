@@ -2,7 +2,9 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import * as first from '../../src/index.js';
 import { outcome } from '../lock/observe.js';
 
-/** The package once more, as by another dependency: with classes and module state of its own. */
+/**
+ * Loads a second copy of the package, as another dependency would, with separate classes and module state.
+ */
 async function secondCopy(): Promise<typeof first> {
   vi.resetModules();
   const copy = await import('../../src/index.js');
@@ -19,7 +21,7 @@ afterEach(() => {
   common[registry] = undefined;
 });
 
-it('two copies of the package share a store by name: locks, watches, errors, and its end', async () => {
+it('two copies of the package share a named engine, including its locks, watches, errors and lifetime', async () => {
   const second = await secondCopy();
   const one = await first.connect('memory:shared');
   const other = await second.connect('memory:shared');
@@ -32,7 +34,7 @@ it('two copies of the package share a store by name: locks, watches, errors, and
   const refused = await outcome(other.store.get('key', { revision: 1_000n }));
   expect(refused).toBeInstanceOf(second.FutureRevisionError);
 
-  await one.close(); // the one that has made it
+  await one.close(); // the client that created the engine
   await next.commit([second.put('key', 'value')]);
   await next.release();
   await other.close();
@@ -41,7 +43,7 @@ it('two copies of the package share a store by name: locks, watches, errors, and
   expect((await anew.store.get('key')).kvs).toEqual([]);
 });
 
-it('a copy that shares in another way is told so, and can still have a store of its own', async () => {
+it('a copy with an incompatible registry version gets UNSUPPORTED, but can still use a private engine', async () => {
   common[registry] = { version: 2 };
   expect(await outcome(first.connect('memory:shared'))).toMatchObject({
     code: 'UNSUPPORTED',

@@ -10,10 +10,10 @@ import type {
 import { TransportError } from '../../src/store/transport.js';
 import { WatchLog } from './watch-log.js';
 
-/** Longer than any answer or event takes; the server's own loops take 100 ms. */
+/** Longer than any response or event takes. The server's internal loops run every 100 ms. */
 export const patienceMs = 10_000;
 
-/** A side of the comparison: what was sent to it, and what came back on its streams. */
+/** One side of the comparison. It sends requests and records the messages from its streams. */
 export class Side {
   readonly log: WatchLog = new WatchLog();
   readonly keepAlives: KeepAliveMessage[] = [];
@@ -31,7 +31,7 @@ export class Side {
     });
   }
 
-  /** The answer, or the error the server refused with. */
+  /** Returns the response, or the error with which the server rejected the request. */
   async call<M extends Method>(
     method: M,
     request: Calls[M]['request'],

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { SortedMap } from '../../src/memory/sorted-map.js';
 import { Random } from './random.js';
 
-it('behaves like a Map that is sorted at every walk', () => {
+it('behaves like a Map that is sorted before every walk', () => {
   const random = new Random(1);
   const map = new SortedMap<number>();
   const model = new Map<string, number>();

@@ -14,7 +14,7 @@ export function open(): { engine: Engine; runtime: ManualRuntime } {
   return { engine: new Engine({ runtime }), runtime };
 }
 
-/** Keeps what a stream delivers. */
+/** Records what a stream delivers. */
 export class Inbox<Message> implements StreamListener<Message> {
   readonly messages: Message[] = [];
   readonly errors: TransportError[] = [];
@@ -28,10 +28,10 @@ export class Inbox<Message> implements StreamListener<Message> {
   }
 }
 
-/** When all that can happen without the clock has happened. */
+/** Resolves after all work that does not depend on the clock has run. */
 export const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** How the engine refuses: status and text. */
+/** Returns the status and message with which the engine rejects a request. */
 export function refusalOf(request: () => unknown): string {
   try {
     request();
@@ -44,7 +44,7 @@ export function refusalOf(request: () => unknown): string {
 
 type CreateOptions = Partial<Omit<Extract<WatchCommand, { kind: 'create' }>, 'kind' | 'range'>>;
 
-/** A watch stream of an engine, with what it delivered. */
+/** A watch stream on an engine, with the messages that it delivered. */
 export class TestWatch {
   readonly inbox: Inbox<WatchMessage> = new Inbox();
   readonly stream: Stream<WatchCommand>;
@@ -66,7 +66,7 @@ export class TestWatch {
     return this;
   }
 
-  /** Events as text: revision, what happened, key, value. One list per message. */
+  /** The events as strings (revision, type, key, value), in one list per message. */
   get events(): string[][] {
     return this.inbox.messages
       .filter(({ events }) => events.length > 0)

@@ -13,7 +13,7 @@ function connect(endpoints?: readonly string[]): { engine: Engine; transport: Me
   return { engine, transport: new MemoryTransport(engine, endpoints) };
 }
 
-it('answers a request', async () => {
+it('responds to a request', async () => {
   const { transport } = connect();
   const answer = await transport.unary('memory:', 'put', put('a', '1'), options);
   expect(answer).toEqual({
@@ -22,12 +22,12 @@ it('answers a request', async () => {
   });
 });
 
-it('names the release that it is compared with', async () => {
+it('reports the version of the etcd release that it is tested against', async () => {
   const { transport } = connect();
   expect(await transport.unary('memory:', 'status', {}, options)).toMatchObject({ version: releases['3.5'] });
 });
 
-it('shows one engine through every transport and every endpoint', async () => {
+it('exposes the same engine through every transport and endpoint', async () => {
   const { engine, transport } = connect(['m1', 'm2']);
   await transport.unary('m1', 'put', put('a', '1'), options);
   expect((await transport.unary('m2', 'get', get('a'), options)).count).toBe(1);
@@ -56,7 +56,7 @@ it('delivers watch events after the call that caused them has returned', async (
   ]);
 });
 
-it('rejects with the error of the server', async () => {
+it("rejects with the server's error", async () => {
   const { transport } = connect();
   await expect(
     transport.unary('memory:', 'put', put('a', '1', { lease: 7n }), options),
@@ -66,7 +66,7 @@ it('rejects with the error of the server', async () => {
   });
 });
 
-it('rejects as cancelled when the signal aborts, though the request was executed', async () => {
+it('rejects as canceled when the signal aborts, even though the request was executed', async () => {
   const { engine, transport } = connect();
   const abort = new AbortController();
   const answer = transport.unary('memory:', 'put', put('a', '1'), { ...options, signal: abort.signal });
@@ -75,7 +75,7 @@ it('rejects as cancelled when the signal aborts, though the request was executed
   expect(engine.execute('get', get('a')).count).toBe(1);
 });
 
-it('ends calls and streams as unavailable at a reset, and connects anew', async () => {
+it('fails calls and streams as unavailable on reset, then reconnects', async () => {
   const { transport } = connect();
   const inbox = new Inbox<WatchMessage>();
   transport.watchStream('memory:', inbox);
@@ -87,7 +87,7 @@ it('ends calls and streams as unavailable at a reset, and connects anew', async 
   await transport.unary('memory:', 'get', get('a'), options);
 });
 
-it('ends everything as cancelled at close, and leaves the engine to others', async () => {
+it('cancels calls and streams on close, and leaves the engine running', async () => {
   const { engine, transport } = connect();
   const inbox = new Inbox<WatchMessage>();
   transport.watchStream('memory:', inbox);
@@ -103,7 +103,7 @@ it('ends everything as cancelled at close, and leaves the engine to others', asy
   expect(engine.execute('get', get('a')).count).toBe(0);
 });
 
-it('has no endpoint that was not named', async () => {
+it('rejects a call to an unknown endpoint', async () => {
   const { transport } = connect();
   await expect(transport.unary('elsewhere', 'get', get('a'), options)).rejects.toMatchObject({
     status: 'unavailable',

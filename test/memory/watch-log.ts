@@ -2,11 +2,11 @@ import type { StreamListener, TransportError, WatchMessage } from '../../src/sto
 import { plain } from './plain.js';
 
 /**
- * What a watch stream delivered, per watch, in a form that two of them can be compared by: how events are cut into
- * messages is left out, but not that a revision is never cut.
+ * Records what a watch stream delivered, per watch, in a comparable form. It ignores how events are batched
+ * into messages, but checks that a revision is never split.
  */
 export class WatchLog implements StreamListener<WatchMessage> {
-  /** Broken promises of the stream itself. */
+  /** The violations of the stream's own guarantees. */
   readonly problems: string[] = [];
   leavesOutProgress = false;
   readonly #lines = new Map<bigint, string[]>();
@@ -33,7 +33,7 @@ export class WatchLog implements StreamListener<WatchMessage> {
     this.problems.push(`the stream ended: ${error.message}`);
   }
 
-  /** Leaves events of this revision out. */
+  /** Ignores the events of this revision. */
   ignore(watchId: bigint, revision: bigint): void {
     this.#ignored.set(watchId, revision);
   }
@@ -46,7 +46,7 @@ export class WatchLog implements StreamListener<WatchMessage> {
     return this.#lines.get(watchId) ?? [];
   }
 
-  /** Forgets the lines; what has been compared need not be compared again. */
+  /** Discards the recorded lines, so that they are not compared again. */
   clear(): void {
     this.#lines.clear();
   }

@@ -13,7 +13,7 @@ function withHistory(): Engine {
 }
 
 describe('events', () => {
-  it('come in whole revisions, in order', async () => {
+  it('are delivered in order, in whole revisions', async () => {
     const { engine } = open();
     const watch = new TestWatch(engine).create(prefix('a'));
     engine.execute('txn', txn({ then: [put('a2', ''), put('b', ''), put('a1', '')] }));
@@ -25,14 +25,14 @@ describe('events', () => {
     ]);
   });
 
-  it('never come inside the call that caused them', () => {
+  it('are never delivered synchronously inside the call that caused them', () => {
     const { engine } = open();
     const watch = new TestWatch(engine).create(toRange('a'));
     engine.execute('put', put('a', ''));
     expect(watch.inbox.messages).toEqual([]);
   });
 
-  it('are only those of the range, by key, by bounds or to the last key', async () => {
+  it('are limited to the watched key, bounded range or open-ended range', async () => {
     const { engine } = open();
     const watch = new TestWatch(engine)
       .create(toRange('b'), { watchId: 1n })
@@ -60,7 +60,7 @@ describe('events', () => {
     expect(noDeletes.events).toEqual([['2 put a=1']]);
   });
 
-  it('carry the pair before on demand, unless it was created then', async () => {
+  it('include the previous key-value on request, unless the key was just created', async () => {
     const { engine } = open();
     const watch = new TestWatch(engine).create(prefix(''), { prevKv: true });
     engine.execute('put', put('a', '1'));
@@ -72,14 +72,14 @@ describe('events', () => {
 });
 
 describe('a start revision', () => {
-  it('in the past brings all since then, at the revision of now', async () => {
+  it('in the past replays all events since then, with the current revision in the header', async () => {
     const watch = new TestWatch(withHistory()).create(prefix(''), { startRevision: 3n });
     await settled();
     expect(watch.events).toEqual([['3 put b=2', '4 delete a']]);
     expect(watch.inbox.messages.map(({ header }) => header.revision)).toEqual([4n, 4n]);
   });
 
-  it('in the future skips what comes before', async () => {
+  it('in the future skips earlier events', async () => {
     const engine = withHistory();
     const watch = new TestWatch(engine).create(prefix(''), { startRevision: 6n });
     engine.execute('put', put('a', '5'));
@@ -88,7 +88,7 @@ describe('a start revision', () => {
     expect(watch.events).toEqual([['6 put a=6']]);
   });
 
-  it('before the compacted one ends the watch, and tells that revision', async () => {
+  it('before the compacted revision cancels the watch and reports the compacted revision', async () => {
     const engine = withHistory();
     engine.execute('compact', { revision: 4n, physical: true });
     const watch = new TestWatch(engine).create(prefix(''), { startRevision: 3n });
@@ -101,7 +101,7 @@ describe('a start revision', () => {
     expect(watch.inbox.messages).toHaveLength(2);
   });
 
-  it('at the compacted one loses nothing, but has no pair from before it', async () => {
+  it('at the compacted revision loses no events, but has no previous key-values', async () => {
     const engine = withHistory();
     engine.execute('compact', { revision: 4n, physical: true });
     const watch = new TestWatch(engine).create(prefix(''), { startRevision: 4n, prevKv: true });
@@ -111,11 +111,11 @@ describe('a start revision', () => {
 });
 
 describe('a watch stream', () => {
-  it('answers a cancel, and delivers nothing after it', async () => {
+  it('confirms a cancellation and delivers nothing after it', async () => {
     const { engine } = open();
     const watch = new TestWatch(engine).create(toRange('a'));
     watch.stream.send({ kind: 'cancel', watchId: 1n });
-    watch.stream.send({ kind: 'cancel', watchId: 1n }); // not answered
+    watch.stream.send({ kind: 'cancel', watchId: 1n }); // gets no response
     engine.execute('put', put('a', ''));
     await settled();
     expect(watch.inbox.messages.map(({ created, canceled }) => ({ created, canceled }))).toEqual([
@@ -124,7 +124,7 @@ describe('a watch stream', () => {
     ]);
   });
 
-  it('refuses a negative start, an empty range and an id in use', async () => {
+  it('rejects a negative start revision, an empty range and an id that is in use', async () => {
     const watch = new TestWatch(open().engine)
       .create(toRange('a'), { startRevision: -1n })
       .create(range('b', 'a'))
@@ -150,7 +150,7 @@ describe('a watch stream', () => {
     ]);
   });
 
-  it('answers a progress request behind all events up to the revision it tells', async () => {
+  it('responds to a progress request after all events up to the reported revision', async () => {
     const { engine } = open();
     const watch = new TestWatch(engine).create(toRange('a'));
     engine.execute('put', put('a', ''));
@@ -164,7 +164,7 @@ describe('a watch stream', () => {
     });
   });
 
-  it('answers no progress request while a watch waits for a revision to come, was compacted away, or there is none', async () => {
+  it('ignores a progress request if it has no watch, a compacted watch or a watch on a future revision', async () => {
     const engine = withHistory();
     engine.execute('compact', { revision: 4n, physical: true });
     const watch = new TestWatch(engine);
@@ -186,7 +186,7 @@ describe('a watch stream', () => {
     expect(await answers(), 'and forgotten').toBe(1);
   });
 
-  it('delivers nothing after close, also from within a message', async () => {
+  it('delivers nothing after close(), even if it is called from a message handler', async () => {
     const { engine } = open();
     const watch = new TestWatch(engine).create(toRange('a'));
     watch.inbox.message = () => watch.stream.close();

@@ -14,7 +14,7 @@ const valueOf = (engine: Engine, key: string): string | undefined => {
 };
 
 describe('a put', () => {
-  it('counts versions and keeps the creation', () => {
+  it('increments the version and keeps the create revision', () => {
     const { engine } = open();
     expect(engine.execute('put', put('a', '1')).header.revision).toBe(2n);
     const { prevKv } = engine.execute('put', put('a', '2', { prevKv: true }));
@@ -38,7 +38,7 @@ describe('a put', () => {
     expect(valueOf(engine, 'a')).toBe('2');
   });
 
-  it('is refused under a lease that does not exist', () => {
+  it('is rejected if its lease does not exist', () => {
     const { engine } = open();
     expect(refusalOf(() => engine.execute('put', put('a', '', { lease: 7n })))).toBe(leaseNotFound);
     const attempt = txn({ then: [put('b', ''), put('a', '', { lease: 7n })] });
@@ -48,7 +48,7 @@ describe('a put', () => {
 });
 
 describe('a delete', () => {
-  it('of nothing makes no revision', () => {
+  it('that matches no keys creates no revision', () => {
     const { engine } = open();
     expect(engine.execute('remove', remove(prefix('a')))).toMatchObject({
       deleted: 0,
@@ -56,7 +56,7 @@ describe('a delete', () => {
     });
   });
 
-  it('of a range is one revision', () => {
+  it('of a range creates one revision', () => {
     const { engine } = open();
     for (const key of ['a/1', 'a/2', 'b']) engine.execute('put', put(key, key));
     const answer = engine.execute('remove', remove(prefix('a/'), { prevKv: true }));
@@ -67,7 +67,7 @@ describe('a delete', () => {
 });
 
 describe('a transaction', () => {
-  it('gives all its writes one revision, and reads see the writes before them', () => {
+  it('gives all its writes one revision, and its reads see its earlier writes', () => {
     const { engine } = open();
     const answer = engine.execute('txn', txn({ then: [get('a'), put('a', '1'), get('a'), put('b', '2')] }));
     expect(answer.header.revision).toBe(2n);
@@ -80,12 +80,12 @@ describe('a transaction', () => {
     expect(engine.execute('get', get('b')).kvs[0]?.modRevision).toBe(2n);
   });
 
-  it('that changes nothing makes no revision', () => {
+  it('creates no revision if it changes nothing', () => {
     const { engine } = open();
     expect(engine.execute('txn', txn({ then: [get('a'), remove('a')] })).header.revision).toBe(1n);
   });
 
-  it('decides all compares, nested ones too, by the state before it', () => {
+  it('evaluates all comparisons, including nested ones, against the state before it', () => {
     const { engine } = open();
     const isAbsent = [compare.version('a', '=', 0n)];
     const answer = engine.execute(
@@ -101,7 +101,7 @@ describe('a transaction', () => {
     });
   });
 
-  it('refuses to put a key twice, or to put one it deletes, on any level of one path', () => {
+  it('cannot put a key twice, or put and delete it, at any nesting level of one path', () => {
     const { engine } = open();
     const refused = [
       txn({ then: [put('a', ''), put('a', '')] }),
@@ -114,7 +114,7 @@ describe('a transaction', () => {
     expect(revisionOf(engine)).toBe(1n);
   });
 
-  it('may put a key in both branches, delete one twice, and, as in etcd, delete from a key on', () => {
+  it('can put a key in both branches, delete it twice, or (as in etcd) put it and delete an open-ended range', () => {
     const { engine } = open();
     engine.execute('txn', txn({ then: [put('a', '')], else: [put('a', '')] }));
     engine.execute('txn', txn({ then: [remove('a'), remove('a')] }));
@@ -126,7 +126,7 @@ describe('a transaction', () => {
     expect(engine.execute('get', get('a', { revision: 4n })).count).toBe(1);
   });
 
-  it('has at most 128 operations per list, less what the lists around it take', () => {
+  it('has at most 128 operations per list, minus the length of the enclosing lists', () => {
     const { engine } = open();
     const reads = (count: number): ReturnType<typeof get>[] => Array.from({ length: count }, () => get('a'));
     const tooMany = 'invalid-argument: etcdserver: too many operations in txn request';
@@ -136,7 +136,7 @@ describe('a transaction', () => {
     expect(refusalOf(() => engine.execute('txn', txn({ then: [txn({ then: reads(128) })] })))).toBe(tooMany);
   });
 
-  it('checks its reads before it writes anything', () => {
+  it('validates its reads before it writes anything', () => {
     const { engine } = open();
     const attempt = txn({ then: [put('a', ''), get('a', { revision: 2n })] });
     expect(refusalOf(() => engine.execute('txn', attempt))).toMatch(/future revision$/);
@@ -144,7 +144,7 @@ describe('a transaction', () => {
   });
 });
 
-describe('a compare', () => {
+describe('a comparison', () => {
   const { engine } = open();
   engine.execute('leaseGrant', { id: 7n, ttlSeconds: 60 });
   engine.execute('put', put('a/1', 'x'));
@@ -164,8 +164,8 @@ describe('a compare', () => {
   });
 });
 
-describe('without space', () => {
-  it('refuses puts and grants, and lets all through that frees', () => {
+describe('an engine that is over quota', () => {
+  it('rejects puts and lease grants, but allows requests that free space', () => {
     const { engine } = open();
     const noSpace = 'resource-exhausted: etcdserver: mvcc: database space exceeded';
     engine.execute('leaseGrant', { id: 7n, ttlSeconds: 60 });
@@ -183,7 +183,7 @@ describe('without space', () => {
   });
 });
 
-it('counts all that a request brings against the limit of 1.5 MiB, unless it only reads', () => {
+it('counts the whole request against the 1.5 MiB limit, unless it is read-only', () => {
   const { engine } = open();
   const large = new Uint8Array(1_600_000).fill(97);
   const isLarge = compare.value('a', '=', large);
