@@ -13,7 +13,7 @@ export interface Service {
   run(...args: unknown[]): Promise<unknown>;
 }
 
-/** A class `Orders` with the method `run`, decorated as the compiler does it: from the last to the first. */
+/** Creates a class `Orders` whose `run` method is decorated in the compiler's order, from last to first. */
 export function service(
   decorators: readonly (MethodDecorator | AsyncMethodDecorator)[],
   body: (...args: never[]) => unknown = () => {},
@@ -38,9 +38,9 @@ export function moduleOf(metadata: Omit<DynamicModule, 'module'>): DynamicModule
   return { module: class AppModule {}, ...metadata };
 }
 
-/** Applications on one engine in memory, in the time of a World. */
+/** Nest applications that share one in-memory engine and run on the virtual time of a World. */
 export class Fleet implements AsyncDisposable {
-  /** Warnings and errors. */
+  /** The logged warnings and errors. */
   readonly logged: string[] = [];
   readonly options: ConclaveModuleOptions;
   readonly #world: World;
@@ -65,7 +65,7 @@ export class Fleet implements AsyncDisposable {
     });
   }
 
-  /** Without adding the module. */
+  /** Starts an application without adding `ConclaveModule`. */
   async startBare(metadata: ModuleMetadata): Promise<INestApplicationContext> {
     const note = (message: unknown): void => void this.logged.push(String(message));
     const logger = { log: () => {}, warn: note, error: note };

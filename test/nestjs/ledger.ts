@@ -9,7 +9,7 @@ interface Entry {
   readonly token?: number;
 }
 
-/** The database of the shop. It refuses old fencing tokens, and can keep a replica waiting in the middle of its work. */
+/** The shop's database. It rejects stale fencing tokens and can stall a replica in the middle of its work. */
 export class Ledger implements Disposable {
   readonly entries: Entry[] = [];
   readonly refused: Entry[] = [];
@@ -22,7 +22,7 @@ export class Ledger implements Disposable {
     );
   });
 
-  /** @returns its URL */
+  /** @returns the URL of the server */
   async listen(): Promise<string> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening');
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
@@ -32,7 +32,7 @@ export class Ledger implements Disposable {
     return this.entries.map(({ replica, what }) => `${replica} ${what}`).filter((line) => pattern.test(line));
   }
 
-  /** Leaves the first halves of its payments and mails unanswered. */
+  /** Withholds the response to the first write of each payment and mail from `replica`. */
   stall(replica: string): void {
     this.#stalled.set(replica, []);
   }

@@ -10,7 +10,7 @@ for (const name of ['common', 'core', 'schedule', 'terminus'])
 const { nestContract } = await import('./nest.contract.js');
 nestContract();
 
-it('runs on the Nest that was installed for it', async () => {
+it('runs against the Nest version that this file installed', async () => {
   const { NestFactory } = await import('@nestjs/core');
   expect(NestFactory).toBe((load('@nestjs/core') as Record<string, unknown>)['NestFactory']);
 });

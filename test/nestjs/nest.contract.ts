@@ -29,7 +29,7 @@ import { Fleet, moduleOf, type Service, service } from './fixture.js';
 let world: World;
 let fleet: Fleet;
 
-/** What holds with every version of Nest. */
+/** Defines the tests that must pass with every supported Nest version. */
 export function nestContract(): void {
   const listeners = process.listeners('SIGTERM');
   beforeEach(async () => {
@@ -45,7 +45,7 @@ export function nestContract(): void {
   describe('@Locked', locked);
   describe('handlers', handlers);
   describe('@CronOnce', cronOnce);
-  describe('a decorator that cannot run', mistakes);
+  describe('a misused decorator', mistakes);
 }
 
 function start(...providers: Provider[]): Promise<INestApplicationContext> {
@@ -53,7 +53,7 @@ function start(...providers: Provider[]): Promise<INestApplicationContext> {
 }
 
 function theModule(): void {
-  it('takes its options from another provider', async () => {
+  it('reads its options from another provider', async () => {
     const configured = ConclaveModule.forRootAsync({
       imports: [moduleOf({ providers: [{ provide: 'name', useValue: 'shop' }], exports: ['name'] })],
       inject: ['name'],
@@ -67,7 +67,7 @@ function theModule(): void {
     [{ runHandlers: 'false' }, 'runHandlers'],
     [{ application: 'a/b' }, 'application'],
     [{ drainTimeoutMs: -1 }, 'drainTimeoutMs'],
-  ])('refuses %j', async (options, message) => {
+  ])('rejects %j', async (options, message) => {
     await expect(fleet.start({}, options as object)).rejects.toThrow(message);
   });
 
@@ -101,7 +101,7 @@ function theModule(): void {
     expect(events.join(' ')).toBe('ready ready leads resigns paid destroyed destroyed locked locked');
   });
 
-  it('names a handler that does not stop, and goes on', async () => {
+  it('logs a handler that does not stop in time and continues the shutdown', async () => {
     const providers = [service([OnLeader('scheduler')], () => fleet.pause(60_000))];
     const app = await fleet.start({ providers }, { drainTimeoutMs: 500 });
     await world.run(app.close(), { limitMs: 1_000 });
@@ -111,7 +111,7 @@ function theModule(): void {
     await world.advance(60_000);
   });
 
-  it('leaves signals alone if it is told to', async () => {
+  it('installs one shared signal handler, or none with handleSignals: false', async () => {
     const before = process.listenerCount('SIGTERM');
     await fleet.start({}, { handleSignals: false });
     expect(process.listenerCount('SIGTERM')).toBe(before);
@@ -122,7 +122,7 @@ function theModule(): void {
   it.each([
     ['the connection is closed', /^[^@]+$/, []],
     ['a handler has stopped', mentioning('@Processor("mails")', 'Orders.run'), [Processor('mails')]],
-  ])('tells Terminus that %s', async (_, message, decorators) => {
+  ])('reports to Terminus that %s', async (_, message, decorators) => {
     const app = await fleet.start({ imports: [TerminusModule], providers: [service(decorators)] });
     const check = (): Promise<unknown> =>
       app.get(HealthCheckService).check([() => app.get(ConclaveHealthIndicator).isHealthy('etcd')]);
@@ -135,7 +135,7 @@ function theModule(): void {
 }
 
 function locked(): void {
-  it('has calls for one name take turns across replicas, each with its own hold', async () => {
+  it('serializes calls for the same name across replicas and gives each call its own hold', async () => {
     const Orders = service([Locked((...ids: string[]) => (ids.length === 1 ? ids[0]! : ids))], async () => {
       await fleet.pause(1_000);
       return { at: world.now(), token: currentHold().fencingToken };
@@ -157,7 +157,7 @@ function locked(): void {
     expect(currentHold).toThrow(mentioning('currentHold', '@Locked'));
   });
 
-  it('gives up after timeoutMs, and passes on what the method throws', async () => {
+  it('gives up after timeoutMs and propagates errors from the method', async () => {
     const Orders = service([Locked('orders', { timeoutMs: 100 })], () =>
       Promise.reject(new Error('declined')),
     );
@@ -181,7 +181,7 @@ function locked(): void {
       expect(await (await app.resolve<Service>(provide)).run()).toMatch('first/');
   });
 
-  it.each(['above', 'below'])('works %s @Cron, @Processor and a decorator that wraps', async (place) => {
+  it.each(['above', 'below'])('works %s @Cron, @Processor and a wrapping decorator', async (place) => {
     const wrap: MethodDecorator = (_target, _key, descriptor: PropertyDescriptor) => {
       descriptor.value = new Proxy(descriptor.value as object, {});
     };
@@ -203,7 +203,7 @@ function locked(): void {
 }
 
 function handlers(): void {
-  it('lead in one replica, and in the next when that is closed', async () => {
+  it('run as leader in one replica, and in the next replica after the first closes', async () => {
     const lead = vi.fn(({ signal }: Leadership) => once(signal, 'abort'));
     const Leader = service([OnLeader('scheduler')], lead);
     const first = await start(Leader);
@@ -213,7 +213,7 @@ function handlers(): void {
     expect(lead).toHaveBeenCalledTimes(2);
   });
 
-  it('are inherited, get checked values, and have their errors logged and tried again', async () => {
+  it('are inherited, receive validated values, and are retried after their errors are logged', async () => {
     const Base = service(
       [Processor('mails', { queue: { schema: z.string().trim() } })],
       ({ attempt, value }: Delivery) => {
@@ -230,7 +230,7 @@ function handlers(): void {
     );
   });
 
-  it('start once if the hooks are called twice, as by init() of a microservice', async () => {
+  it("start once if the hooks are called twice, as a microservice's init() does", async () => {
     const send = vi.fn(() => fleet.pause(1_000));
     const app = await start(service([Processor('mails')], send));
     await app.get<OnApplicationBootstrap>(handlerHooks).onApplicationBootstrap();
@@ -242,7 +242,7 @@ function handlers(): void {
     expect(send).toHaveBeenCalledTimes(1);
   });
 
-  it('do not begin if their job was taken away while they waited for their lock', async () => {
+  it('do not start if their job was lost while they waited for their lock', async () => {
     const attempts: number[] = [];
     const Mails = service([Processor('mails'), Locked('smtp')], ({ attempt }: Delivery) =>
       attempts.push(attempt),
@@ -257,7 +257,7 @@ function handlers(): void {
     expect(attempts).toEqual([2]);
   });
 
-  it('stop waiting for their lock at a shutdown, which costs the job no attempt', async () => {
+  it('stop waiting for their lock on shutdown without using up an attempt', async () => {
     const other = (await start()).get(Conclave);
     await other.mutex('smtp').acquire();
     await other.queue('mails').enqueue(1);
@@ -287,13 +287,13 @@ function cronOnce(): void {
     return runs.toSorted();
   };
 
-  it('runs each instant once in each application', async () => {
+  it('runs each occurrence once per application', async () => {
     for (const application of ['shop', 'shop', 'blog', 'shop'])
       await fleet.start({ providers: [every(10_000, 'report', application)] }, { application });
     expect(await runsWithin(25_000)).toEqual(['blog', 'blog', 'shop', 'shop']);
   });
 
-  it('follows a deploy that adds one and removes one, although an old replica starts last', async () => {
+  it('handles a deploy that adds one job and removes another, even if an old replica starts last', async () => {
     const fresh = await start(every(10_000, 'kept'), every(10_000, 'added'));
     const old = await start(every(10_000, 'kept'), every(10_000, 'removed'));
     expect(await runsWithin(15_000)).toEqual(['added', 'kept', 'removed']);
@@ -302,14 +302,14 @@ function cronOnce(): void {
     await expect(fresh.get(Conclave).queue('cron/shop/removed').schedules()).resolves.toHaveLength(1);
   });
 
-  it('ends up with the timing of the replicas that are left', async () => {
+  it('converges on the timing of the remaining replicas', async () => {
     await start(every(10_000, 'report'));
     await world.run((await start(every(3_600_000, 'report'))).close());
     await world.advance(60_000);
     expect(await runsWithin(25_000)).toHaveLength(2);
   });
 
-  it('takes every CronExpression', async () => {
+  it('accepts every CronExpression', async () => {
     const queue = (await start()).get(Conclave).queue('q');
     const refused: string[] = [];
     for (const cron of Object.values(CronExpression))
@@ -330,7 +330,7 @@ function mistakes(): void {
     ['@Processor', () => Processor('')],
     ['priority', () => OnLeader('a', { priority: NaN })],
     ['@CronOnce', () => CronOnce('0 3 * * *', undefined as never)],
-  ])('throws a TypeError when the class is loaded, and names %s', (part, load) => {
+  ])('throws a TypeError that mentions %s when the class is loaded', (part, load) => {
     expect(load).toThrow(TypeError);
     expect(load).toThrow(part);
   });
@@ -354,7 +354,9 @@ function mistakes(): void {
       'Orders.run',
       async () => (await start()).get(LazyModuleLoader).load(() => moduleOf({ providers: [mails()] })),
     ],
-  ])('fails to start, and names %s', (message, begin) => expect(begin()).rejects.toThrow(message));
+  ])('fails the startup with an error that mentions %s', (message, begin) =>
+    expect(begin()).rejects.toThrow(message),
+  );
 
   it('warns if no module provides its class', async () => {
     service([Processor('forgotten')]);
@@ -363,7 +365,7 @@ function mistakes(): void {
     expect(fleet.logged.join()).not.toMatch('"provided"');
   });
 
-  it('rejects a call without a connection, without a name, or whose work would come after the release', async () => {
+  it('rejects a call that has no connection or no lock name, or that returns an Observable', async () => {
     const Orders = service([Locked((name: string) => name)], () => of(1));
     const orders = (await start(Orders)).get(Orders);
     await expect(new Orders().run('a')).rejects.toThrow(mentioning('Orders.run', 'onModuleInit'));

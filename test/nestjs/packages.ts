@@ -1,6 +1,10 @@
 import { fromNpm } from '../support/rig/packages.js';
 
-/** @returns the folder of a `node_modules` with this Nest, and the TypeScript of its time */
+/**
+ * Installs a major version of Nest with the matching TypeScript version.
+ *
+ * @returns the directory that contains the `node_modules`
+ */
 export function installNest(version: 11 | 12): Promise<string> {
   const nest = ['common', 'core', 'platform-express', 'terminus'].map((name) => `@nestjs/${name}@${version}`);
   const others =

@@ -26,13 +26,13 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-/** Compiles the shop to `main.js`, which is CommonJS, and to `main.mjs`. */
+/** Compiles the shop to `main.js` (CommonJS) and `main.mjs`. */
 async function build(nest: 11 | 12, tarball: string): Promise<void> {
   const project = projects[nest];
   const { folder } = project;
   const packages = join(await installNest(nest), 'node_modules');
   await project.install('--ignore-scripts', tarball);
-  // Had the package brought a Nest of its own, there would be no room for this link.
+  // Creating this link would fail if the package had installed its own copy of Nest.
   symlinkSync(join(packages, '@nestjs'), join(folder, 'node_modules/@nestjs'));
   cpSync(join(root, 'test/nestjs/shop'), folder, { recursive: true });
   cpSync(join(folder, 'main.ts'), join(folder, 'main.mts'));
@@ -47,7 +47,7 @@ class Replica extends ConclaveProgram {
     return /listening on (\S+)/.exec(this.stdout)![1]!;
   }
 
-  /** All orders are of one account. */
+  /** Pays an order. All orders belong to the same account. */
   async pay(order: string): Promise<number | 'no answer'> {
     const asked = fetch(`${await this.url()}/account/${order}`, {
       method: 'POST',
@@ -61,14 +61,15 @@ class Replica extends ConclaveProgram {
 }
 
 it.concurrent.for([11, 12] as const)(
-  'a shop on Nest %i pays in turn, sends every mail and runs its nightly job once while replicas are frozen, killed and stopped',
+  'a shop on Nest %i serializes payments, sends every mail and runs its nightly job once while replicas are frozen, killed and stopped',
   { timeout: 240_000 },
   async (nest, { expect }) => {
     using ledger = new Ledger();
     const connection = { endpoints: cluster.endpoints, namespace: `shop-${nest}`, sessionTtlMs: 60_000 };
     await using conclave = await connect(connection);
     const mails = conclave.queue('mails');
-    // Night falls while replicas come and go. It is scheduled here, so that a slow start cannot miss it.
+    // The nightly job is due while replicas start and stop. It is scheduled here so that a slow start cannot
+    // miss it.
     const at = new Date(Date.now() + 8_000);
     const night = `${at.getUTCSeconds()} ${at.getUTCMinutes()} ${at.getUTCHours()} * * *`;
     {
@@ -84,7 +85,10 @@ it.concurrent.for([11, 12] as const)(
       );
     const written = (pattern: string): Promise<void> =>
       until(() => ledger.written(new RegExp(pattern)).length > 0, pattern, guardMs);
-    /** A job whose replica is lost before the acknowledgement would rightly run again. */
+    /**
+     * Waits until the nightly job is acknowledged. Losing its replica before that would correctly run it
+     * again.
+     */
     const nightIsOver = async (): Promise<void> => {
       const job = `nightly@${at.toISOString().replace(/\d+Z/, '000Z')}`;
       await written(job);
@@ -99,7 +103,7 @@ it.concurrent.for([11, 12] as const)(
       if (status === 201) wanted.push(order);
       return status;
     };
-    /** Leaves a replica in the middle of a mail and of a payment. */
+    /** Stalls a replica in the middle of a mail and a payment. */
     const occupy = async (
       replica: Replica,
       name: string,
@@ -137,7 +141,7 @@ it.concurrent.for([11, 12] as const)(
     expect(await frozen.answer).toBe(500);
 
     await nightIsOver();
-    // b is to lead before c does, so it has to stand again before c starts.
+    // b must become leader before c, so it has to campaign again before c starts.
     const scheduler = conclave.election('scheduler');
     await until(async () => (await scheduler.candidates()).length === 2, 'b stands again', guardMs);
     const killed = await occupy(a, 'a', 'killed');
@@ -169,7 +173,7 @@ it.concurrent.for([11, 12] as const)(
     expect(ledger.written(/^b /).at(-1)).toBe('b closed');
     for await (const left of conclave.list()) expect.unreachable(`${left.name} is still held`);
 
-    // The last payment has left its mail to whoever comes next.
+    // The mail of the last payment is still waiting for the next replica.
     await using d = start('d', 'main.js', false);
     await d.url();
     await allSent();
