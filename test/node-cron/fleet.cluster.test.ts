@@ -5,7 +5,7 @@ import { PackedProgram } from '../project/packed-program.js';
 import { root } from '../project/program.js';
 import { Cluster } from '../support/rig/cluster.js';
 
-/** For NODE_OPTIONS: sets the wall clock of a process back. */
+/** Returns a NODE_OPTIONS value that sets the wall clock of a process back by `ms`. */
 function behindBy(ms: number): string {
   const code = `globalThis.Date = class extends Date {
     constructor(...args) { super(...(args.length > 0 ? args : [Date.now()])); }
@@ -15,7 +15,7 @@ function behindBy(ms: number): string {
 }
 
 // guarantees.md: cron-at-most-once
-it('replicas whose clocks differ run no instant twice, go on without the first, and say who ran what', async () => {
+it('replicas with skewed clocks run no occurrence twice, continue after one is killed, and record who ran each', async () => {
   const cluster = await Cluster.start();
   onTestFinished(() => cluster.dispose());
   await using program = new PackedProgram('docs/guide/node-cron.md', cluster.endpoints[0]!, 60_000);

@@ -20,7 +20,7 @@ async function replica(world: World, name: string) {
 }
 
 // guarantees.md: cron-at-most-once
-it('gives an instant to one of all who ask at a time, and says to whom #node-cron-1', async () => {
+it('grants an occurrence to exactly one concurrent caller and records the winner #node-cron-1', async () => {
   await using world = await World.open();
   const all = await Promise.all(['a', 'b', 'c'].map((name) => replica(world, name)));
   const answers = await world.run(Promise.all([...all, ...all].map((each) => each.shouldRun(key(0)))));
@@ -29,23 +29,26 @@ it('gives an instant to one of all who ask at a time, and says to whom #node-cro
   expect(await all[2]!.runs('report')).toMatchObject([{ instant: instant(0), holder: { name } }]);
 });
 
-it.each([200, 120_000])('refuses a clock that is %i ms behind, also when the winner is gone', async (ms) => {
-  await using world = await World.open();
-  const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
-  expect(await a.shouldRun(key(0))).toBe(true);
-  await a.client.close();
-  await world.advance(ms);
-  expect([await b.shouldRun(key(0)), await b.shouldRun(key(1))]).toEqual([false, true]);
-});
+it.each([200, 120_000])(
+  'rejects a replica whose clock is %i ms behind, even after the winner has closed',
+  async (ms) => {
+    await using world = await World.open();
+    const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
+    expect(await a.shouldRun(key(0))).toBe(true);
+    await a.client.close();
+    await world.advance(ms);
+    expect([await b.shouldRun(key(0)), await b.shouldRun(key(1))]).toEqual([false, true]);
+  },
+);
 
-it('goes on after a claim by a clock that is years ahead', async () => {
+it('keeps working after a claim from a clock that is years ahead', async () => {
   await using world = await World.open();
   const a = await replica(world, 'a');
   for (const second of [1e8, 1, 0]) expect(await a.shouldRun(key(second))).toBe(true);
   expect((await a.runs('report')).map((run) => run.instant)).toEqual([1e8, 1, 0].map(instant));
 });
 
-it('keeps 100 keys, and refuses what it has forgotten #node-cron-2', async () => {
+it('keeps 100 keys and rejects an occurrence that is older than all of them #node-cron-2', async () => {
   await using world = await World.open();
   const a = await replica(world, 'a');
   for (let second = 0; second < 105; second++) await a.shouldRun(key(second));
@@ -57,7 +60,7 @@ it('keeps 100 keys, and refuses what it has forgotten #node-cron-2', async () =>
   });
 });
 
-it('refuses a claim that arrives when its instant has run and is forgotten #node-cron-3', async () => {
+it('rejects a delayed claim that arrives after its occurrence has run and been pruned #node-cron-3', async () => {
   await using world = await World.open();
   const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
   const fault = world.delayRequest(a.client, { ...claim, ms: 100, isSilent: true });
@@ -69,7 +72,7 @@ it('refuses a claim that arrives when its instant has run and is forgotten #node
 });
 
 it.each(['dropRequest', 'dropReply', 'delayRequest', 'repeatRequest'] as const)(
-  'runs once in spite of %s',
+  'runs an occurrence once despite %s',
   async (fate) => {
     await using world = await World.open();
     const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
@@ -85,7 +88,7 @@ it.each(['dropRequest', 'dropReply', 'delayRequest', 'repeatRequest'] as const)(
   },
 );
 
-it('rejects within dialTimeoutMs while etcd is away, leaves the instant to others, and recovers', async () => {
+it('rejects within dialTimeoutMs while etcd is unavailable, leaves the occurrence to other replicas, and recovers', async () => {
   await using world = await World.open();
   const [a, b] = [await replica(world, 'a'), await replica(world, 'b')];
   await a.shouldRun(key(0));
@@ -99,7 +102,7 @@ it('rejects within dialTimeoutMs while etcd is away, leaves the instant to other
   expect(await world.run(a.shouldRun(key(2)))).toBe(true);
 });
 
-it('keeps tasks apart, whatever their names', async () => {
+it('keeps tasks separate, whatever their names', async () => {
   await using world = await World.open();
   const a = await replica(world, 'a');
   const tasks = ['a', 'a/b', 'a:b\n', key(0)];
@@ -107,14 +110,14 @@ it('keeps tasks apart, whatever their names', async () => {
   for (const task of tasks) expect(await a.runs(task)).toHaveLength(1);
 });
 
-it('hides no namespace from the overview by the number of its keys', async () => {
+it('does not hide the other resources of a namespace from the overview when it has many keys', async () => {
   await using world = await World.open();
   for (let i = 0; i < 250; i++) await world.store.put(`conclave/cron/task-${i}/${instant(0)}`, '');
   await (await world.client()).queue('mails').enqueue(1);
   expect((await lookAround(world.store)).found.get('conclave')?.has('queue')).toBe(true);
 });
 
-it('refuses bad input before any I/O', async () => {
+it('rejects invalid input before any I/O', async () => {
   await using world = await World.open();
   const a = await replica(world, 'a');
   expect(() => runCoordinator(Promise.resolve(a.client) as never)).toThrow('await connect');
