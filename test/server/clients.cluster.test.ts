@@ -22,7 +22,7 @@ afterAll(async () => {
   await go[Symbol.asyncDispose]();
 });
 
-describe("etcd's own client in Go", { timeout: guardMs }, () => {
+describe("etcd's official Go client", { timeout: guardMs }, () => {
   it('shares locks with Conclave on a dev server', async (context) => {
     if (go.lacks !== undefined) context.skip(go.lacks);
     await using conclave = await connect(server.address);
@@ -35,7 +35,7 @@ describe("etcd's own client in Go", { timeout: guardMs }, () => {
     expect(hold.fencingToken).toBeGreaterThan(fencingToken);
   });
 
-  it('leads, and is observed by others', async (context) => {
+  it('wins an election and is observed by another client', async (context) => {
     if (go.lacks !== undefined) context.skip(go.lacks);
     await using onlooker = go.start([server.address], 20, 'observe', 'shared/election');
     await using first = go.start([server.address], 20, 'elect', 'shared/election', 'a');
@@ -49,7 +49,7 @@ describe("etcd's own client in Go", { timeout: guardMs }, () => {
 describe.each([
   ['installed', 'etcdctl'],
   ['of 3.6', pathOf('3.6', 'etcdctl')],
-])('the etcdctl %s', { timeout: guardMs }, (name, program) => {
+])('etcdctl (%s)', { timeout: guardMs }, (name, program) => {
   it('works on a dev server', async (context) => {
     if (name !== 'installed' && !isBuilt('3.6')) context.skip('needs Go, to build etcd 3.6');
     const etcdctl = async (...args: string[]): Promise<string> => {

@@ -4,7 +4,7 @@ import { EtcdTransport } from '../../src/etcd/transport.js';
 import { devServer } from '../../src/testing/index.js';
 import { type Backend, storeContract } from '../store/contract.js';
 
-/** As an etcd, but for what has started it. */
+/** Creates a backend that connects to a dev server exactly as it would to etcd. */
 async function serverBackend(): Promise<Backend> {
   const server = await devServer();
   const endpoints = [server.address];

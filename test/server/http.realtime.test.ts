@@ -23,7 +23,7 @@ function base64(text: string): string {
 }
 
 it.each(['//', '//v3', '/a%zz', '*', 'constructor'])(
-  'a request for %s is answered, and ends nothing',
+  'a request for %s gets an error response and does not crash the server',
   async (target) => {
     const socket = connect(Number(new URL(server.address).port), '127.0.0.1');
     socket.end(`GET ${target} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n`);
@@ -33,7 +33,7 @@ it.each(['//', '//v3', '/a%zz', '*', 'constructor'])(
 );
 
 describe('the JSON gateway', () => {
-  it('puts and gets', async () => {
+  it('writes and reads keys', async () => {
     await post('/v3/kv/put', { key: base64('a'), value: base64('1') });
     const compare = { key: base64('a'), target: 'VERSION', result: 'GREATER', version: '0' };
     const success = [{ requestRange: { key: base64('a') } }];
@@ -43,7 +43,7 @@ describe('the JSON gateway', () => {
     });
   });
 
-  it('answers mistakes with the text and code of etcd', async () => {
+  it("responds to invalid requests with etcd's message and code", async () => {
     expect(await post('/v3/kv/range', {})).toMatchObject({
       code: 3,
       message: 'etcdserver: key is not provided',
@@ -62,7 +62,7 @@ describe('the JSON gateway', () => {
     });
   });
 
-  it('takes nothing from websites', async () => {
+  it('rejects requests from non-local web origins', async () => {
     const request = { key: base64('stolen'), value: '' };
     expect(await post('/v3/kv/put', request, { origin: 'https://example.com' })).toMatchObject({ code: 7 });
     expect(await post('/v3/kv/range', { key: base64('stolen') })).not.toHaveProperty('count');
@@ -70,8 +70,8 @@ describe('the JSON gateway', () => {
   });
 });
 
-describe('locks of the server', () => {
-  it('go to the next who waits, and not to one who has left', async () => {
+describe('the lock service', () => {
+  it('grants the lock to the next waiter, and skips a waiter that disconnected', async () => {
     const name = base64('lock');
     const first = (await post('/v3/lock/lock', { name })) as { key: string };
     const leaving = new AbortController();
@@ -94,8 +94,8 @@ describe('locks of the server', () => {
   });
 });
 
-describe('elections of the server', () => {
-  it('have a leader, who can say something else and resign', async () => {
+describe('the election service', () => {
+  it('elects a leader, which can proclaim a new value and resign', async () => {
     const name = base64('election');
     expect(await post('/v3/election/leader', { name })).toMatchObject({ message: 'election: no leader' });
     const { leader } = (await post('/v3/election/campaign', { name, value: base64('a') })) as {
@@ -113,7 +113,7 @@ describe('elections of the server', () => {
   });
 });
 
-it('has the pages that probes look at', async () => {
+it('serves the health, readiness, version and metrics endpoints', async () => {
   const page = async (path: string): Promise<string> => (await fetch(server.address + path)).text();
   expect(await page('/health')).toBe('{"health":"true","reason":""}');
   expect(await page('/readyz')).toBe('ok\n');

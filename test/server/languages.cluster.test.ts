@@ -16,7 +16,7 @@ beforeEach(async () => {
 });
 afterEach(() => server.close());
 
-it('etcd3 of Python works on a dev server', { timeout }, async (context) => {
+it("Python's etcd3 client works on a dev server", { timeout }, async (context) => {
   if (!hasPip()) context.skip('needs Python, with pip');
   const env = { PYTHONPATH: await fromPyPi('etcd3==0.12.0', 'protobuf==3.20.3') };
   const printed = await run('python3', ['client.py', server.address], { ...inClients, env });
@@ -31,7 +31,7 @@ it('etcd3 of Python works on a dev server', { timeout }, async (context) => {
   ]);
 });
 
-it('jetcd of Java works on a dev server', { timeout }, async (context) => {
+it("Java's jetcd client works on a dev server", { timeout }, async (context) => {
   if (!hasMaven()) context.skip('needs Java, with Maven');
   const jars = join(await fromMaven('io.etcd', 'jetcd-core', '0.8.5'), '*');
   const printed = await run('java', ['-cp', jars, 'JavaClient.java', server.address], inClients);

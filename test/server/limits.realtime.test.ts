@@ -27,13 +27,13 @@ const options = { signal: new AbortController().signal, requireLeader: true };
 it.each([
   [1.6, 'invalid-argument', 'etcdserver: request is too large'],
   [2.5, 'resource-exhausted', /^grpc: received message larger than max \(\d+ vs. 2097152\)$/],
-])('refuses %s MiB as etcd does', async (mebibytes, status, text) => {
+])('rejects a request of %s MiB as etcd does', async (mebibytes, status, text) => {
   const request = put('large', Buffer.alloc(mebibytes * 1024 * 1024));
   const answer = transport.unary(server.address, 'put', request, options);
   await expect(answer).rejects.toMatchObject({ status, detail: expect.stringMatching(text) as string });
 });
 
-it('goes on after what is no request', async () => {
+it('keeps serving after receiving malformed bytes', async () => {
   const { port } = new URL(server.address);
   for (const rubbish of [
     'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\xff',
@@ -50,12 +50,12 @@ it('goes on after what is no request', async () => {
   expect(header.revision).toBeGreaterThan(0n);
 });
 
-/** Sends bytes that no client would. @returns what the server says */
+/** Sends raw bytes that no real client would send, and returns the server's error message. */
 async function told(path: string, ...chunks: readonly Buffer[]): Promise<string> {
   const session = connectHttp2(server.address);
   try {
     const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
-    for (const chunk of chunks) stream.write(chunk); // and no end
+    for (const chunk of chunks) stream.write(chunk); // without ending the stream
     const headers = await new Promise<Record<string, unknown>>((resolve) => stream.once('response', resolve));
     return decodeURIComponent(String(headers['grpc-message']));
   } finally {
@@ -69,25 +69,25 @@ function frame(message: Buffer): Buffer {
   return Buffer.concat([prefix, message]);
 }
 
-it('refuses what is announced as too long before it has come', async () => {
+it('rejects a message whose declared length is too large before it arrives', async () => {
   const announced = Buffer.from([0, 0xff, 0xff, 0xff, 0xff]);
   expect(await told('/etcdserverpb.KV/Put', announced)).toBe(
     'grpc: received message larger than max (4294967295 vs. 2097152)',
   );
 });
 
-it('reads no more operations than a transaction may have', async () => {
+it('stops decoding a transaction at the operation limit', async () => {
   const million = frame(Buffer.alloc(2_000_000, Buffer.from([0x12, 0x00])));
   const before = process.memoryUsage().heapUsed;
   expect(await told('/etcdserverpb.KV/Txn', million)).toBe('etcdserver: too many operations in txn request');
   expect(process.memoryUsage().heapUsed - before).toBeLessThan(50_000_000);
 });
 
-it('takes transactions within each other as deep as etcd does, and reads no deeper', async () => {
+it('accepts transactions nested as deeply as etcd allows, and decodes no deeper', async () => {
   const writer = new Writer();
   for (let depth = 0; depth < 50_000; depth++) {
-    writer.message(4, 0); // all that is written becomes an operation,
-    writer.message(2, 0); // and that the only one of a transaction
+    writer.message(4, 0); // wrap everything written so far in an operation,
+    writer.message(2, 0); // and make that the only operation of a transaction
   }
   expect(await told('/etcdserverpb.KV/Txn', writer.takeFrame())).toBe(
     'etcdserver: too many operations in txn request',
@@ -104,7 +104,7 @@ it('takes transactions within each other as deep as etcd does, and reads no deep
   });
 });
 
-it('has the words of gRPC for calls that do not exist', async () => {
+it("responds to an unknown method or service with gRPC's standard message", async () => {
   expect(await told('/etcdserverpb.KV/Nothing')).toBe('unknown method Nothing for service etcdserverpb.KV');
   expect(await told('/none.Such/Call')).toBe('unknown service none.Such');
 });

@@ -16,7 +16,7 @@ const rpcs = servicesOf(new Engine({ runtime: systemRuntime }), {
   fragmentBytes: 1,
 });
 
-/** Fields of 3.5 and 3.6, which the files of `etcd3` do not have. */
+/** Fields added in 3.5 and 3.6, which the proto files of `etcd3` lack. */
 const newer = new Set(['authRevision', 'hash_revision', 'storageVersion', 'dbSizeQuota']);
 
 const ofEtcd = rpcs.filter(({ path }) => path.startsWith('/etcdserverpb.'));
@@ -27,7 +27,7 @@ const known = ofEtcd.flatMap((rpc) => {
   return definition ? [{ rpc, definition }] : [];
 });
 
-it('knows every call that the files of etcd3 have', () => {
+it('defines every RPC in the proto files of etcd3', () => {
   const paths = ['KV', 'Watch', 'Lease', 'Cluster', 'Maintenance', 'Auth'].flatMap((service) =>
     Object.keys(root.lookupService(`etcdserverpb.${service}`).methods).map(
       (method) => `/etcdserverpb.${service}/${method}`,
@@ -36,7 +36,7 @@ it('knows every call that the files of etcd3 have', () => {
   expect(ofEtcd.map(({ path }) => path)).toEqual(expect.arrayContaining(paths));
 });
 
-it.each(known)('writes $rpc.path with the numbers of etcd', ({ rpc, definition }) => {
+it.each(known)("uses etcd's field numbers for $rpc.path", ({ rpc, definition }) => {
   const { resolvedRequestType, resolvedResponseType } = definition;
   for (const [message, type] of [
     [rpc.request, resolvedRequestType],
@@ -46,7 +46,7 @@ it.each(known)('writes $rpc.path with the numbers of etcd', ({ rpc, definition }
       if (!newer.has(name)) expect([name, number]).toEqual([name, type?.fields[name]?.id]);
 });
 
-it('has the paths of the JSON gateway', () => {
+it('defines every JSON gateway path', () => {
   const paths = known.flatMap(({ definition }) => definition.options?.['(google.api.http).post'] as string);
   expect(ofEtcd.flatMap(({ httpPaths }) => httpPaths)).toEqual(expect.arrayContaining(paths));
 });

@@ -14,7 +14,10 @@ interface Told {
 
 const allKeys = { key: 'AA==', range_end: 'AA==' };
 
-/** What a watch is told, through the JSON gateway: no client of ours asks for all that etcd can do. */
+/**
+ * Yields watch responses through the JSON gateway, because Conclave's own client does not use every watch
+ * feature.
+ */
 async function* watch({ address }: DevServer, ...requests: readonly object[]): AsyncGenerator<Told> {
   const leaving = new AbortController();
   const body = requests.map((request) => `${JSON.stringify(request)}\n`).join('');
@@ -24,7 +27,7 @@ async function* watch({ address }: DevServer, ...requests: readonly object[]): A
     signal: leaving.signal,
   });
   const lines = createInterface({ input: Readable.fromWeb(answer as never) });
-  lines.on('error', () => {}); // of leaving
+  lines.on('error', () => {}); // caused by the abort
   try {
     for await (const line of lines) yield (JSON.parse(line) as { result: Told }).result;
   } finally {
@@ -36,7 +39,7 @@ async function next(told: AsyncGenerator<Told>): Promise<Told> {
   return (await told.next()).value as Told;
 }
 
-it('chooses the ids of watches from 0, past those that the client has chosen', async () => {
+it('assigns watch ids from 0, skipping the ids that the client chose', async () => {
   await using server = await devServer();
   const create = (watch_id: number): object => ({ create_request: { ...allKeys, watch_id } });
   const told = watch(server, create(1), create(0), create(0), create(7));
@@ -47,7 +50,7 @@ it('chooses the ids of watches from 0, past those that the client has chosen', a
   await told.return(undefined);
 });
 
-it('tells a quiet watch how far the store is', async () => {
+it('sends progress notifications to an idle watch', async () => {
   await using server = await devServer({ progressNotifyMs: 20 });
   const told = watch(server, { create_request: { key: 'YQ==', progress_notify: true } });
   expect(await next(told)).toMatchObject({ created: true });
@@ -58,7 +61,7 @@ it('tells a quiet watch how far the store is', async () => {
   await told.return(undefined);
 });
 
-it('sends a large revision in pieces to whoever wants that', async () => {
+it('fragments a large revision on request', async () => {
   await using server = await devServer();
   for (const key of 'abcd') server.engine.execute('put', put(key, Buffer.alloc(700 * 1024)));
   const told = watch(server, { create_request: { ...allKeys, start_revision: 2, fragment: true } });

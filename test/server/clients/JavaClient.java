@@ -10,7 +10,7 @@ import io.etcd.jetcd.options.WatchOption;
 import io.etcd.jetcd.watch.WatchEvent;
 import java.util.concurrent.LinkedBlockingQueue;
 
-/** Uses the etcd at the URL of its argument through jetcd, and prints what it is told. */
+/** Exercises the etcd at the URL in its argument through jetcd, and prints the results. */
 public class JavaClient {
   public static void main(String[] args) throws Exception {
     try (Client etcd = Client.builder().endpoints(args[0]).build()) {

@@ -1,4 +1,4 @@
-"""Uses the etcd at the URL of its argument through python-etcd3, and prints what it is told."""
+"""Exercises the etcd at the URL in its argument through python-etcd3, and prints the results."""
 
 import sys
 from urllib.parse import urlparse

@@ -8,7 +8,7 @@ import { ManualRuntime } from '../../support/fixtures/manual-runtime.js';
 import { errorMatching } from '../../support/error-matching.js';
 import { Files, stateOf } from './files.js';
 
-/** A file, and what the engine knew when the file had grown to a size. */
+/** The content of a data file, and the engine's state at each acknowledged file size. */
 let content = Buffer.alloc(0);
 const acknowledged: { readonly size: number; readonly state: string }[] = [];
 
@@ -33,7 +33,7 @@ beforeAll(async () => {
   content = await readFile(files.path);
 });
 
-/** What an engine knows that is made of this. */
+/** Returns the state of an engine that is restored from these bytes. */
 function stateIn(bytes: Buffer): string {
   const { past } = readData(bytes, 'dev.data');
   const engine = new Engine({ runtime: new ManualRuntime(), past });
@@ -45,13 +45,13 @@ const nothing = stateOf(new Engine({ runtime: new ManualRuntime() }));
 const acknowledgedAt = (size: number): string =>
   acknowledged.findLast((each) => each.size <= size)?.state ?? nothing;
 
-describe('a file that ends early', () => {
-  it('has all that was acknowledged by then, wherever it was cut', () => {
+describe('a truncated file', () => {
+  it('restores everything that was acknowledged up to the cut, wherever it was cut', () => {
     for (let size = 0; size <= content.length; size++)
       expect(stateIn(content.subarray(0, size)), `cut after ${size} bytes`).toBe(acknowledgedAt(size));
   });
 
-  it('also if there are zeros in the place of what is missing', () => {
+  it('restores the same state if the missing bytes are replaced by zeros', () => {
     const lastLine = acknowledged.at(-2)!.size;
     for (let size = lastLine; size < content.length; size++) {
       const torn = Buffer.from(content).fill(0, size);
@@ -61,7 +61,7 @@ describe('a file that ends early', () => {
     expect(stateIn(hole)).toBe(acknowledged.at(-2)!.state);
   });
 
-  it('loses the piece of a line, and goes on', async () => {
+  it('drops the partial last line and remains writable', async () => {
     await using files = await Files.create();
     for (const { size } of acknowledged.slice(-2)) {
       await writeFile(files.path, content.subarray(0, size + 3));
@@ -77,8 +77,8 @@ describe('a file that ends early', () => {
   });
 });
 
-describe('a file that is damaged before its end', () => {
-  it('is refused, with the place, whichever byte it is', () => {
+describe('a file that is corrupt before its last line', () => {
+  it('is rejected with the offset, whichever byte is corrupt', () => {
     const end = acknowledged.at(-2)!.size;
     for (let at = 30; at < end; at++) {
       const damaged = Buffer.from(content);
@@ -89,7 +89,7 @@ describe('a file that is damaged before its end', () => {
     }
   });
 
-  it('is refused if a line is missing, or stands there twice, and stays as it is', async () => {
+  it('is rejected and left unchanged if a line is missing or duplicated', async () => {
     await using files = await Files.create();
     const lines = content.toString('latin1').split('\n');
     for (const changed of [lines.toSpliced(3, 1), lines.toSpliced(3, 0, lines[3]!)]) {

@@ -6,10 +6,10 @@ import { type Data, openData } from '../../../src/server/data/open-data.js';
 import { ManualRuntime } from '../../support/fixtures/manual-runtime.js';
 import { plain } from '../../memory/plain.js';
 
-/** A folder of its own, and the stores that are open there. */
+/** A temporary directory and the data files that are open in it. */
 export class Files implements AsyncDisposable {
   readonly folder: string;
-  /** Of the file that `open` takes. */
+  /** The file that `open` uses by default. */
   readonly path: string;
   readonly #open: Data[] = [];
 
@@ -34,7 +34,7 @@ export class Files implements AsyncDisposable {
   }
 }
 
-/** All that an engine knows, as text; without the raft term, which each start raises. */
+/** Serializes the engine's full state, except for the raft term, which each start increments. */
 export function stateOf(engine: Engine): string {
   return plain(engine.image().filter(({ kind }) => kind !== 'term'));
 }

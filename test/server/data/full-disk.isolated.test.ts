@@ -20,7 +20,7 @@ const writeSync = vi.mocked(fs.writeSync);
 
 afterEach(() => void writeSync.mockImplementation(original.writeSync));
 
-/** From now on each write brings five bytes to the disk, and then fails. */
+/** Makes every later write store five bytes and then fail. */
 function fillDisk(): void {
   let isPart = false;
   writeSync.mockImplementation(((file: number, bytes: Buffer, from: number, _: number, position: number) => {
@@ -31,7 +31,7 @@ function fillDisk(): void {
 }
 
 describe('a full disk', () => {
-  it('acknowledges nothing, says so, and refuses further puts; with space again, all goes on', async () => {
+  it('fails the flush with ENOSPC and rejects further puts, until space is available again', async () => {
     await using files = await Files.create();
     const { engine, flushed, close } = await files.open();
     engine.execute('put', put('a', '1'));
@@ -62,7 +62,7 @@ describe('a full disk', () => {
 describe('a file that is mostly history', () => {
   const value = 'x'.repeat(20_000);
 
-  it('is written anew, and has all that was acknowledged at any time', async () => {
+  it('is rewritten and keeps all acknowledged writes', async () => {
     await using files = await Files.create();
     const { engine, flushed } = await files.open(files.path, 10);
     let largest = 0;
@@ -72,7 +72,7 @@ describe('a file that is mostly history', () => {
       largest = Math.max(largest, (await stat(files.path)).size);
     }
     await flushed();
-    expect(largest).toBeLessThan(5_000_000); // of 8 MB; up to 110 revisions are kept
+    expect(largest).toBeLessThan(5_000_000); // 8 MB was written; up to 110 revisions are kept
     expect(await readdir(files.folder)).toEqual(['dev.data']);
 
     await using copy = await Files.create();
@@ -82,7 +82,7 @@ describe('a file that is mostly history', () => {
     expect(await readdir(copy.folder)).toEqual(['dev.data']);
   });
 
-  it('does not grow from start to start either', async () => {
+  it('does not grow across restarts', async () => {
     await using files = await Files.create();
     for (let start = 0; start < 5; start++) {
       const { engine, close } = await files.open(files.path, 10);
@@ -92,7 +92,7 @@ describe('a file that is mostly history', () => {
     }
   });
 
-  it('goes on as it is where it cannot be replaced', async () => {
+  it('stays in use if it cannot be replaced', async () => {
     vi.mocked(fs.renameSync).mockImplementation(() => {
       throw new Error('EBUSY: resource busy or locked');
     });

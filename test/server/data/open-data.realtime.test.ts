@@ -9,8 +9,8 @@ import { get, prefix, put } from '../../../src/store/model/operations.js';
 import { errorMatching } from '../../support/error-matching.js';
 import { Files } from './files.js';
 
-describe('a store that is kept in a file', () => {
-  it('goes on where it ended: keys, revisions, leases, cluster id, with a new raft term', async () => {
+describe('a file-backed engine', () => {
+  it('restores keys, revisions, leases and the cluster id, and starts a new raft term', async () => {
     await using files = await Files.create();
     const first = await files.open();
     first.engine.execute('leaseGrant', { id: 77n, ttlSeconds: 60 });
@@ -30,7 +30,7 @@ describe('a store that is kept in a file', () => {
     expect(engine.execute('get', get('a')).count).toBe(0);
   });
 
-  it('has another cluster id in another file', async () => {
+  it('has a different cluster id for each file', async () => {
     await using files = await Files.create();
     const ids = [];
     for (const name of ['a', 'b']) {
@@ -40,7 +40,7 @@ describe('a store that is kept in a file', () => {
     expect(ids[0]).not.toBe(ids[1]);
   });
 
-  it('is refused to a second one at the same time, also by another name', async () => {
+  it('cannot be opened twice concurrently, even through a symlink', async () => {
     await using files = await Files.create();
     const first = await files.open();
     await symlink(files.path, join(files.folder, 'link'));
@@ -54,7 +54,7 @@ describe('a store that is kept in a file', () => {
   });
 });
 
-describe('what is refused, and stays as it is', () => {
+describe('openData rejects and does not modify', () => {
   it.each([
     ['a file that is something else', '{"name":"shop"}\n', 'dev.data'],
     ['one that is not even text', '\0\0\0\0', 'dev.data'],
@@ -66,7 +66,7 @@ describe('what is refused, and stays as it is', () => {
     expect(await readFile(files.path, 'utf8')).toBe(content);
   });
 
-  it('a folder, a device, a place that does not exist', async () => {
+  it('a directory, a device, or a path in a missing directory', async () => {
     await using files = await Files.create();
     await expect(files.open(files.folder)).rejects.toMatchObject({ code: 'CONFLICT' });
     await expect(files.open('/dev/null')).rejects.toMatchObject({ code: 'CONFLICT' });
@@ -76,7 +76,7 @@ describe('what is refused, and stays as it is', () => {
   });
 });
 
-it('notices that another program has changed its file, and writes nothing more', async () => {
+it('detects that another process changed its file, and stops writing', async () => {
   await using files = await Files.create();
   const { engine, flushed } = await files.open();
   await appendFile(files.path, 'x');
