@@ -1,6 +1,6 @@
 import { Observed, type Point } from './observed.js';
 
-/** What is emitted while a bit of everything happens, and goes wrong. */
+/** Exercises successes and failures of every kind, and returns the data points that were emitted. */
 export async function everyMetric(): Promise<readonly Point[]> {
   await using seen = await Observed.open();
   const { world, client } = seen;
@@ -13,7 +13,7 @@ export async function everyMetric(): Promise<readonly Point[]> {
   const mutex = client.mutex('m');
   await mutex.acquire();
   await world.run(mutex.acquire({ timeoutMs: 10 }).catch(() => {}));
-  world.pause(client); // past the next renewal
+  world.pause(client); // until after the next renewal is due
   await world.advance(6_000);
   world.resume(client);
   await world.advance(10_000);

@@ -8,7 +8,7 @@ import { World } from '../../src/testing/index.js';
 import { errorMatching } from '../support/error-matching.js';
 import { Observed, Reader } from './observed.js';
 
-it('refuses bad arguments, and a second call', () => {
+it('rejects invalid arguments and a second call', () => {
   expect(() => instrument({ tracer: 1 } as never)).toThrow(errorMatching(TypeError, '"tracer"'));
   expect(() => instrument({ tracerProvider: {} } as never)).toThrow(
     errorMatching(TypeError, 'tracerProvider'),
@@ -37,7 +37,7 @@ it('records and stores nothing once it is disabled', async () => {
   expect(names.filter((name) => hasSubscribers(`conclave:activity:${name}`))).toEqual([]);
 });
 
-it('takes the meter provider that it is given', async () => {
+it('uses the given meter provider', async () => {
   const reader = new Reader();
   await using seen = await Observed.open({ meterProvider: new MeterProvider({ readers: [reader] }) });
   await seen.queue.enqueue(1);
@@ -45,7 +45,7 @@ it('takes the meter provider that it is given', async () => {
   expect(await seen.reader.points()).toEqual([]);
 });
 
-it.each(['onStart', 'onEnd'] as const)('a span processor whose %s throws stops nothing', async (method) => {
+it.each(['onStart', 'onEnd'] as const)('keeps working if %s of a span processor throws', async (method) => {
   const processor = new NoopSpanProcessor();
   const faulty = vi.spyOn(processor, method).mockImplementation(() => {
     throw new Error('a bug');

@@ -9,7 +9,7 @@ it.each<[string, (client: Conclave) => { run(work: () => unknown): Promise<unkno
   ['rwLock', (client) => client.rwLock('a/1').write],
   ['semaphore', (client) => client.semaphore('a/1', { limit: 1 })],
   ['multiLock', (client) => client.multiLock(['a/1'])],
-])('tasks that contend for a %s wait and hold in their own traces', async (kind, lockOf) => {
+])('tasks that contend for a %s get wait and hold spans in their own traces', async (kind, lockOf) => {
   await using seen = await Observed.open();
   const tasks = ['x', 'y', 'z'];
   await seen.world.run(
@@ -19,7 +19,7 @@ it.each<[string, (client: Conclave) => { run(work: () => unknown): Promise<unkno
   expect(seen.spans(`hold ${kind}`)[0]?.attributes['conclave.lock.name']).toBe('a/1');
 });
 
-it('each call has one wait, which says whether it was granted', async () => {
+it('each call has one wait span that records whether the lock was granted', async () => {
   await using seen = await Observed.open();
   const mutex = seen.client.mutex('m');
   await mutex.acquire({ timeoutMs: 0 });
@@ -33,7 +33,7 @@ it('each call has one wait, which says whether it was granted', async () => {
   ]);
 });
 
-it('a hold ends when it is lost, and says why', async () => {
+it('a hold span ends when the hold is lost and records the reason', async () => {
   await using seen = await Observed.open();
   const hold = await seen.client.mutex('m').acquire();
   await context.with(contextOf(hold), () => inSpan('own'));
@@ -47,7 +47,7 @@ it('a hold ends when it is lost, and says why', async () => {
   });
 });
 
-it('a hold fails if its release finds it gone, and not if its callback throws', async () => {
+it('a hold span fails if the release finds the hold lost, but not if the callback throws', async () => {
   await using seen = await Observed.open();
   const mutex = seen.client.mutex('m');
   await expect(mutex.run(() => Promise.reject(new Error('mine')))).rejects.toThrow('mine');
@@ -57,7 +57,7 @@ it('a hold fails if its release finds it gone, and not if its callback throws', 
   expect(seen.traces()).toEqual(['wait mutex', 'hold mutex', 'wait mutex', 'hold mutex!HoldLostError']);
 });
 
-it('a hold that is got once more, or exchanged, has a span of its own', async () => {
+it('a reentrant, upgraded or downgraded hold has its own span', async () => {
   await using seen = await Observed.open();
   const mutex = seen.client.mutex('m', { reentrant: true });
   await mutex.run(() => mutex.run(() => {}));
@@ -70,7 +70,7 @@ it('a hold that is got once more, or exchanged, has a span of its own', async ()
   ]);
 });
 
-it.each(['election', 'shard'])('%s: what is done under its hold has traces of its own', async (kind) => {
+it.each(['election', 'shard'])('%s: work done under the hold starts its own traces', async (kind) => {
   await using seen = await Observed.open();
   const { client, world } = seen;
   const stop = new AbortController();

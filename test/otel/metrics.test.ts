@@ -5,7 +5,7 @@ import { root } from '../project/program.js';
 import { everyMetric } from './every-metric.js';
 import { Observed } from './observed.js';
 
-it('has the metrics and labels that the guide names, and no others', async () => {
+it('emits exactly the metrics and labels that the guide lists', async () => {
   const guide = readFileSync(join(root, 'docs/guide/opentelemetry.md'), 'utf8');
   const words = (cell = ''): string[] => cell.match(/[\w.*]+/g) ?? [];
   const documented = [...guide.matchAll(/^\| (`(?:conclave|messaging)\..*?)\|(.*?)\|/gm)].flatMap(
@@ -22,7 +22,7 @@ it('has the metrics and labels that the guide names, and no others', async () =>
   expect(new Set(emitted)).toEqual(new Set(documented));
 });
 
-it('measures waiting and holding in seconds, in one series for all names', async () => {
+it('measures wait and hold durations in seconds, in one series for all lock names', async () => {
   await using seen = await Observed.open();
   const { world, client } = seen;
   await world.run(
@@ -33,7 +33,7 @@ it('measures waiting and holding in seconds, in one series for all names', async
   expect((await seen.points('conclave.session.losses')).map(({ count }) => count)).toEqual([0, 0, 0]);
 });
 
-it('counts each job, and tells 50 types of errors apart', async () => {
+it('counts each job and distinguishes up to 50 error types', async () => {
   await using seen = await Observed.open();
   await seen.queue.enqueueAll(Array.from({ length: 60 }, (_, value) => ({ value, attempts: 1 })));
   await seen.work(({ id }) => Promise.reject(Object.assign(new Error(), { name: id })));
@@ -45,7 +45,7 @@ it('counts each job, and tells 50 types of errors apart', async () => {
   expect(consumed.slice(50)).toMatchObject([{ count: 10, labels: { 'error.type': '_OTHER' } }]);
 });
 
-it('names maxQueues queues in labels, and all in attributes of spans', async () => {
+it('uses up to maxQueues queue names in metric labels, and all names in span attributes', async () => {
   await using seen = await Observed.open({ maxQueues: 1 });
   for (const name of ['a', 'b', 'c', 'a']) await seen.client.queue(name).enqueue(1);
   const label = 'messaging.destination.name';

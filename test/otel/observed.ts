@@ -11,7 +11,7 @@ export interface Point {
   readonly unit: string;
   readonly labels: Attributes;
   readonly count: number;
-  /** Of a histogram. */
+  /** The sum, if the metric is a histogram. */
   readonly sum?: number | undefined;
 }
 
@@ -34,7 +34,10 @@ export class Reader extends MetricReader {
   }
 }
 
-/** A World that the real SDK records, registered after `instrument`. A span that never ends fails the test. */
+/**
+ * A World recorded by the real SDK, which is registered after `instrument`. A span that never ends fails the
+ * test.
+ */
 export class Observed implements AsyncDisposable {
   readonly world: World;
   readonly client: Conclave;
@@ -71,7 +74,7 @@ export class Observed implements AsyncDisposable {
     return this.#ended.filter((span) => name === undefined || span.name === name);
   }
 
-  /** Each trace, as `parent(child, child that failed!TypeError)`. */
+  /** Formats each trace as `parent(child, child that failed!TypeError)`. */
   traces(parentId?: string): string[] {
     return this.spans()
       .filter((span) => span.parentSpanContext?.spanId === parentId)
@@ -86,7 +89,7 @@ export class Observed implements AsyncDisposable {
     return (await this.reader.points()).filter((point) => point.name === name);
   }
 
-  /** Works for ten seconds. */
+  /** Runs a worker for ten seconds of virtual time. */
   async work(handler: (job: Delivery) => unknown, queue: Queue = this.queue): Promise<void> {
     const stop = new AbortController();
     const working = queue.work(handler, { signal: stop.signal, concurrency: 2 });
@@ -106,7 +109,7 @@ export class Observed implements AsyncDisposable {
   }
 }
 
-/** A span of the program's own. */
+/** Runs `work` in an application span. */
 export async function inSpan(name: string, work: () => unknown = () => {}): Promise<void> {
   await trace.getTracer('test').startActiveSpan(name, async (span) => {
     await work();

@@ -20,7 +20,8 @@ let cluster: Cluster;
 beforeAll(async () => {
   cluster = await Cluster.start();
   await consumer.installPacked();
-  // The package works without OpenTelemetry; and had it brought its own, there would be no room for these links.
+  // The package works without OpenTelemetry. Creating the links below would fail if it had installed its own
+  // copy.
   await consumer.runFirstProgram();
   const scope = 'node_modules/@opentelemetry';
   mkdirSync(join(consumer.folder, scope), { recursive: true });
@@ -33,7 +34,11 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-/** Runs a process with the packed package. @returns its spans, by name */
+/**
+ * Runs `code` in a process that uses the packed package.
+ *
+ * @returns the spans of the process, by name
+ */
 async function spansOf(code: string): Promise<Record<string, Printed>> {
   const program = `
     import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
@@ -57,7 +62,7 @@ const worker = `
   const stop = new AbortController();
   await queue.work(() => conclave.mutex('m').run(() => stop.abort()), { signal: stop.signal });`;
 
-it('the trace of a job goes on in another process', async () => {
+it('the trace of a job continues in another process', async () => {
   const { traceId, spanId } = (await spansOf(sender))['enqueue mails']!;
   const spans = await spansOf(worker);
   const child = { traceId, parent: spans['process mails']?.spanId };
@@ -69,7 +74,7 @@ it('the trace of a job goes on in another process', async () => {
   });
 });
 
-it('a released worker gets such a job as any other, and leaves its context to the next attempt', async () => {
+it('a worker of the released version processes a traced job normally and preserves its context for the next attempt', async () => {
   const { traceId, spanId } = (await spansOf(sender))['enqueue mails']!;
   await using old = await (releasedModule('index.js') as typeof present).connect({
     endpoints: cluster.endpoints,

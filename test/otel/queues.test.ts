@@ -8,7 +8,7 @@ import { inSpan, Observed } from './observed.js';
 
 class Bounced extends Error {}
 
-it('each job goes on in the trace of its sender, not in that of its worker', async () => {
+it("each job continues its producer's trace, not its worker's", async () => {
   await using seen = await Observed.open();
   const senders = ['a', 'b', 'c'];
   await Promise.all(senders.map((id) => inSpan(id, () => seen.queue.enqueue(1, { id }))));
@@ -25,7 +25,7 @@ it.each([
   ['enqueue', 'send', SpanKind.PRODUCER],
   ['process', 'process', SpanKind.CONSUMER],
   ['ack', 'settle', SpanKind.CLIENT],
-])('%s is as the conventions for messaging say', async (name, type, kind) => {
+])('the %s span follows the messaging semantic conventions', async (name, type, kind) => {
   await using seen = await Observed.open();
   await seen.queue.enqueueFlow([{ id: 'x', value: 'secret' }]);
   await seen.work(() => 'secret');
@@ -54,7 +54,7 @@ it.each<[string, (job: Delivery, seen: Observed) => unknown]>([
   ['!HoldLostError(ack mails!HoldLostError)', ({ key }, { world }) => world.store.remove(key).then(() => {})],
   ['(postpone mails)', (job) => job.postpone({ delayMs: 100 })],
   ['(release mails)', (job) => job.release()],
-])('after process%s the next delivery has a trace that links to the sender', async (end, first) => {
+])('after process%s, the next delivery starts a trace that links to the producer', async (end, first) => {
   await using seen = await Observed.open();
   await seen.queue.enqueue(1, { timeoutMs: 2_000 });
   let deliveries = 0;
@@ -67,7 +67,7 @@ it.each<[string, (job: Delivery, seen: Observed) => unknown]>([
     expect(links).toMatchObject([{ context: { traceId, spanId } }]);
 });
 
-it('a job that is cancelled has not failed', async () => {
+it('a canceled job is not recorded as a failure', async () => {
   await using seen = await Observed.open();
   await seen.queue.enqueue(1);
   await seen.work(({ id, signal }) =>
@@ -76,14 +76,14 @@ it('a job that is cancelled has not failed', async () => {
   expect(seen.traces()).toEqual(['enqueue mails(process mails(cancel mails))']);
 });
 
-it('a value that the schema refuses is an attempt that has failed', async () => {
+it('a value that the schema rejects is recorded as a failed attempt', async () => {
   await using seen = await Observed.open();
   await seen.queue.enqueue(1, { attempts: 1 });
   await seen.work(() => {}, seen.client.queue('mails', { schema: z.string() }));
   expect(seen.traces()).toEqual(['enqueue mails(process mails!InvalidValueError)']);
 });
 
-it('the trace goes on through receive and next jobs, and says if these were not put', async () => {
+it('the trace continues through receive and next jobs, and records a next job that was not enqueued', async () => {
   await using seen = await Observed.open();
   const bills = seen.client.queue('bills');
   await seen.queue.enqueue(1);
@@ -98,7 +98,7 @@ it('the trace goes on through receive and next jobs, and says if these were not 
   ]);
 });
 
-it('a job goes on from who has replaced it, not from who has changed it or named its id again', async () => {
+it('a job continues the trace that replaced it, not a trace that changed it or enqueued a duplicate', async () => {
   await using seen = await Observed.open();
   for (const replace of [false, true, false]) await seen.queue.enqueue(1, { id: 'x', replace });
   await seen.queue.change('x', { value: 2 });
@@ -113,7 +113,7 @@ it('a job goes on from who has replaced it, not from who has changed it or named
 it.each([
   [800, 800],
   [1_000, undefined],
-])('of %i bytes of baggage each attempt gets %s, and the trace goes on', async (sent, got) => {
+])('with %i bytes of baggage, each attempt receives %s and the trace continues', async (sent, got) => {
   await using seen = await Observed.open();
   const baggage = propagation.createBaggage({ tenant: { value: 'x'.repeat(sent) } });
   await context.with(propagation.setBaggage(context.active(), baggage), () =>
@@ -129,7 +129,7 @@ it.each([
 });
 
 it.each([undefined, null, 'text', { traceparent: 7, baggage: {} }, { traceparent: 'nonsense' }])(
-  'a job whose stored context is %j begins a trace',
+  'a job whose stored context is %j starts a new trace',
   async (trace) => {
     await using seen = await Observed.open();
     await seen.queue.enqueue(1, { id: 'x' });
@@ -141,7 +141,7 @@ it.each([undefined, null, 'text', { traceparent: 7, baggage: {} }, { traceparent
   },
 );
 
-it('rows of an outbox are counted as sent, and each job begins a trace of its own', async () => {
+it('outbox rows are counted as sent, and each job starts its own trace', async () => {
   await using seen = await Observed.open();
   let rows = [1, 2].map((id) => ({ id, value: id }));
   const stop = new AbortController();
