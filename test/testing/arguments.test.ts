@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import { type Peer, World } from '../../src/testing/index.js';
 
-// A fault that never strikes lets a test pass that has tested nothing: what JavaScript lets through is refused here.
+// A fault that never fires lets a test pass without testing anything, so arguments are also validated at run
+// time for JavaScript callers.
 const mistakes: [string, (world: World, peer: Peer) => unknown, RegExp][] = [
   ['a method', (world, peer) => world.dropReply(peer, { method: 'putt' as 'put' }), /putt.*\bget\b/],
   [
@@ -28,7 +29,7 @@ const mistakes: [string, (world: World, peer: Peer) => unknown, RegExp][] = [
   ['a lag of watches', (world, peer) => world.lagWatches(peer, Infinity), /lag.* Infinity/],
 ];
 
-it.each(mistakes)('refuses %s that does not exist, and does nothing', async (_, mistake, message) => {
+it.each(mistakes)('rejects %s that is invalid, without side effects', async (_, mistake, message) => {
   await using world = await World.open();
   const peer = world.peer();
   expect(() => mistake(world, peer)).toThrow(message);

@@ -3,7 +3,7 @@ import { get, put } from '../../src/store/model/operations.js';
 import { type Calls, type Method, TransportError } from '../../src/store/transport.js';
 import { type Peer, World } from '../../src/testing/index.js';
 
-/** What one request ends with: its answer, or the transport's error. */
+/** Sends one request and returns its response or its transport error. */
 function send<M extends Method>(
   { transport }: Peer,
   method: M,
@@ -22,7 +22,7 @@ async function countOf(world: World, key: string): Promise<number> {
   return (await world.store.get(key)).count;
 }
 
-/** How often the key has been put. */
+/** Returns how many times the key has been written. */
 async function versionOf(world: World, key: string): Promise<bigint> {
   return (await world.store.get(key)).kvs[0]?.version ?? 0n;
 }
@@ -45,13 +45,13 @@ beforeEach(async () => {
 afterEach(() => world[Symbol.asyncDispose]());
 
 describe('a request without faults', () => {
-  it('is answered without time passing', async () => {
+  it('gets a response without advancing time', async () => {
     expect(await send(peer, 'put', put('a', '1'))).toMatchObject({ kind: 'put' });
     expect(await countOf(world, 'a')).toBe(1);
     expect(world.now()).toBe(0);
   });
 
-  it('is refused to an endpoint that is not there, as never sent', async () => {
+  it('to an unknown endpoint is rejected as never sent', async () => {
     expect(await send(peer, 'put', put('a', '1'), { endpoint: 'nowhere' })).toMatchObject({
       status: 'unavailable',
       neverSent: true,
@@ -63,7 +63,7 @@ describe('a request without faults', () => {
     expect(await send(peer, 'put', put('a', '1'))).toMatchObject({ status: 'cancelled', neverSent: true });
   });
 
-  it('that is refused by the store rejects with its words', async () => {
+  it("fails with etcd's message if etcd rejects it", async () => {
     expect(await send(peer, 'leaseRevoke', { id: 99n })).toMatchObject({
       status: 'not-found',
       detail: 'etcdserver: requested lease not found',
@@ -72,14 +72,14 @@ describe('a request without faults', () => {
 });
 
 describe('a dropped request', () => {
-  it('is not executed, and the client is told that the connection broke', async () => {
+  it('is not executed, and the client gets a connection error', async () => {
     const fault = world.dropRequest(peer);
     expect(await send(peer, 'put', put('a', '1'))).toMatchObject({ status: 'unavailable', neverSent: false });
     expect(await countOf(world, 'a')).toBe(0);
     expect(fault.hasFired).toBe(true);
   });
 
-  it('leaves the client waiting when it is silent, until it cancels', async () => {
+  it('with isSilent leaves the client waiting until it cancels', async () => {
     const caller = new AbortController();
     world.dropRequest(peer, { isSilent: true });
     const answer = send(peer, 'put', put('a', '1'), { signal: caller.signal });
@@ -92,13 +92,13 @@ describe('a dropped request', () => {
 });
 
 describe('a dropped reply', () => {
-  it('belongs to a request that was executed', async () => {
+  it('fails the call even though the request was executed', async () => {
     world.dropReply(peer);
     expect(await send(peer, 'put', put('a', '1'))).toMatchObject({ status: 'unavailable', neverSent: false });
     expect(await versionOf(world, 'a')).toBe(1n);
   });
 
-  it('hits the nth request of its method only', async () => {
+  it('affects only the nth request of its method', async () => {
     const fault = world.dropReply(peer, { method: 'put', nth: 2 });
     expect(await send(peer, 'put', put('a', '1'))).toMatchObject({ kind: 'put' });
     expect(await send(peer, 'get', get('a'))).toMatchObject({ kind: 'get' });
@@ -108,13 +108,13 @@ describe('a dropped reply', () => {
     expect(await send(peer, 'put', put('a', '3'))).toMatchObject({ kind: 'put' });
   });
 
-  it('hits only what its predicate picks', async () => {
+  it('affects only a request that matches its predicate', async () => {
     world.dropReply(peer, { method: 'put', where: ({ key }) => Buffer.from(key).toString() === 'b' });
     expect(await send(peer, 'put', put('a', '1'))).toMatchObject({ kind: 'put' });
     expect(await send(peer, 'put', put('b', '1'))).toMatchObject({ status: 'unavailable' });
   });
 
-  it('hits only its client, and nothing once it is cancelled', async () => {
+  it('affects only its client, and has no effect once canceled', async () => {
     const fault = world.dropReply(peer);
     expect(await send(world.peer(), 'put', put('a', '1'))).toMatchObject({ kind: 'put' });
     fault.cancel();
@@ -122,7 +122,7 @@ describe('a dropped reply', () => {
     expect(fault.hasFired).toBe(false);
   });
 
-  it('is one fault per request: the next one waits for the next request', async () => {
+  it('is the only fault for its request, and the next fault applies to the next request', async () => {
     const [first, second] = [world.dropReply(peer), world.dropRequest(peer)];
     await send(peer, 'put', put('a', '1'));
     expect([first.hasFired, second.hasFired]).toEqual([true, false]);
@@ -133,7 +133,7 @@ describe('a dropped reply', () => {
 });
 
 describe('a delayed request', () => {
-  it('is executed later although the client was told at once that it failed', async () => {
+  it('is executed later, even though the call failed immediately', async () => {
     world.delayRequest(peer, { ms: 8_000 });
     expect(await send(peer, 'put', put('a', '1'))).toMatchObject({ status: 'unavailable', neverSent: false });
     await world.advance(7_999);
@@ -142,7 +142,7 @@ describe('a delayed request', () => {
     expect(await countOf(world, 'a')).toBe(1);
   });
 
-  it('is executed although its sender has crashed', async () => {
+  it('is executed even if its sender has crashed', async () => {
     world.delayRequest(peer, { ms: 1_000 });
     await send(peer, 'put', put('a', '1'));
     world.crash(peer);
@@ -150,7 +150,7 @@ describe('a delayed request', () => {
     expect(await countOf(world, 'a')).toBe(1);
   });
 
-  it('is answered when it is silent and the client still waits', async () => {
+  it('with isSilent gets a response if the client is still waiting', async () => {
     world.delayRequest(peer, { ms: 1_000, isSilent: true });
     const answer = send(peer, 'put', put('a', '1'));
     await world.advance(999);
@@ -160,7 +160,7 @@ describe('a delayed request', () => {
   });
 });
 
-it('a delayed reply belongs to a request that was executed at once', async () => {
+it('a delayed reply does not delay the execution of the request', async () => {
   world.delayReply(peer, { ms: 500 });
   const answer = send(peer, 'put', put('a', '1'));
   await world.settle();
@@ -170,7 +170,7 @@ it('a delayed reply belongs to a request that was executed at once', async () =>
   expect(await answer).toMatchObject({ kind: 'put' });
 });
 
-it('a repeated request is executed twice, and never answered', async () => {
+it('a repeated request is executed twice and gets no response', async () => {
   world.repeatRequest(peer, { ms: 2_000 });
   expect(await send(peer, 'put', put('a', '1'))).toMatchObject({ status: 'unavailable' });
   expect(await versionOf(world, 'a')).toBe(1n);
@@ -178,7 +178,7 @@ it('a repeated request is executed twice, and never answered', async () => {
   expect(await versionOf(world, 'a')).toBe(2n);
 });
 
-it('latency delays requests and answers, and keeps their order', async () => {
+it('latency delays requests and responses but keeps their order', async () => {
   world.latency(peer, { requestMs: [10, 100], replyMs: 50 });
   const order: number[] = [];
   const answers = Array.from({ length: 20 }, (_, i) =>
@@ -192,7 +192,7 @@ it('latency delays requests and answers, and keeps their order', async () => {
   expect(await versionOf(world, 'a')).toBe(20n);
 });
 
-it('no request is executed twice unless its answer was lost', async () => {
+it('a request that is held up by a partition is executed only once', async () => {
   world.partition(peer);
   const answer = send(peer, 'put', put('a', '1'));
   await world.advance(5_000);
@@ -202,14 +202,14 @@ it('no request is executed twice unless its answer was lost', async () => {
   expect(await versionOf(world, 'a')).toBe(1n);
 });
 
-it('lists what a client has sent, with time and endpoint', async () => {
+it("lists a client's requests with their time and endpoint", async () => {
   await world.advance(5);
   await send(peer, 'put', put('a', '1'), { endpoint: 'member-2' });
   await send(world.peer(), 'get', get('a'));
   expect(world.calls(peer)).toMatchObject([{ method: 'put', endpoint: 'member-2', at: 5 }]);
 });
 
-it('refuses a fault on what is not of this world', async () => {
+it('rejects a fault for a foreign client, an unknown endpoint or an invalid nth', async () => {
   await using other = await World.open();
   expect(() => other.partition(peer)).toThrow(TypeError);
   expect(() => world.partition(peer, { endpoint: 'nowhere' })).toThrow(TypeError);

@@ -7,7 +7,7 @@ import type {
   WatchMessage,
 } from '../../src/store/transport.js';
 
-/** Keeps what a stream delivers. */
+/** Records what a stream delivers. */
 export class Inbox<Message> implements StreamListener<Message> {
   readonly messages: Message[] = [];
   readonly errors: TransportError[] = [];
@@ -21,7 +21,7 @@ export class Inbox<Message> implements StreamListener<Message> {
   }
 }
 
-/** The keys of all events a watch has delivered. */
+/** Returns the keys of all events that a watch has delivered. */
 export function keysSeen({ messages }: Inbox<WatchMessage>): string[] {
   return messages.flatMap(({ events }) => events.map(({ kv }) => Buffer.from(kv.key).toString()));
 }
@@ -30,7 +30,7 @@ export function ttlsSeen({ messages }: Inbox<KeepAliveMessage>): number[] {
   return messages.map(({ ttlSeconds }) => ttlSeconds);
 }
 
-/** A watch of all keys under `start`. */
+/** Builds a command that watches all keys under `start`. */
 export function watchOf(start: string, startRevision = 0n): WatchCommand {
   return {
     kind: 'create',

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { get, put } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 
-it('a member that lags behind shows serializable reads the past, and answers late', async () => {
+it('a lagging member returns stale data to serializable reads and delays linearizable reads', async () => {
   await using world = await World.open({ members: 1 });
   world.allowKeys('app');
   const client = await world.client();
@@ -18,14 +18,14 @@ it('a member that lags behind shows serializable reads the past, and answers lat
   expect(world.now() - began).toBe(400);
 });
 
-it('a member that reads stale shows every read the past', async () => {
+it('a member with readsStale returns stale data to every read', async () => {
   await using world = await World.open({ members: 1 });
   const client = await world.client();
   await client.store.put('app', 'old');
   await world.advance(1_000);
   const { header } = await client.store.put('app', 'new');
   world.lagMember('member-1', 400, { readsStale: true });
-  const reader = await world.client(); // whoever has seen the present asks again
+  const reader = await world.client(); // a client that has seen the latest revision would retry
   const read = await reader.store.get('app');
   expect(Buffer.from(read.kvs[0]?.value ?? []).toString()).toBe('old');
   expect(read.header.revision).toBe(header.revision - 1n);
@@ -33,7 +33,7 @@ it('a member that reads stale shows every read the past', async () => {
   expect((await reader.store.get('app')).header.revision).toBe(header.revision);
 });
 
-it('the watches of a member that lags behind are late, also those of clients that come later', async () => {
+it('a lagging member delays watch events, even for clients that connect later', async () => {
   await using world = await World.open({ members: 1 });
   world.lagMember('member-1', 300);
   const client = await world.client();
@@ -55,7 +55,7 @@ it('the watches of a member that lags behind are late, also those of clients tha
 it.each([
   ['a lease has ended', (world: World) => void world.engine.expireLease(1n)],
   ['the test itself wrote', (world: World) => void world.engine.execute('put', put('app', 'new'))],
-])('a member that lags behind catches up within its lag, also with what %s', async (_, happen) => {
+])('a lagging member catches up within its lag, even when %s', async (_, happen) => {
   await using world = await World.open({ members: 1 });
   world.allowKeys('app');
   const client = await world.client();
@@ -72,7 +72,7 @@ it.each([
   world.engine.expireLease(1n);
 });
 
-it('a watch that starts in the past keeps its member busy for as long as that is', async () => {
+it('a watch on an old revision keeps its member busy in proportion to the history it replays', async () => {
   await using world = await World.open({ members: 2 });
   world.allowKeys('app');
   const [reader, writer] = [await world.client(), await world.client()];
@@ -80,7 +80,7 @@ it('a watch that starts in the past keeps its member busy for as long as that is
   world.slowCatchUp(10);
   const began = world.now();
   const watch = reader.store.watch('app', { startRevision: world.revision - 49n });
-  await watch.next(); // created, at once
+  await watch.next(); // `created` arrives immediately
   const told = watch.next();
   await writer.store.put('app', 'elsewhere');
   expect(world.now()).toBe(began);
@@ -92,7 +92,7 @@ it('a watch that starts in the past keeps its member busy for as long as that is
   await reader.store.put('app', 'at once');
 });
 
-it('refuses members that there are not, and times that never come', async () => {
+it('rejects unknown members and invalid durations', async () => {
   await using world = await World.open();
   const client = await world.client();
   expect(() => world.lagMember('nope', 5)).toThrow(TypeError);
@@ -105,5 +105,5 @@ it('refuses members that there are not, and times that never come', async () => 
   expect(() => world.jumpWall(client, Infinity)).toThrow(RangeError);
   expect(() => world.delayReply(client, { ms: NaN })).toThrow(RangeError);
   await expect(world.run(Promise.resolve(), { limitMs: NaN })).rejects.toThrow(RangeError);
-  world.mend(); // nothing of it was kept
+  world.mend(); // none of the rejected faults was stored
 });

@@ -4,7 +4,7 @@ import type { KeepAliveMessage, WatchMessage } from '../../src/store/transport.j
 import { type Peer, World } from '../../src/testing/index.js';
 import { Inbox, keysSeen, ttlsSeen, watchOf } from './inbox.js';
 
-/** One put; what it ends with is `answered`, or the status of its error. */
+/** One put. Its `outcome` becomes `answered` or the status of its error. */
 class Writing {
   outcome = 'none';
   readonly #caller = new AbortController();
@@ -37,7 +37,7 @@ beforeEach(async () => {
 afterEach(() => world[Symbol.asyncDispose]());
 
 describe('a partition', () => {
-  it('lets calls hang without an error, and answers them once it is healed', async () => {
+  it('makes calls hang without an error until it is healed', async () => {
     world.partition(peer);
     const writing = new Writing(peer, 'a');
     await world.advance(60_000);
@@ -48,7 +48,7 @@ describe('a partition', () => {
     expect([writing.outcome, await countOf(world, 'a')]).toEqual(['answered', 1]);
   });
 
-  it('rejects a cancelled call at once, and executes its request when it is healed', async () => {
+  it('rejects a canceled call immediately, but executes its request once healed', async () => {
     world.partition(peer);
     const writing = new Writing(peer, 'a');
     writing.cancel();
@@ -71,7 +71,7 @@ describe('a partition', () => {
     expect(writing.outcome).toBe('unavailable');
   });
 
-  it('of replies only has requests executed', async () => {
+  it('that blocks only replies lets requests execute', async () => {
     world.partition(peer, { blocks: 'replies' });
     const writing = new Writing(peer, 'a');
     await world.advance(1_000);
@@ -81,7 +81,7 @@ describe('a partition', () => {
     expect(writing.outcome).toBe('answered');
   });
 
-  it('of requests only lets the answers to earlier ones through', async () => {
+  it('that blocks only requests lets the responses to earlier requests through', async () => {
     world.delayReply(peer, { ms: 100 });
     const early = new Writing(peer, 'a');
     world.partition(peer, { blocks: 'requests' });
@@ -93,7 +93,7 @@ describe('a partition', () => {
     expect(late.outcome).toBe('answered');
   });
 
-  it('from one member leaves the others, and other clients, alone', async () => {
+  it('from one member does not affect other members or clients', async () => {
     world.partition(peer, { endpoint: 'member-1' });
     const [cut, open] = [new Writing(peer, 'a'), new Writing(peer, 'b', 'member-2')];
     const other = new Writing(world.peer(), 'c');
@@ -101,7 +101,7 @@ describe('a partition', () => {
     expect([cut.outcome, open.outcome, other.outcome]).toEqual(['none', 'answered', 'answered']);
   });
 
-  it('that refuses breaks what is under way, and rejects new calls as never sent', async () => {
+  it('that refuses connections fails in-flight calls and streams, and rejects new ones as never sent', async () => {
     const inbox = new Inbox<WatchMessage>();
     peer.transport.watchStream('member-1', inbox);
     world.delayReply(peer, { ms: 1_000 });
@@ -123,7 +123,7 @@ describe('a partition', () => {
     expect(refused.errors).toMatchObject([{ neverSent: true }]);
   });
 
-  it('silences a watch, and delivers everything when it is healed', async () => {
+  it('holds back watch events and delivers them all once healed', async () => {
     const inbox = new Inbox<WatchMessage>();
     const stream = peer.transport.watchStream('member-1', inbox);
     stream.send(watchOf('k'));
@@ -141,7 +141,7 @@ describe('a partition', () => {
 });
 
 describe('a silent member', () => {
-  it('takes requests, and answers when it wakes', async () => {
+  it('accepts requests and responds when it wakes', async () => {
     world.silence('member-1');
     const late = world.peer();
     const writings = [new Writing(peer, 'a'), new Writing(late, 'b'), new Writing(peer, 'c', 'member-3')];
@@ -152,7 +152,7 @@ describe('a silent member', () => {
     expect(writings.map(({ outcome }) => outcome)).toEqual(['answered', 'answered', 'answered']);
   });
 
-  it('is still cut off from a client whose partition is not healed', async () => {
+  it('stays unreachable for a partitioned client after it wakes', async () => {
     world.silence('member-1');
     world.partition(peer);
     const writing = new Writing(peer, 'a');
@@ -166,7 +166,7 @@ describe('a silent member', () => {
 });
 
 describe('a watch', () => {
-  it('that lags delivers later, in order', async () => {
+  it('that lags delivers events late but in order', async () => {
     const inbox = new Inbox<WatchMessage>();
     const stream = peer.transport.watchStream('member-1', inbox);
     stream.send(watchOf('k'));
@@ -180,7 +180,7 @@ describe('a watch', () => {
     stream.close();
   });
 
-  it('that breaks ends once, and what it had not delivered is gone', async () => {
+  it('that breaks reports one error and loses its undelivered events', async () => {
     const inbox = new Inbox<WatchMessage>();
     const stream = peer.transport.watchStream('member-1', inbox);
     stream.send(watchOf('k'));
@@ -195,7 +195,7 @@ describe('a watch', () => {
     stream.close();
   });
 
-  it('that breaks before its opening has arrived is never served', async () => {
+  it('that breaks before its creation reaches the member is never served', async () => {
     world.partition(peer, { blocks: 'requests' });
     const inbox = new Inbox<WatchMessage>();
     peer.transport.watchStream('member-1', inbox).send(watchOf('k'));
@@ -205,7 +205,7 @@ describe('a watch', () => {
     expect([keysSeen(inbox), inbox.errors.length]).toEqual([[], 1]);
   });
 
-  it('cannot be resumed where its events have been compacted away', async () => {
+  it('cannot resume from a compacted revision', async () => {
     const first = new Inbox<WatchMessage>();
     peer.transport.watchStream('member-1', first).send(watchOf('k'));
     await world.settle();
@@ -221,7 +221,7 @@ describe('a watch', () => {
     stream.close();
   });
 
-  it('hears nothing after its close, also of what was on its way', async () => {
+  it('delivers nothing after close(), including messages in flight', async () => {
     const inbox = new Inbox<WatchMessage>();
     const stream = peer.transport.watchStream('member-1', inbox);
     stream.send(watchOf('k'));
@@ -248,7 +248,7 @@ describe('a renewal', () => {
     const { id } = await world.store.lease.grant({ ttlSeconds: 5 });
     const inbox = new Inbox<KeepAliveMessage>();
     const stream = peer.transport.keepAliveStream('member-1', inbox);
-    /** Of the lease, as the store knows it. */
+    /** Returns the remaining TTL of the lease according to etcd. */
     const remaining = async (): Promise<number> => (await world.store.lease.timeToLive(id)).ttlSeconds;
     const end = async (): Promise<void> => {
       stream.close();
@@ -257,7 +257,7 @@ describe('a renewal', () => {
     return { peer, inbox, renew: () => stream.send({ lease: id }), remaining, end };
   }
 
-  it('is answered with the full time', async () => {
+  it('returns the full TTL', async () => {
     const { renew, inbox, remaining, end } = await renewing(world);
     await world.advance(3_000);
     renew();
@@ -266,7 +266,7 @@ describe('a renewal', () => {
     await end();
   });
 
-  it('whose reply is dropped has its effect, and breaks the stream', async () => {
+  it('whose reply is dropped takes effect and breaks the stream', async () => {
     const { peer, renew, inbox, remaining, end } = await renewing(world);
     world.dropReply(peer, { method: 'keepAlive' });
     await world.advance(3_000);
@@ -276,7 +276,7 @@ describe('a renewal', () => {
     await end();
   });
 
-  it('that is dropped has no effect; silently, nothing is heard from then on', async () => {
+  it('that is dropped silently has no effect, and the stream stops responding', async () => {
     const { peer, renew, inbox, remaining, end } = await renewing(world);
     world.dropRequest(peer, { method: 'keepAlive', isSilent: true });
     await world.advance(3_000);
@@ -287,7 +287,7 @@ describe('a renewal', () => {
     await end();
   });
 
-  it('whose reply is delayed delays those after it', async () => {
+  it('whose reply is delayed also delays later replies', async () => {
     const { peer, renew, inbox, end } = await renewing(world);
     const fault = world.delayReply(peer, { method: 'keepAlive', ms: 400 });
     renew();
@@ -299,7 +299,7 @@ describe('a renewal', () => {
     await end();
   });
 
-  it('waits for the answer to the one before', async () => {
+  it('waits for the response to the previous renewal', async () => {
     const { peer, renew, end } = await renewing(world);
     const [lease] = world.engine.execute('leaseList', {}).leases;
     world.delayReply(peer, { method: 'keepAlive', ms: 400 });
@@ -312,7 +312,7 @@ describe('a renewal', () => {
     await end();
   });
 
-  it('that is forbidden ends the stream, behind the answers to those before', async () => {
+  it('that is forbidden ends the stream after the earlier responses', async () => {
     const { renew, inbox, end } = await renewing(world);
     renew();
     await world.settle();
@@ -327,7 +327,7 @@ describe('a renewal', () => {
     await end();
   });
 
-  it('is not hit by a fault that names no method', async () => {
+  it('is not affected by a fault that specifies no method', async () => {
     const { peer, renew, inbox, end } = await renewing(world);
     const fault = world.dropReply(peer);
     renew();
@@ -336,7 +336,7 @@ describe('a renewal', () => {
     await end();
   });
 
-  it('answered by a deposed leader has the old term, the full time and no effect', async () => {
+  it('served by a deposed leader returns the old term and the full TTL, but has no effect', async () => {
     const { peer, renew, inbox, remaining, end } = await renewing(world);
     world.staleTerms(peer);
     await world.advance(3_000);
@@ -353,7 +353,7 @@ describe('a renewal', () => {
     await end();
   });
 
-  it('answered by a deposed leader has the same old term when there is a third one #world-stale-term', async () => {
+  it('served by a deposed leader keeps the same old term after another leader change #world-stale-term', async () => {
     const { peer, renew, inbox, end } = await renewing(world);
     const old = world.engine.raftTerm - 1n;
     world.staleTerms(peer);
@@ -365,7 +365,7 @@ describe('a renewal', () => {
     await end();
   });
 
-  it('counts anew for every lease when the leader changes', async () => {
+  it('is applied implicitly to every lease when the leader changes', async () => {
     const { remaining, end } = await renewing(world);
     const term = world.engine.raftTerm;
     await world.advance(3_000);

@@ -9,7 +9,7 @@ function ringing(world: World, { runtime }: Peer, delayMs: number, log: string[]
 }
 
 describe('a paused process', () => {
-  it('fires its overdue timers late, in the order in which they were due, and the others in time', async () => {
+  it('fires overdue timers in due order when it resumes, and later timers on time', async () => {
     await using world = await World.open();
     const peer = world.peer();
     const log: string[] = [];
@@ -24,7 +24,7 @@ describe('a paused process', () => {
     expect(log.at(-1)).toBe('900@900');
   });
 
-  it('fires no timer twice, and none that was cancelled, however often it is resumed', async () => {
+  it('never fires a timer twice or fires a canceled timer, however often it is resumed', async () => {
     await using world = await World.open();
     const peer = world.peer();
     const log: string[] = [];
@@ -39,7 +39,7 @@ describe('a paused process', () => {
     expect(log).toEqual(['100@100']);
   });
 
-  it('fires what is overdue when it resumes, without anybody moving the clock', async () => {
+  it('fires overdue timers when it resumes, without the clock being advanced', async () => {
     await using world = await World.open();
     const peer = world.peer();
     const rung = new Promise<number>((resolve) => peer.runtime.setTimer(100, () => resolve(world.now())));
@@ -49,7 +49,7 @@ describe('a paused process', () => {
     expect(await rung).toBe(300);
   });
 
-  it('sees the time that has passed at its first look', async () => {
+  it('sees the elapsed time as soon as it reads its clock', async () => {
     await using world = await World.open();
     const peer = world.peer();
     world.pause(peer);
@@ -57,7 +57,7 @@ describe('a paused process', () => {
     expect(peer.runtime.now()).toBe(7_000);
   });
 
-  it('reads what has come only after its overdue timers, without anybody moving the clock', async () => {
+  it('processes incoming messages after its overdue timers, without the clock being advanced', async () => {
     await using world = await World.open();
     const peer = world.peer();
     const log: string[] = [];
@@ -87,7 +87,7 @@ describe('a paused process', () => {
     expect(log).toEqual(['100@500', 'event']);
   });
 
-  it('sends nothing before it resumes: it can stop in the middle of a write', async () => {
+  it('sends nothing until it resumes, so it can pause in the middle of a write', async () => {
     await using world = await World.open();
     const peer = world.peer();
     world.pause(peer);
@@ -101,7 +101,7 @@ describe('a paused process', () => {
   });
 });
 
-it('a suspended machine loses the time by its monotonic clock, not by its wall clock', async () => {
+it('a suspended machine stops its monotonic clock but not its wall clock', async () => {
   await using world = await World.open();
   const peer = world.peer();
   const log: string[] = [];
@@ -119,7 +119,7 @@ it('a suspended machine loses the time by its monotonic clock, not by its wall c
   expect(log).toEqual(['1000@61000']);
 });
 
-it('a wall clock that is set jumps alone', async () => {
+it('a wall clock jump does not affect the monotonic clock or other clients', async () => {
   await using world = await World.open();
   const [one, other] = [world.peer(), world.peer()];
   world.jumpWall(one, -5_000);
@@ -127,7 +127,7 @@ it('a wall clock that is set jumps alone', async () => {
   expect(one.runtime.now()).toBe(other.runtime.now());
 });
 
-it('a clock that runs fast gains time, and rings early by the world', async () => {
+it('a fast clock gains time and fires timers early in world time', async () => {
   await using world = await World.open();
   const peer = world.peer({ clockRate: 1.25 });
   const log: string[] = [];
@@ -138,7 +138,7 @@ it('a clock that runs fast gains time, and rings early by the world', async () =
 });
 
 describe('a crashed process', () => {
-  it('runs and hears nothing any more, and its streams are closed', async () => {
+  it('runs no timers and receives no messages, and its streams are closed', async () => {
     await using world = await World.open();
     const peer = world.peer();
     const log: string[] = [];
@@ -155,7 +155,7 @@ describe('a crashed process', () => {
     expect(world.watches(peer)).toEqual([]);
   });
 
-  it('sends nothing any more, and that does not keep the world from ending', async () => {
+  it('sends nothing, and its pending calls do not block disposal of the world', async () => {
     await using world = await World.open();
     const peer = world.peer();
     world.crash(peer);
@@ -167,7 +167,7 @@ describe('a crashed process', () => {
 });
 
 describe('ids', () => {
-  it('are positive, fit into 63 bits, and belong to one process of one world', async () => {
+  it('are positive, fit in 63 bits, and are unique across processes and worlds', async () => {
     await using world = await World.open({ seed: 1 });
     await using other = await World.open({ seed: 2 });
     const ids = [world.peer(), world.peer(), other.peer()].flatMap(({ runtime }) =>
@@ -177,7 +177,7 @@ describe('ids', () => {
     for (const id of ids) expect(id > 0n && id < 2n ** 63n).toBe(true);
   });
 
-  it('and chance are the same for the same seed, whatever other processes draw', async () => {
+  it('and random numbers are the same for the same seed, regardless of what other processes draw', async () => {
     await using world = await World.open({ seed: 3 });
     await using again = await World.open({ seed: 3 });
     const draw = ({ runtime }: Peer): unknown[] => [runtime.id(), runtime.random(), runtime.random()];
@@ -187,7 +187,7 @@ describe('ids', () => {
   });
 });
 
-it('a probe point calls the hooks that are aimed at it, and no others', async () => {
+it('a probe point calls only the hooks that match it', async () => {
   await using world = await World.open();
   const [one, other] = [world.peer(), world.peer()];
   const log: string[] = [];

@@ -6,7 +6,7 @@ function logTo(log: string[], clock: VirtualClock): (what: string) => () => void
 }
 
 describe('a virtual clock', () => {
-  it('fires timers by due time, and those of one time in the order they were set', async () => {
+  it('fires timers by due time, and breaks ties by the order in which they were set', async () => {
     const clock = new VirtualClock();
     const log: string[] = [];
     const note = logTo(log, clock);
@@ -20,7 +20,7 @@ describe('a virtual clock', () => {
     expect(clock.now()).toBe(100);
   });
 
-  it('leaves a timer alone that is due later, and a cancelled one', async () => {
+  it('does not fire a timer that is canceled or not yet due', async () => {
     const clock = new VirtualClock();
     const log: string[] = [];
     clock.setTimer(11, logTo(log, clock)('late'));
@@ -33,7 +33,7 @@ describe('a virtual clock', () => {
     expect(log).toEqual(['late@11']);
   });
 
-  it('settles all promises between two timers of one time', async () => {
+  it('settles all promises between two timers that are due at the same time', async () => {
     const clock = new VirtualClock();
     const log: string[] = [];
     const note = logTo(log, clock);
@@ -49,7 +49,7 @@ describe('a virtual clock', () => {
     expect(log).toEqual(['after many awaits@10', 'second@10']);
   });
 
-  it('fires a timer that another one sets, if it falls due in the same advance', async () => {
+  it('fires a timer set by another timer if it becomes due in the same advance', async () => {
     const clock = new VirtualClock();
     const log: string[] = [];
     clock.setTimer(10, () => clock.setTimer(5, logTo(log, clock)('nested')));
@@ -59,7 +59,7 @@ describe('a virtual clock', () => {
     expect(log).toEqual(['nested@15']);
   });
 
-  it('moves for one caller after the other', async () => {
+  it('runs concurrent advances sequentially', async () => {
     const clock = new VirtualClock();
     const log: string[] = [];
     clock.setTimer(10, logTo(log, clock)('x'));
@@ -70,13 +70,13 @@ describe('a virtual clock', () => {
     expect(log).toEqual(['x@10']);
   });
 
-  it('runs what is wanted soon although nobody moves it', async () => {
+  it('runs soon() callbacks without being advanced', async () => {
     const clock = new VirtualClock();
     await new Promise<void>((resolve) => clock.soon(resolve));
     expect(clock.now()).toBe(0);
   });
 
-  it('tells whoever moves it that a timer threw', async () => {
+  it('rejects advance() if a timer throws', async () => {
     const clock = new VirtualClock();
     clock.setTimer(1, () => {
       throw new Error('from the timer');
@@ -84,7 +84,7 @@ describe('a virtual clock', () => {
     await expect(clock.advance(1)).rejects.toThrow('from the timer');
   });
 
-  it('gets whoever waits for a point in time there, however small the rest', async () => {
+  it('reaches a deadline, however small the remaining delay is', async () => {
     const clock = new VirtualClock();
     await clock.advance(66_046 + 1 / 3);
     const until = clock.now() + 1e-11;
@@ -96,13 +96,13 @@ describe('a virtual clock', () => {
     expect(clock.nextAt).toBeUndefined();
   });
 
-  it('refuses to go back, or to the end of time', () => {
+  it('rejects a negative or infinite advance', () => {
     const clock = new VirtualClock();
     expect(() => clock.advance(-1)).toThrow(RangeError);
     expect(() => clock.advance(Infinity)).toThrow(RangeError);
   });
 
-  it('notices timers that set each other for ever', async () => {
+  it('detects an infinite loop of timers', async () => {
     let drains = 0;
     const clock = new VirtualClock(async () => {
       drains++;

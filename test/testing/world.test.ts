@@ -3,7 +3,7 @@ import { SessionLostError } from '../../src/index.js';
 import { DeadlockError, LeakError, type Peer, World, type WorldOptions } from '../../src/testing/index.js';
 import { Inbox, watchOf } from './inbox.js';
 
-/** What disposing the world complains of. */
+/** Disposes the world and returns the leaks that it reports. */
 async function leaksOf(world: World): Promise<readonly string[]> {
   try {
     await world[Symbol.asyncDispose]();
@@ -14,8 +14,8 @@ async function leaksOf(world: World): Promise<readonly string[]> {
   }
 }
 
-describe('a world that ends', () => {
-  it('is content with clients that hold locks: closing them gives everything back', async () => {
+describe('disposing a world', () => {
+  it('reports no leak for clients that hold locks, because closing them releases everything', async () => {
     const world = await World.open();
     const client = await world.client();
     await client.mutex('m').acquire();
@@ -24,7 +24,7 @@ describe('a world that ends', () => {
     expect(await leaksOf(world)).toEqual([]);
   });
 
-  it('heals, resumes and wakes before it closes', async () => {
+  it('heals partitions, resumes clients and wakes members before it closes the clients', async () => {
     const world = await World.open();
     const clients = await Promise.all([world.client(), world.client(), world.client()]);
     for (const [i, client] of clients.entries()) await client.mutex(`m${i}`).acquire();
@@ -37,7 +37,7 @@ describe('a world that ends', () => {
     expect(await leaksOf(world)).toEqual([]);
   });
 
-  it('finds a key', async () => {
+  it('reports a leaked key', async () => {
     const world = await World.open();
     await world.client();
     await world.store.put('conclave/forgotten', 'x');
@@ -45,7 +45,7 @@ describe('a world that ends', () => {
     expect(await leaksOf(world)).toEqual([expect.stringContaining('conclave/forgotten')]);
   });
 
-  it('lets keys remain that are meant to', async () => {
+  it('ignores keys under a prefix passed to allowKeys', async () => {
     const world = await World.open();
     await world.client();
     await world.store.put('conclave/config/a', 'x');
@@ -53,35 +53,35 @@ describe('a world that ends', () => {
     expect(await leaksOf(world)).toEqual([]);
   });
 
-  it('looks below the namespace of each client', async () => {
+  it('checks the namespace of each client', async () => {
     const world = await World.open();
     await world.client({ namespace: 'shop' });
     await world.store.put('shop/forgotten', 'x');
     expect(await leaksOf(world)).toEqual([expect.stringContaining('shop/forgotten')]);
   });
 
-  it('finds a lease, and whose it is', async () => {
+  it('reports a leaked lease and its owner', async () => {
     const world = await World.open();
     const client = await world.client({ name: 'billing' });
     const { id } = await client.store.lease.grant({ ttlSeconds: 60 });
     expect(await leaksOf(world)).toEqual([expect.stringMatching(`lease ${id.toString(16)}.*billing`)]);
   });
 
-  it('finds a timer, and where it was set', async () => {
+  it('reports a leaked timer and where it was set', async () => {
     const world = await World.open();
     world.peer().runtime.setTimer(5_000, () => {});
     const [leak] = await leaksOf(world);
     expect(leak).toMatch(/timer.*client-1.*5000.*world\.test\.ts/);
   });
 
-  it('finds a stream that nobody closed', async () => {
+  it('reports a stream that was not closed', async () => {
     const world = await World.open();
     world.peer().transport.watchStream('member-3', new Inbox()).send(watchOf('k'));
     await world.settle();
     expect(await leaksOf(world)).toEqual([expect.stringMatching(/watch.*member-3.*client-1/)]);
   });
 
-  it('gives what a fault has left one lease to go away', async () => {
+  it('waits one lease TTL for the leftovers of a fault to expire', async () => {
     const world = await World.open();
     const client = await world.client();
     world.dropReply(client, { method: 'leaseGrant' });
@@ -90,7 +90,7 @@ describe('a world that ends', () => {
     expect(world.now()).toBeGreaterThanOrEqual(20_000);
   });
 
-  it('does not count what a crashed client has left, even before its lease has run out', async () => {
+  it('ignores the leftovers of a crashed client, even before its lease expires', async () => {
     const world = await World.open();
     const client = await world.client();
     await client.mutex('m').acquire();
@@ -99,7 +99,7 @@ describe('a world that ends', () => {
     expect(world.now()).toBe(0);
   });
 
-  it('lets late requests arrive first, and finds what they do', async () => {
+  it('lets delayed requests arrive first, and reports what they leak', async () => {
     const world = await World.open();
     const client = await world.client();
     world.delayRequest(client, { method: 'put', ms: 300_000 });
@@ -107,7 +107,7 @@ describe('a world that ends', () => {
     expect(await leaksOf(world)).toEqual([expect.stringContaining('conclave/late')]);
   });
 
-  it('can be disposed of twice', async () => {
+  it('is idempotent', async () => {
     const world = await World.open();
     expect(await leaksOf(world)).toEqual([]);
     expect(await leaksOf(world)).toEqual([]);
@@ -115,7 +115,7 @@ describe('a world that ends', () => {
 });
 
 describe('run', () => {
-  it('lets time pass until the promise settles, and no longer', async () => {
+  it('advances time until the promise settles, and no further', async () => {
     await using world = await World.open();
     const { runtime } = world.peer();
     const rung = new Promise<string>((resolve) => runtime.setTimer(1_234, () => resolve('rung')));
@@ -123,12 +123,12 @@ describe('run', () => {
     expect(world.now()).toBe(1_234);
   });
 
-  it('rejects as the promise does', async () => {
+  it("rejects with the promise's error", async () => {
     await using world = await World.open();
     await expect(world.run(Promise.reject(new Error('mine')))).rejects.toThrow('mine');
   });
 
-  it('says who was in what state when its limit is reached', async () => {
+  it('reports the state of each client when it reaches its limit', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await world.client(), await world.client({ name: 'waiter' })];
     await using hold = await holder.mutex('m').acquire();
@@ -141,14 +141,14 @@ describe('run', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('refuses what is no promise, and a limit that is no number', async () => {
+  it('rejects an argument that is not a promise, and a limit of NaN', async () => {
     await using world = await World.open();
     const called = (() => Promise.resolve()) as unknown as Promise<void>;
     await expect(world.run(called)).rejects.toThrow(/promise.*function/);
     await expect(world.run(Promise.resolve(), { limitMs: NaN })).rejects.toThrow(RangeError);
   });
 
-  it('does not wait for what is real: time rushes on to the limit, and the error says what may be the matter', async () => {
+  it('does not wait for real I/O, but advances to the limit and suggests the likely cause', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
     await using hold = await client.mutex('m').acquire();
@@ -158,16 +158,16 @@ describe('run', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('says so when nothing can ever happen any more', async () => {
+  it('throws DeadlockError when no further progress is possible', async () => {
     await using world = await World.open();
     const running = world.run(new Promise(() => {}));
     await expect(running).rejects.toThrow(DeadlockError);
-    await expect(running).rejects.not.toThrow('60000'); // the limit is not the reason
+    await expect(running).rejects.not.toThrow('60000'); // the limit is not the cause
   });
 });
 
 describe('sleep', () => {
-  it('lasts by the clock of the client, and longer while that is paused', async () => {
+  it("uses the client's clock, and does not resolve while the client is paused", async () => {
     await using world = await World.open();
     const [awake, paused] = [world.peer(), world.peer({ clockRate: 2 })];
     const wokenAt: number[] = [];
@@ -181,7 +181,7 @@ describe('sleep', () => {
     expect(world.now()).toBe(3_500);
   });
 
-  it('ends with the reason of its signal', async () => {
+  it('rejects with the abort reason', async () => {
     await using world = await World.open();
     const stop = new AbortController();
     const slept = world.sleep(await world.client(), 1_000, { signal: stop.signal });
@@ -190,7 +190,7 @@ describe('sleep', () => {
     await expect(world.sleep(await world.client(), NaN)).rejects.toThrow(RangeError);
   });
 
-  it('never ends after a crash', async () => {
+  it('never resolves after a crash', async () => {
     await using world = await World.open();
     const client = await world.client();
     const slept = world.sleep(client, 1_000);
@@ -200,7 +200,7 @@ describe('sleep', () => {
 });
 
 describe('a client', () => {
-  it('passes its lock on once it has crashed and its lease is over', async () => {
+  it('loses its lock to the next waiter after it crashes and its lease expires', async () => {
     await using world = await World.open();
     const crashed = await world.client({ sessionTtlMs: 3_000 });
     const hold = await crashed.mutex('m').acquire();
@@ -214,7 +214,7 @@ describe('a client', () => {
     expect(following.fencingToken).toBeGreaterThan(hold.fencingToken);
   });
 
-  it('loses its session when the store expires it, and hears of it by its watch', async () => {
+  it('loses its session when etcd expires it, and detects the loss through its watch', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -224,7 +224,7 @@ describe('a client', () => {
     expect(kept.isHeld()).toBe(true);
   });
 
-  it('without a session has none that could expire', async () => {
+  it('cannot have its session expired if it has none', async () => {
     await using world = await World.open();
     const client = await world.client();
     await expect(world.expireSession(client)).rejects.toThrow(/session/);
@@ -242,7 +242,7 @@ describe('a client', () => {
     expect(own.signal.reason).toBeInstanceOf(SessionLostError);
   });
 
-  it('can be stopped exactly at a probe point', async () => {
+  it('can be paused exactly at a probe point', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
     await (await client.mutex('warm-up').acquire()).release();
@@ -256,7 +256,7 @@ describe('a client', () => {
     await expect(world.run(acquiring)).rejects.toBeInstanceOf(SessionLostError);
   });
 
-  it('rides out a watch that was compacted away', async () => {
+  it('recovers when its watch is compacted', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
@@ -269,7 +269,7 @@ describe('a client', () => {
   });
 });
 
-/** A run with all kinds of faults; what it leaves is its hash. */
+/** Runs a scenario with several kinds of faults and returns its trace hash. */
 async function eventful(options: WorldOptions): Promise<string> {
   await using world = await World.open(options);
   const clients = await Promise.all([1, 2, 3].map(() => world.client({ sessionTtlMs: 3_000 })));
@@ -292,11 +292,11 @@ async function eventful(options: WorldOptions): Promise<string> {
 }
 
 describe('a run', () => {
-  it('is the same for the same seed, to the last byte', async () => {
+  it('is byte-for-byte identical for the same seed', async () => {
     expect(await eventful({ seed: 11 })).toBe(await eventful({ seed: 11 }));
   });
 
-  it('is another one for another seed', async () => {
+  it('differs for a different seed', async () => {
     expect(await eventful({ seed: 11 })).not.toBe(await eventful({ seed: 12 }));
   });
 
@@ -307,7 +307,7 @@ describe('a run', () => {
     expect(await eventful({ seed: 11, drain: manyMicrotasks })).toBe(await eventful({ seed: 11 }));
   });
 
-  it('can be read afterwards', async () => {
+  it('records a readable timeline', async () => {
     await using world = await World.open();
     const peer: Peer = world.peer({ name: 'reader' });
     world.partition(peer);
@@ -315,7 +315,7 @@ describe('a run', () => {
   });
 });
 
-it('goes the same way without a trace, of which nothing is then kept', async () => {
+it('runs identically with tracing disabled, and records no timeline', async () => {
   const play = async (trace: boolean): Promise<{ at: number; revision: bigint; lines: number }> => {
     await using world = await World.open({ seed: 3, trace });
     const [one, other] = [await world.client({ sessionTtlMs: 2_000 }), await world.client()];
