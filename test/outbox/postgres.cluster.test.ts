@@ -8,7 +8,7 @@ import { Cluster } from '../support/rig/cluster.js';
 import { fromNpm } from '../support/rig/packages.js';
 
 // guarantees.md: outbox-once
-it('each row of PostgreSQL becomes one job: with a late commit, a leader killed before remove, and one paused in read', async (context) => {
+it('each PostgreSQL row becomes one job despite a late commit, a leader killed before remove and a leader paused in read', async (context) => {
   const postgres = await startPostgres();
   if (postgres === undefined) return context.skip(missing);
   onTestFinished(() => postgres.stop());
@@ -32,7 +32,10 @@ it('each row of PostgreSQL becomes one job: with a late commit, a leader killed 
     replicas.push(program.start({ DATABASE_URL: url }));
     return replicas.at(-1)!;
   };
-  /** The order of each job. A job whose worker is killed runs again, with the same id. */
+  /**
+   * Returns the order number of each job. A job whose worker is killed runs again with the same id, and
+   * counts once.
+   */
   const orders = (): number[] => {
     const lines = new Set(replicas.flatMap(({ stdout }) => stdout.split('\n').slice(0, -1)));
     return [...lines].map((line) => Number(line.split(' ').at(-1))).sort((a, b) => a - b);
@@ -49,7 +52,7 @@ it('each row of PostgreSQL becomes one job: with a late commit, a leader killed 
     );
   const blocked = "pg_stat_activity where wait_event_type = 'Lock'";
 
-  // Row 2 commits when row 3 has been relayed.
+  // Row 2 commits after row 3 has been relayed.
   await db.query(sqlIn('guide/queues/outbox'));
   await slow.query(`begin; ${insert(2)}`);
   await db.query(insert(3));
@@ -59,7 +62,7 @@ it('each row of PostgreSQL becomes one job: with a late commit, a leader killed 
   await sent(2);
   await counts('outbox', 0);
 
-  // Row 4 is enqueued; its delete waits for a lock, and never commits.
+  // Row 4 is enqueued, but its delete blocks on a lock and never commits.
   await db.query(`
     create function stall() returns trigger language plpgsql as 'begin perform pg_advisory_xact_lock(1); return old; end';
     create trigger stall before delete on outbox for each row execute function stall()`);
@@ -75,7 +78,7 @@ it('each row of PostgreSQL becomes one job: with a late commit, a leader killed 
   const paused = start();
   await counts('outbox', 0);
 
-  // The answer to a read lies in the socket of a paused leader while another relays the same rows.
+  // The response to a read waits in the socket of a paused leader while another leader relays the same rows.
   await slow.query(`begin; lock table outbox; ${insert(5, 59)}`);
   await counts(blocked, 1);
   paused.child.kill('SIGSTOP');

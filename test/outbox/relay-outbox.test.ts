@@ -10,8 +10,8 @@ const hang = (): Promise<never> => new Promise(() => {});
 const fail = (): Promise<never> => Promise.reject(new Error('database is down'));
 
 // guarantees.md: outbox-once
-describe('each row once', () => {
-  it('moves a backlog in order without a pause, and a row that commits after those with higher ids', async () => {
+describe('exactly-once relay', () => {
+  it('relays a backlog in order without delay, and a row that commits after rows with higher ids', async () => {
     await using shop = await Shop.open();
     shop.insert(...upTo(90));
     await shop.relay();
@@ -22,7 +22,7 @@ describe('each row once', () => {
     expect([shop.rows, shop.errors]).toEqual([[], []]);
   });
 
-  it('removes what a crashed leader has enqueued, long after the queue has forgotten it #outbox-1', async () => {
+  it('removes the rows that a crashed leader enqueued, long after the queue has forgotten their jobs #outbox-1', async () => {
     await using shop = await Shop.open();
     const { world } = shop;
     shop.rows = [
@@ -42,7 +42,7 @@ describe('each row once', () => {
   });
 
   it.each(['was paused', 'has not heard of it'])(
-    'takes no old rows from a deposed leader that %s',
+    'ignores stale rows from a deposed leader that %s',
     async (how) => {
       await using shop = await Shop.open();
       const { world } = shop;
@@ -64,7 +64,7 @@ describe('each row once', () => {
     },
   );
 
-  it('takes no request of a leader that has gone #outbox-2', async () => {
+  it('does not apply a delayed request from a leader that has stopped #outbox-2', async () => {
     await using shop = await Shop.open();
     const fault = shop.world.delayRequest(await shop.relay(), { ...commit, ms: 2_000 });
     shop.insert(1);
@@ -74,7 +74,7 @@ describe('each row once', () => {
     expect([fault.hasFired, shop.rows.length]).toEqual([true, 1]);
   });
 
-  it('takes no copy of a request, although its sender still leads #outbox-3', async () => {
+  it('does not apply a duplicate request, even if its sender is still the leader #outbox-3', async () => {
     await using shop = await Shop.open();
     shop.insert(1);
     const leader = await shop.relay();
@@ -86,7 +86,7 @@ describe('each row once', () => {
     expect([fault.hasFired, shop.rows]).toEqual([true, []]);
   });
 
-  it.each(upTo(5))('holds among random faults of network, processes and database, seed %i', async (seed) => {
+  it.each(upTo(5))('holds under random network, process and database faults, seed %i', async (seed) => {
     await using shop = await Shop.open(seed);
     const { world } = shop;
     const random = new Random(seed);
@@ -148,7 +148,7 @@ describe('the database', () => {
       { read: () => [1, 1].map((id) => ({ id, value: id })) },
       /^TypeError: .*\bid\b.*\b1\b/,
     ],
-  ])('is left to another replica if %s', async (_, broken, message) => {
+  ])('is handed over to another replica if %s', async (_, broken, message) => {
     await using shop = await Shop.open();
     shop.insert(1, 2);
     await shop.relay(() => ({ ...broken, timeoutMs: 1_000 }));
@@ -165,7 +165,7 @@ describe('the database', () => {
     expect(shop.errors[0]).toMatch(/^ConflictError: .*\b1\b.*\bremove\b/);
   });
 
-  it('is only read while there is nothing to do, and etcd is left alone #outbox-5', async () => {
+  it('is only polled while the outbox is empty, with no writes to etcd #outbox-5', async () => {
     await using shop = await Shop.open();
     shop.insert(1);
     shop.world.crash(await shop.relay());
@@ -178,8 +178,8 @@ describe('the database', () => {
 });
 
 // guarantees.md: outbox-keeps-row
-describe('rows that the queue does not take', () => {
-  it('are told once, hold up no others, and go when they are corrected #outbox-6', async () => {
+describe('rows that the queue rejects', () => {
+  it('are reported once, do not block other rows, and are relayed once corrected #outbox-6', async () => {
     await using shop = await Shop.open();
     shop.rows = [
       ...upTo(50).map((id) => ({ id, value: 'no number' })),
@@ -195,7 +195,7 @@ describe('rows that the queue does not take', () => {
     expect(shop.errors[50]).toMatch(/\b51\b.*priority/);
   });
 
-  it('are not read without end', async () => {
+  it('are read only up to a limit', async () => {
     await using shop = await Shop.open();
     shop.rows = upTo(1_100).map((id) => ({ id, value: undefined }));
     await shop.relay();
@@ -203,7 +203,7 @@ describe('rows that the queue does not take', () => {
     expect(shop.errors.at(-1)).toMatch(/^ConflictError: .*\b1040\b/);
   });
 
-  it('wait while the queue is full, also if another has just filled it #outbox-7', async () => {
+  it('wait while the queue is full, even if another producer has just filled it #outbox-7', async () => {
     await using shop = await Shop.open();
     const { world } = shop;
     shop.insert(1);
@@ -215,7 +215,7 @@ describe('rows that the queue does not take', () => {
     for (const sent of [[1, 'other'], [2, 3], [4]]) expect(await shop.sentAfter(1_000)).toEqual(sent);
   });
 
-  it('wait while etcd is full', async () => {
+  it('wait while etcd is over quota', async () => {
     await using shop = await Shop.open();
     await shop.relay();
     shop.world.engine.noSpace = true;
@@ -228,7 +228,7 @@ describe('rows that the queue does not take', () => {
 });
 
 describe('relayOutbox', () => {
-  it('fits large rows, many groups and equal ids of jobs into transactions', async () => {
+  it('splits large rows, many groups and duplicate job ids into valid transactions', async () => {
     await using shop = await Shop.open();
     shop.rows = [
       ...upTo(40).map((id) => ({ id, value: id, options: { group: `g${id}`, priority: id % 10 } })),
@@ -243,7 +243,7 @@ describe('relayOutbox', () => {
   it.each([
     ['{"v":2}', /^ConflictError: .*\b2\b/],
     ['hello', `^ConflictError: .*${checkpointKey}`],
-  ])('moves nothing past the checkpoint %s', async (value, message) => {
+  ])('relays nothing if the stored checkpoint is %s', async (value, message) => {
     await using shop = await Shop.open();
     await shop.world.store.put(checkpointKey, value);
     shop.insert(1);
@@ -252,7 +252,7 @@ describe('relayOutbox', () => {
     expect(shop.errors).toEqual([expect.stringMatching(message)]);
   });
 
-  it('without onError outlives a lost answer, and rejects with any other error', async () => {
+  it('without onError, survives a lost response and rejects with any other error', async () => {
     await using shop = await Shop.open();
     const { world, read, remove } = shop;
     const client = await world.client();
@@ -266,7 +266,7 @@ describe('relayOutbox', () => {
     await expect(relayOutbox({ queue, read: fail, remove })).rejects.toThrow('database is down');
   });
 
-  it('ends at once by its signal and by close, and tells a read that hangs', async () => {
+  it('stops immediately on its signal or on close, and aborts a hanging read', async () => {
     await using shop = await Shop.open();
     const client = await shop.world.client();
     const signals: AbortSignal[] = [];
@@ -294,7 +294,7 @@ describe('relayOutbox', () => {
       signal: {},
       poll: 1,
     }),
-  )('refuses a bad %s before any I/O', async (option, value) => {
+  )('rejects an invalid %s before any I/O', async (option, value) => {
     await using shop = await Shop.open();
     const client = await shop.world.client();
     const options = { queue: client.queue('mails'), read: fail, remove: fail, [option]: value };
@@ -303,7 +303,7 @@ describe('relayOutbox', () => {
   });
 });
 
-it('refuses a second table under the same name, for as long as the first is relayed', async () => {
+it('rejects a second relay with the same name while the first is running', async () => {
   await using shop = await Shop.open();
   const table = { queue: (await shop.world.client()).queue('mails'), read: () => [], remove: () => {} };
   for (let round = 0; round < 2; round++) {

@@ -4,14 +4,14 @@ import { type RequestTo, World } from '../../src/testing/index.js';
 
 export const checkpointKey = 'conclave/outbox/mails';
 
-/** Aims a fault at the transaction that puts jobs. */
+/** Selects the transaction that enqueues jobs as the target of a fault. */
 export const commit = {
   method: 'txn',
   where: ({ then }: RequestTo<'txn'>): boolean =>
     then.some((op) => op.kind === 'put' && toText(op.key) === checkpointKey),
 } as const;
 
-/** A table, relays, and a queue that remembers no id, in a World. */
+/** A World with an outbox table, relays and a queue that does not retain the ids of finished jobs. */
 export class Shop implements AsyncDisposable {
   readonly world: World;
   readonly errors: string[] = [];
@@ -38,7 +38,7 @@ export class Shop implements AsyncDisposable {
     this.rows = this.rows.filter(({ id }) => !ids.includes(id));
   };
 
-  /** Starts a process with a relay. */
+  /** Starts a client that runs a relay. */
   async relay(
     optionsOf: (client: Conclave) => Partial<OutboxOptions> = () => ({}),
     queueOptions: Pick<QueueOptions, 'maxSize'> = {},
@@ -56,7 +56,11 @@ export class Shop implements AsyncDisposable {
     return client;
   }
 
-  /** Lets time pass, then completes the jobs that are ready. @returns their values */
+  /**
+   * Advances time by `ms`, then completes the ready jobs.
+   *
+   * @returns the values of those jobs
+   */
   async sentAfter(ms: number): Promise<unknown[]> {
     await this.world.advance(ms);
     await using client = await this.world.client();
