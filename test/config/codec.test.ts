@@ -8,7 +8,7 @@ const key = 'conclave/config/c';
 const nested = (levels: number): string => '['.repeat(levels) + ']'.repeat(levels);
 
 it.each([400, 2_000, 20_000])(
-  'goes on after a value nested %d levels deep has been stored twice',
+  'keeps updating after a value nested %d levels deep is stored twice',
   async (levels) => {
     await using world = await World.open();
     await world.store.put(key, '1');
@@ -27,7 +27,7 @@ it.each([400, 2_000, 20_000])(
   },
 );
 
-it('refuses to store what is nested too deeply to be read', async () => {
+it('refuses to store a value that is nested too deeply to decode', async () => {
   await using world = await World.open();
   const client = await world.client();
   const value: unknown = JSON.parse(nested(2_000));
@@ -36,7 +36,7 @@ it('refuses to store what is nested too deeply to be read', async () => {
   expect(world.calls(client)).toEqual([]);
 });
 
-it('knows the fallback again when it is stored, whatever the schema does to what it checks', async () => {
+it('reports no change when the stored value equals the fallback, even if the schema mutates its input', async () => {
   await using world = await World.open();
   const validate = (value: unknown): { value: object } => ({
     value: Object.assign(value as object, { b: 2 }),

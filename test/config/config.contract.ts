@@ -11,7 +11,7 @@ import { Reader } from './reader.js';
 const slow = { rate: 1, burst: 1 };
 const fast = { rate: 100, burst: 1 };
 
-/** What a live value promises, whatever it runs on. */
+/** Tests the guarantees of live values and settings, which apply on every backend. */
 export function configContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
   const untilEqual = (read: () => unknown, wanted: unknown): Promise<void> =>
@@ -33,7 +33,7 @@ export function configContract(start: () => Promise<Backend>): void {
       };
     };
 
-    it('is the fallback, then what is stored, then the fallback again', async () => {
+    it('changes from the fallback to the stored value, and back when the key is deleted', async () => {
       const { one, other, key } = at();
       expect(one.current).toEqual(slow);
       await one.ready();
@@ -50,12 +50,12 @@ export function configContract(start: () => Promise<Backend>): void {
       await other.clear();
       await untilEqual(() => one.current, slow);
       expect(await stage.keysBelow(key)).toEqual([]);
-      expect(other.current).toEqual(fast); // it has no fallback
+      expect(other.current).toEqual(fast); // `other` has no fallback
       await untilEqual(() => seen.seen, [slow, fast, slow]);
       expect(await seen.stop()).toBe('enough');
     });
 
-    it('is plain JSON, which any program may write', async () => {
+    it('is stored as plain JSON that any client can write', async () => {
       const { one, key, raw } = at();
       await one.ready();
       await raw('{ "rate": 7 }');
@@ -64,10 +64,10 @@ export function configContract(start: () => Promise<Backend>): void {
       const { kvs } = await stage.other.store.get(key);
       expect(Buffer.from(kvs[0]?.value ?? []).toString()).toBe('{"rate":8}');
       expect(kvs[0]?.lease).toBe(0n);
-      expect(one.current).toEqual({ rate: 8, burst: 1 }); // one reads what it has written
+      expect(one.current).toEqual({ rate: 8, burst: 1 }); // a client reads its own writes
     });
 
-    it('reports a bad value to all who want to know, and keeps the last good one #config-1', async () => {
+    it('reports an invalid value to every error reader and keeps the last valid value #config-1', async () => {
       const { one, key, raw } = at();
       await one.set({ rate: 100 });
       await one.ready();
@@ -103,7 +103,7 @@ export function configContract(start: () => Promise<Backend>): void {
       ]);
     });
 
-    it('without a fallback is not ready as long as nothing good is stored', async () => {
+    it('is not ready until a valid value is stored, if it has no fallback', async () => {
       const { other, key, raw } = at();
       expect(() => other.current).toThrow(NotFoundError);
       expect(await outcome(other.ready())).toMatchObject({
@@ -125,7 +125,7 @@ export function configContract(start: () => Promise<Backend>): void {
     });
 
     // guarantees.md: no-lost-update
-    it('is not overwritten by who has not seen the latest #config-2', async () => {
+    it('rejects a write from a client that has not seen the latest revision #config-2', async () => {
       const place = newPlace();
       const { one, other, raw } = at(place);
       await raw('{"rate":100}');
@@ -143,14 +143,14 @@ export function configContract(start: () => Promise<Backend>): void {
       expect(await outcome(other.clear({ ifRevision: second }))).toMatchObject({ code: 'CONFLICT' });
       await stage.one.config(place).set({ rate: 4 }, { force: true });
       await stage.one.config(place).clear({ force: true });
-      await stage.one.config(place).clear({ force: true }); // nothing happens
+      await stage.one.config(place).clear({ force: true }); // a no-op
       expect(await outcome(other.set({ rate: 5 }, { ifRevision: second }))).toMatchObject({
         code: 'CONFLICT',
       });
       await other.set({ rate: 5 }, { ifRevision: 0n });
     });
 
-    it('is changed by two at a time without losing a change #config-3', async () => {
+    it('loses no update when two clients update it concurrently #config-3', async () => {
       const { one, other } = at();
       await one.set({ rate: 0 });
       const more = ({ rate }: Limits): LimitsInput => ({ rate: rate + 1 });
@@ -159,7 +159,7 @@ export function configContract(start: () => Promise<Backend>): void {
       expect(other.current).toEqual({ rate: 10, burst: 1 });
     });
 
-    it('refuses to store what the schema refuses, or JSON cannot carry', async () => {
+    it('refuses to store a value that fails the schema or cannot be encoded as JSON', async () => {
       const { one, key } = at();
       expect(await outcome(one.set({ rate: 'x' } as never))).toMatchObject({
         code: 'INVALID_VALUE',
@@ -176,7 +176,7 @@ export function configContract(start: () => Promise<Backend>): void {
 
   describe.each(places)('settings %s', (_, newPlace) => {
     // guarantees.md: consistent-settings
-    it('are known as they were at one revision, each checked by itself', async () => {
+    it('reflect a single revision, with each setting validated separately', async () => {
       const place = newPlace();
       const settings = stage.one.settings(place, { schema: limits });
       const other = stage.other.settings(place, { schema: limitsLater });

@@ -12,7 +12,7 @@ import { ConclaveProgram } from '../cli/conclave-program.js';
 const program = join(root, 'examples/hot-reload/server.js');
 const values = ['{"config1":"a","config2":"b"}', '{"config1":1}', 'oops', '{"config1":"c","config2":"d"}'];
 
-/** What it prints while `put` stores the values one after the other. */
+/** Checks the application's output and HTTP responses while `put` stores the values in order. */
 async function follows(lines: readonly string[], put: (value: string) => Promise<unknown>): Promise<void> {
   const untilLine = (index: number, pattern: RegExp): Promise<void> =>
     eventually(() => expect(lines[index]).toMatch(pattern));
@@ -33,7 +33,7 @@ async function follows(lines: readonly string[], put: (value: string) => Promise
   expect(lines).toHaveLength(6);
 }
 
-describe('a running program', () => {
+describe('a running application', () => {
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await Cluster.start();
@@ -41,7 +41,7 @@ describe('a running program', () => {
   afterAll(() => cluster.dispose());
 
   // guarantees.md: last-good-value
-  it('goes by its present configuration on etcd, and ignores a bad value', async () => {
+  it('applies configuration changes on etcd and ignores invalid values', async () => {
     const [endpoint = ''] = cluster.endpoints;
     const child: ChildProcess = spawn(process.execPath, [program, endpoint]);
     const lines: string[] = [];
@@ -62,7 +62,7 @@ describe('a running program', () => {
     }
   });
 
-  it('goes by its present configuration on the embedded engine, and ignores a bad value', async () => {
+  it('applies configuration changes on the embedded engine and ignores invalid values', async () => {
     const built = (await import(pathToFileURL(join(root, 'dist/index.js')).href)) as {
       connect: typeof connect;
     };
@@ -83,7 +83,7 @@ describe('a running program', () => {
     const start = (...args: readonly string[]): ConclaveProgram =>
       new ConclaveProgram(['config', ...args], { CONCLAVE_ENDPOINTS: cluster.endpoints.join(',') });
 
-    it('stores, prints and deletes a value, guarded by its revision if that is named', async () => {
+    it('stores, prints and deletes a value, checking its revision if --if-revision is given', async () => {
       const run = (...args: readonly string[]): ConclaveProgram['ended'] =>
         start(...args).feed('{"from":"stdin"}').ended;
       expect(await run('get', 'c')).toMatchObject({
@@ -102,7 +102,7 @@ describe('a running program', () => {
       expect(await run('get', 'c')).toMatchObject({ status: 66 });
     });
 
-    it('prints a number that JavaScript would make another one of as it is stored', async () => {
+    it('prints an integer beyond JavaScript precision exactly as stored', async () => {
       await cluster.etcdctl('put', 'ids', '{ "account": 9007199254740993 }');
       const get = (...args: readonly string[]): ConclaveProgram['ended'] =>
         start('get', '--path', 'ids', ...args).ended;
@@ -112,7 +112,7 @@ describe('a running program', () => {
       );
     });
 
-    it('prints each change until it is told to stop, and what is no JSON on stderr', async () => {
+    it('prints each change until interrupted, and reports invalid JSON on stderr', async () => {
       await using watching = start('watch', '--path', 'w');
       const conclave = await connect(cluster.endpoints[0] ?? '');
       await watching.printed('"w"');
@@ -137,7 +137,7 @@ describe('a running program', () => {
       ['set', 'c', '1', '--if-revision', 'x'],
       ['put', 'c'],
       ['get', 'c', '--path', 'p'],
-    ])('refuses what it cannot understand: %s %s', async (...args) => {
+    ])('rejects invalid arguments: %s %s', async (...args) => {
       expect(await start(...args).ended).toMatchObject({ status: 64, stdout: '' });
     });
   });

@@ -1,12 +1,12 @@
 import type { SchemaResult, StandardSchema } from '../../src/index.js';
 
-/** What the tests configure. */
+/** The configuration value that the tests use. */
 export interface Limits {
   readonly rate: number;
   readonly burst: number;
 }
 
-/** As stored: the burst may be left out. */
+/** The stored form of `Limits`, in which `burst` is optional. */
 export interface LimitsInput {
   readonly rate: number;
   readonly burst?: number;
@@ -19,12 +19,12 @@ function check(value: unknown): SchemaResult<Limits> {
   return { value: { rate, burst } };
 }
 
-/** Checks at once. */
+/** A schema that validates synchronously. */
 export const limits: StandardSchema<LimitsInput, Limits> = {
   '~standard': { version: 1, vendor: 'test', validate: check },
 };
 
-/** Checks later. */
+/** A schema that validates asynchronously. */
 export const limitsLater: StandardSchema<LimitsInput, Limits> = {
   '~standard': {
     version: 1,

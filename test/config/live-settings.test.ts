@@ -9,7 +9,7 @@ const good = (rate: number): string => JSON.stringify({ rate });
 
 describe('live settings', () => {
   // guarantees.md: last-good-value
-  it('keep the last good value of one that went bad, but not of one that was deleted and put again #config-4', async () => {
+  it('keep the last valid value of a setting that becomes invalid, unless it was deleted and re-created #config-4', async () => {
     await using world = await World.open();
     const client = await world.client();
     const settings = client.settings('s', { schema: limits });
@@ -31,7 +31,7 @@ describe('live settings', () => {
     expect(late.seen).toMatchObject([{ storedAt: { key: `${at}a` } }]);
     await late.stop();
 
-    // The same, if nobody sees that it is gone.
+    // The same applies if the client misses the deletion.
     world.partition(client, { refuses: true });
     await world.store.remove(`${at}b`);
     await world.store.put(`${at}b`, 'bad');
@@ -43,7 +43,7 @@ describe('live settings', () => {
   });
 
   // guarantees.md: last-good-value
-  it('tell of each bad value once, also over compactions, and of nothing that has not changed #config-5', async () => {
+  it('report each invalid value once, even across compactions, and omit unchanged settings #config-5', async () => {
     await using world = await World.open();
     const client = await world.client();
     const settings = client.settings('s', { schema: limits });
@@ -63,7 +63,7 @@ describe('live settings', () => {
     await Promise.all([problems.stop(), changes.stop()]);
   });
 
-  it('tell a slow reader how they differ from what it was told last', async () => {
+  it('give a slow reader the difference from the last state that it received', async () => {
     await using world = await World.open();
     const settings = (await world.client()).settings<number>('s');
     await settings.set('gone', 0);
@@ -86,7 +86,7 @@ describe('live settings', () => {
   });
 
   // guarantees.md: no-lost-update
-  it('are followed by one read and one watch, and written under the same guards as a value', async () => {
+  it('use one read and one watch, and check writes for conflicts like a live value', async () => {
     await using world = await World.open();
     const client = await world.client();
     const settings = client.settings<number>('s');
@@ -105,8 +105,8 @@ describe('live settings', () => {
   });
 });
 
-describe('a change of one of thousands of settings', () => {
-  /** What is compared, decoded and checked while these are stored one after the other. */
+describe('a change to one of thousands of settings', () => {
+  /** Counts the decodes and validations caused by ten sequential updates among `count` settings. */
   async function workOf(count: number): Promise<{ readonly decoded: number; readonly checked: number }> {
     await using world = await World.open();
     let checked = 0;
@@ -142,14 +142,14 @@ describe('a change of one of thousands of settings', () => {
     return { decoded, checked };
   }
 
-  it('costs what has changed, however many there are', async () => {
+  it('costs the same regardless of the total number of settings', async () => {
     const few = await workOf(100);
 
     expect(few.checked).toBe(10);
     expect(await workOf(2_000)).toEqual(few);
   });
 
-  it('leaves each state as one revision had it, for those who look later, too', async () => {
+  it('leaves earlier states intact, so each still reflects its own revision when read later', async () => {
     await using world = await World.open();
     const settings = (await world.client()).settings<number>('s');
     const model = new Map<string, number>();

@@ -21,7 +21,7 @@ const keyOf = (op: RequestTo<'txn'>['then'][number]): Uint8Array =>
 const numbers = (client: Conclave): LiveValue<number> => client.config<number>('c');
 
 describe('a live value', () => {
-  it('sends nothing before it is asked, then one read and one watch for all who read, and nothing per change', async () => {
+  it('sends nothing until first use, then one read and one watch for all readers, and nothing per change', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = client.config<number>('c', { fallback: 0 });
@@ -44,7 +44,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: config-outage
-  it('stays as it is while the store is away, and says for how long it may be out of date #config-6', async () => {
+  it('keeps its value while etcd is unavailable, and reports how stale it may be #config-6', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = numbers(client);
@@ -71,7 +71,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: config-outage
-  it('waits for a store that is away, as long as it may', async () => {
+  it('waits in ready() while etcd is unavailable, up to the timeout', async () => {
     await using world = await World.open();
     const client = await world.client();
     await put(world, 1);
@@ -86,7 +86,7 @@ describe('a live value', () => {
     expect(value.current).toBe(1);
   });
 
-  it('is not updated in time if the store is away, and says that it was the time', async () => {
+  it('rejects update() with WAIT_TIMEOUT if etcd is unavailable', async () => {
     await using world = await World.open();
     const client = await world.client();
     await put(world, 1);
@@ -97,7 +97,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: value-order
-  it('skips what was compacted away, ends at the latest, and repeats neither value nor problem #config-7', async () => {
+  it('skips compacted revisions, reaches the latest value, and repeats no value or error #config-7', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = client.config('c', { schema: limits });
@@ -130,7 +130,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: value-order
-  it('is told to a slow reader as it was, but no more than 64 changes of it, the latest always #config-8', async () => {
+  it('buffers at most 64 changes for a slow reader, in order and always including the latest #config-8', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = client.config<number>('c', { fallback: 0 });
@@ -138,7 +138,7 @@ describe('a live value', () => {
     expect((await slow.next()).value).toBe(0);
     for (let i = 1; i <= 100; i++) await put(world, i);
     await world.settle();
-    expect(value.current).toBe(100); // nobody is kept waiting
+    expect(value.current).toBe(100); // the slow reader does not block updates
 
     const told: unknown[] = [];
     for await (const each of slow) if (told.push(each) && each === 100) break;
@@ -151,12 +151,12 @@ describe('a live value', () => {
   });
 
   // guarantees.md: value-order
-  it('is not told twice to a reader that has been spared what was between #config-9', async () => {
+  it('does not deliver the same value twice in a row when a slow reader skips changes #config-9', async () => {
     await using world = await World.open();
     const value = (await world.client()).config<number>('c', { fallback: 0 });
     const slow = value.changes();
     await slow.next();
-    for (let i = 1; i <= 65; i++) await put(world, i % 2); // 1, 0, 1 ... the first one is left out
+    for (let i = 1; i <= 65; i++) await put(world, i % 2); // 1, 0, 1 ... the first change is dropped
     await put(world, 5);
     await put(world, 6);
     await world.settle();
@@ -166,7 +166,7 @@ describe('a live value', () => {
   });
 
   // guarantees.md: config-outage
-  it('says that it may not be read any more, keeps the last value, and goes on when it may #config-10', async () => {
+  it('reports a loss of read permission, keeps the last value, and resumes when permission returns #config-10', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = numbers(client);
@@ -194,7 +194,7 @@ describe('a live value', () => {
     expect(fresh.current).toBe(2);
   });
 
-  it('ends with ClosedError for all who read it or wait, and with its Conclave', async () => {
+  it('fails its readers and waiters with ClosedError when it or its client is closed', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = client.config<number>('c', { fallback: 0 });
@@ -218,7 +218,7 @@ describe('a live value', () => {
     expect(await outcome(other.ready())).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('closes although its schema never answers', async () => {
+  it('closes even if schema validation never settles', async () => {
     await using world = await World.open();
     const client = await world.client();
     await put(world, 1);
@@ -230,7 +230,7 @@ describe('a live value', () => {
     expect(await ready).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('ends a reader by break and by its signal, and goes on for the others', async () => {
+  it('stops a reader on break or abort without affecting other readers', async () => {
     await using world = await World.open();
     const value = (await world.client()).config<number>('c', { fallback: 0 });
     for await (const first of value.changes()) {
@@ -251,7 +251,7 @@ describe('a live value', () => {
     await other.stop();
   });
 
-  it('refuses a fallback that the schema refuses', async () => {
+  it('rejects a fallback that fails the schema', async () => {
     await using world = await World.open();
     const client = await world.client();
     const bad = { rate: 'x' } as never;
@@ -269,7 +269,7 @@ describe('a live value', () => {
     expect(good.current).toEqual({ rate: 1, burst: 1 });
   });
 
-  it('is frozen, and the same object until another value counts', async () => {
+  it('is frozen, and keeps its object identity until the value changes', async () => {
     await using world = await World.open();
     const fallback = { list: [1] };
     const value = (await world.client()).config<{ list: number[] }>('c', { fallback });
@@ -286,7 +286,7 @@ describe('a live value', () => {
     expect(() => current.list.push(3)).toThrow(TypeError);
   });
 
-  it('refuses bad arguments before anything is sent', async () => {
+  it('rejects invalid arguments before sending a request', async () => {
     await using world = await World.open();
     const client = await world.client();
     const value = client.config<number>('c', { fallback: 0 });
@@ -306,7 +306,7 @@ describe('a live value', () => {
 describe.each(fates)('a request %s', (_, strike) => {
   const ttlMs = 12_000;
 
-  it('sets a value once, and never again over a newer one', async () => {
+  it('sets a value once and never overwrites a newer value', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const fault = strike(world, a, { method: 'txn', where: isSet });
@@ -324,7 +324,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     expect(await stored(world)).toBeUndefined();
   });
 
-  it('forced upon a value does so once', async () => {
+  it('applies a forced write once', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const fault = strike(world, a, { method: 'txn', where: isSet });
@@ -348,7 +348,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     expect(await stored(world)).toBe(12);
   });
 
-  it('deletes a value once, and no later one', async () => {
+  it('deletes a value once and never deletes a newer value', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     await put(world, 1);
@@ -363,7 +363,7 @@ describe.each(fates)('a request %s', (_, strike) => {
   });
 });
 
-/** Nobody may read it, until what is returned is called. */
+/** Denies reads of the key until the returned function is called. */
 function forbid(world: World): () => void {
   const { engine } = world;
   const execute = engine.execute.bind(engine);

@@ -1,9 +1,9 @@
 import { outcome } from '../lock/observe.js';
 
-/** Reads all that an iterator tells, in the background. */
+/** Collects the items of an async iterator in the background. */
 export class Reader<T> {
   readonly seen: T[] = [];
-  /** What it ended with; undefined if it was left. */
+  /** Resolves to the error that ended the iteration, or to undefined if it finished normally. */
   readonly ended: Promise<unknown>;
   readonly #stop = new AbortController();
 

@@ -5,7 +5,7 @@ import { outcome } from '../lock/observe.js';
 
 const key = 'conclave/config/c';
 
-/** A schema that thinks about the value "slow" until `answer` is called. */
+/** Creates a schema that blocks while validating the value "slow" until `answer` is called. */
 function thinking(): { readonly schema: StandardSchema<string>; readonly answer: () => void } {
   const waiting: (() => void)[] = [];
   const validate = async (value: unknown): Promise<{ value: string }> => {
@@ -18,7 +18,7 @@ function thinking(): { readonly schema: StandardSchema<string>; readonly answer:
   };
 }
 
-it('does not let a value be set over a change that came while its schema was thinking', async () => {
+it('rejects set() if the value changed during schema validation', async () => {
   await using world = await World.open();
   const { schema, answer } = thinking();
   await world.store.put(key, '"first"');
@@ -33,7 +33,7 @@ it('does not let a value be set over a change that came while its schema was thi
   expect(value.current).toBe('theirs');
 });
 
-it('does not let a setting be set over a change that came while its schema was thinking', async () => {
+it('rejects set() if the setting changed during schema validation', async () => {
   await using world = await World.open();
   const { schema, answer } = thinking();
   const settings = (await world.client()).settings('c', { schema });
@@ -45,7 +45,7 @@ it('does not let a setting be set over a change that came while its schema was t
   expect(await world.run(setting)).toMatchObject({ code: 'CONFLICT' });
 });
 
-it('lets a value stay as it is after close, whatever its schema answers then', async () => {
+it('ignores a validation result that arrives after close()', async () => {
   await using world = await World.open();
   const { schema, answer } = thinking();
   await world.store.put(key, '"first"');
@@ -63,7 +63,7 @@ it('lets a value stay as it is after close, whatever its schema answers then', a
 });
 
 it.each(['value', 'client'] as const)(
-  'ends a reader when its %s is closed although the schema never answers about the fallback',
+  'stops a reader when its %s is closed, even if validation of the fallback never settles',
   async (what) => {
     await using world = await World.open();
     const client = await world.client();

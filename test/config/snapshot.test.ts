@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Snapshot } from '../../src/config/snapshot.js';
 
-it('a snapshot is sorted, and stays as it is while others are made of it', () => {
+it('a snapshot is sorted and does not change when new snapshots are derived from it', () => {
   let snapshot = new Snapshot<{ readonly value: number }>();
   const model = new Map<string, { readonly value: number }>();
   const kept: (readonly [Snapshot<{ readonly value: number }>, string])[] = [];
