@@ -24,7 +24,7 @@ const keyPut = ({ then: [first] }: RequestTo<'txn'>): string =>
 const isPlan = (request: RequestTo<'txn'>): boolean => keyPut(request).includes('/shards/g');
 const planOf = async (group: string): Promise<readonly KeyValue[]> =>
   (await world.store.get(`conclave/shards/${group}`)).kvs;
-/** So many turns of the microtask queue later. */
+/** Resolves after the given number of microtask turns. */
 const after = async (turns: number): Promise<void> => {
   for (let i = 0; i < turns; i++) await Promise.resolve();
 };
@@ -32,7 +32,7 @@ const valueIn = async (group: string): Promise<string | undefined> =>
   (await other.group(group).members()).members[0]?.value;
 
 describe('a member', () => {
-  it('has the value of an update that ended while a registration with the one before was on its way #membership-1', async () => {
+  it('keeps the value of an update that timed out while a registration with the old value was in flight #membership-1', async () => {
     const member = await one.group('g').join('old', { id: 'a' });
     world.delayReply(one, { method: 'txn', where: isTake, ms: 1_000 });
     await world.expireSession(one);
@@ -46,7 +46,7 @@ describe('a member', () => {
     expect(await valueIn('g')).toBe('new');
   });
 
-  it('has the value of the latest call, however long the schema thinks about an earlier one #membership-2', async () => {
+  it('keeps the value of the latest update, even if an earlier update takes longer to validate #membership-2', async () => {
     const slow = new Map<string, () => void>();
     const schema: StandardSchema<string> = {
       '~standard': {
@@ -70,23 +70,26 @@ describe('a member', () => {
   });
 });
 
-describe('a watch of a group', () => {
-  it.each(['signal', 'Conclave'])('ends with its %s, although the schema never answers', async (what) => {
-    await one.group('g').join('"x"', { id: 'a' });
-    const validate = (): Promise<never> => new Promise(() => {});
-    const schema: StandardSchema<string> = { '~standard': { version: 1, vendor: 'test', validate } };
-    const stop = new AbortController();
-    let told: unknown;
-    const watching = other.group('g', { schema }).watch({ signal: stop.signal });
-    void outcome(watching.next()).then((each) => (told = each));
-    await world.settle();
-    if (what === 'signal') stop.abort({ code: 'STOPPED' });
-    else await other.close();
-    await world.settle();
-    expect(told).toMatchObject({ code: what === 'signal' ? 'STOPPED' : 'CLOSED' });
-  });
+describe('a group watch', () => {
+  it.each(['signal', 'Conclave'])(
+    'is stopped by its %s, even if schema validation never settles',
+    async (what) => {
+      await one.group('g').join('"x"', { id: 'a' });
+      const validate = (): Promise<never> => new Promise(() => {});
+      const schema: StandardSchema<string> = { '~standard': { version: 1, vendor: 'test', validate } };
+      const stop = new AbortController();
+      let told: unknown;
+      const watching = other.group('g', { schema }).watch({ signal: stop.signal });
+      void outcome(watching.next()).then((each) => (told = each));
+      await world.settle();
+      if (what === 'signal') stop.abort({ code: 'STOPPED' });
+      else await other.close();
+      await world.settle();
+      expect(told).toMatchObject({ code: what === 'signal' ? 'STOPPED' : 'CLOSED' });
+    },
+  );
 
-  it('tells of each value once, however many updates were under way #membership-3', async () => {
+  it('reports each value once, even with several updates in flight #membership-3', async () => {
     const member = await one.group('g').join('0', { id: 'a' });
     const watcher = new Watcher(other.group('g'));
     await world.settle();
@@ -99,7 +102,7 @@ describe('a watch of a group', () => {
     await watcher.stop();
   });
 
-  it('after a compaction in its absence tells of no update of those who have stayed as they were #membership-4', async () => {
+  it('reports no update for unchanged members after a compaction during a disconnect #membership-4', async () => {
     await one.group('g').join('1', { id: 'a' });
     const b = await one.group('g').join('2', { id: 'b' });
     const c = await one.group('g').join('3', { id: 'c' });
@@ -118,7 +121,7 @@ describe('a watch of a group', () => {
 
 describe('shards', () => {
   // guarantees.md: one-shard-owner
-  it('that are free are taken, however many others are waited for #membership-5', async () => {
+  it('are acquired when free, no matter how many other shards the worker is waiting for #membership-5', async () => {
     const holds = await Promise.all(
       Array.from({ length: 70 }, (_, shard) => other.mutex(`g/shards/${shard}`).acquire()),
     );
@@ -132,7 +135,7 @@ describe('shards', () => {
   });
 
   // guarantees.md: one-shard-owner
-  it('are not taken by a run that has ended, whenever that was told in the turn in which they fell to it #membership-6', async () => {
+  it('are not acquired by a run that is aborted at any point in the tick in which they are assigned #membership-6', async () => {
     for (let turns = 0; turns < 30; turns++) {
       const name = `late${turns}`;
       const client = await world.client();
@@ -166,10 +169,10 @@ describe('shards', () => {
     }
   });
 
-  it('refuse nobody who agrees, because somebody who does not is just being refused #membership-7', async () => {
+  it('accept a worker with the right shard count while a worker with a wrong count is being rejected #membership-7', async () => {
     const eldest = new Worker(one);
     await world.advance(1_000);
-    // Its ticket stands for a while: it learns late who is there.
+    // The delayed response keeps this client's ticket in place for a while before it sees the other workers.
     const refused = await world.client();
     const isWish = (request: RequestTo<'txn'>): boolean =>
       isTake(request) && keyPut(request).includes('/election/');
@@ -185,7 +188,7 @@ describe('shards', () => {
     await Promise.all([eldest.stop(), right.stop()]);
   });
 
-  it('wanted again while their work was still ending are taken again #membership-8', async () => {
+  it('are reacquired if they are assigned back while their handler is still stopping #membership-8', async () => {
     const eldest = new Worker(one);
     await world.advance(1_000);
     eldest.obeys = false;
@@ -200,10 +203,10 @@ describe('shards', () => {
     await eldest.stop();
   });
 
-  it('are planned by nobody who leads no more #membership-9', async () => {
+  it('are not planned by a former leader #membership-9', async () => {
     const eldest = new Worker(one);
     await world.advance(1_000);
-    // Its plan for two is on its way for longer than its lease lives.
+    // Its plan for two workers stays in flight for longer than its lease lasts.
     world.delayRequest(one, { method: 'txn', where: isPlan, ms: 30_000, isSilent: true });
     const second = new Worker(other);
     await world.advance(100);
@@ -219,7 +222,7 @@ describe('shards', () => {
     await Promise.all([eldest.stop(), second.stop()]);
   });
 
-  it('are planned again if somebody else has planned meanwhile #membership-10', async () => {
+  it('are replanned if another client wrote the plan concurrently #membership-10', async () => {
     const eldest = new Worker(one);
     await world.advance(1_000);
     world.delayRequest(one, { method: 'txn', where: isPlan, ms: 100, isSilent: true });
@@ -231,7 +234,7 @@ describe('shards', () => {
     await Promise.all([eldest.stop(), second.stop()]);
   });
 
-  it('are planned anew for other members, also if their ids look alike in a row', async () => {
+  it('are replanned when the members change, even if their ids look the same when joined', async () => {
     const line = 'conclave/election/g%2Fshards/';
     const candidate = (id: string): string => JSON.stringify({ v: 1, value: id, parties: 8 });
     const planner = new Worker(one, { shards: 8, member: await one.group('g').join('', { id: 'p' }) });
@@ -248,7 +251,7 @@ describe('shards', () => {
     await world.store.remove(prefix(line));
   });
 
-  it('of another number than before are planned anew', async () => {
+  it('are replanned when the shard count changes', async () => {
     await new Worker(one).stop();
     const first = new Worker(one, { shards: 8 });
     await world.advance(1_000);
@@ -263,7 +266,7 @@ describe('shards', () => {
     await fewer.stop();
   });
 
-  it('of a plan for another number of them are of nobody #membership-11', async () => {
+  it('are not acquired from a plan for a different shard count #membership-11', async () => {
     const member = await one.group('g').join('', { id: 'a' });
     const more = new Worker(one, { shards: 12, member });
     await world.advance(1_000);
@@ -279,7 +282,7 @@ describe('shards', () => {
     await member.leave();
   });
 
-  it('planned by a newer version are refused #membership-12', async () => {
+  it('fail with CONFLICT if the plan was written by a newer version #membership-12', async () => {
     const stored = { v: 2, members: ['x'], owners: [0, 0, 0, 0, 0, 0, 0, 0] };
     await world.store.put('conclave/shards/g', JSON.stringify(stored));
     const worker = new Worker(one);

@@ -9,7 +9,7 @@ const counts = (assignment: Assignment): number[] => {
   for (const owner of assignment) if (owner !== undefined) found.set(owner, (found.get(owner) ?? 0) + 1);
   return [...found.values()];
 };
-/** By how much who has most has more than who has least. */
+/** Returns the difference between the largest and the smallest number of shards per member. */
 const spread = (assignment: Assignment, members: readonly string[]): number => {
   const all = members.map((member) => assignment.filter((owner) => owner === member).length);
   return Math.max(...all) - Math.min(...all);
@@ -17,19 +17,19 @@ const spread = (assignment: Assignment, members: readonly string[]): number => {
 const named = (count: number): string[] => Array.from({ length: count }, (_, i) => `m${i}`);
 
 describe('an assignment', () => {
-  it('gives every shard to somebody, and nobody more than its share', () => {
+  it('assigns every shard, and gives no member more than its share', () => {
     expect(assign(5, [], ['a', 'b'])).toEqual(['a', 'b', 'a', 'b', 'a']);
     expect(assign(2, [], ['a', 'b', 'c'])).toEqual(['a', 'b']);
     expect(assign(3, ['a', 'b', 'a'], [])).toEqual([undefined, undefined, undefined]);
   });
 
-  it('leaves what is there where it is', () => {
+  it('keeps existing owners where possible', () => {
     expect(assign(4, ['b', 'a', 'b', 'a'], ['a', 'b'])).toEqual(['b', 'a', 'b', 'a']);
     expect(assign(4, ['b', 'a', 'gone', 'a'], ['a', 'b'])).toEqual(['b', 'a', 'b', 'a']);
     expect(assign(4, ['a', 'a', 'a', 'a'], ['a', 'b'])).toEqual(['a', 'a', 'b', 'b']);
   });
 
-  it('leaves nobody without, because others could keep what they have #membership-13', () => {
+  it('gives a new member a shard even if no existing member exceeds the rounded-up share #membership-13', () => {
     expect(assign(6, ['a', 'b', 'c', 'a', 'b', 'c'], ['a', 'b', 'c', 'd'])).toEqual([
       'a',
       'b',
@@ -41,7 +41,7 @@ describe('an assignment', () => {
   });
 
   // guarantees.md: minimal-rebalance
-  it('moves only what is too much, and what belonged to who has gone, through any comings and goings #membership-14', () => {
+  it('moves only excess shards and the shards of departed members, for any sequence of joins and leaves #membership-14', () => {
     const change = fc.record({ joins: fc.boolean(), who: fc.nat(30) });
     fc.assert(
       fc.property(
@@ -72,7 +72,7 @@ describe('an assignment', () => {
     );
   });
 
-  it('of 10,000 shards among 200 members moves no more than a share, at each of 400 changes', () => {
+  it('of 10,000 shards among 200 members moves at most one share in each of 400 changes', () => {
     const shards = 10_000;
     let members = named(200);
     let now = assign(shards, [], members);

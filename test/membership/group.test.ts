@@ -20,7 +20,7 @@ afterEach(() => world[Symbol.asyncDispose]());
 const ids = async (group: Group): Promise<string[]> => (await group.members()).members.map(({ id }) => id);
 
 describe('a member', () => {
-  it('is seen by the others from join to leave, with its value and who it is #membership-15', async () => {
+  it('is visible to other clients from join to leave, with its value and identity #membership-15', async () => {
     const group = one.group('workers');
     const member = await group.join('10.0.0.1:80', { id: 'a' });
     expect(member.isRegistered()).toBe(true);
@@ -44,14 +44,14 @@ describe('a member', () => {
     expect(member.signal.aborted).toBe(false);
   });
 
-  it('has an id of its own if it names none', async () => {
+  it('gets a unique id if it specifies none', async () => {
     const group = one.group('workers');
     const members = [await group.join('x'), await group.join('y'), await other.group('workers').join('z')];
     expect(await ids(group)).toEqual(members.map(({ id }) => id));
   });
 
   // guarantees.md: unique-member-id
-  it('waits for its id until the one before has gone #membership-16', async () => {
+  it('waits until the previous member with the same id has left #membership-16', async () => {
     const first = await one.group('workers').join('old', { id: 'a' });
     const joining = other.group('workers').join('new', { id: 'a' });
     expect(await outcome(other.group('workers').join('new', { id: 'a', timeoutMs: 0 }))).toMatchObject({
@@ -65,7 +65,7 @@ describe('a member', () => {
     await second.leave();
   });
 
-  it('changes its value, in the order of the calls, and keeps its token', async () => {
+  it('applies updates in call order and keeps its fencing token', async () => {
     const member = await one.group('workers').join('0', { id: 'a' });
     const token = member.fencingToken;
     await Promise.all(['1', '2', '3'].map((value) => member.update(value)));
@@ -74,7 +74,7 @@ describe('a member', () => {
   });
 
   // guarantees.md: unique-member-id
-  it('registers again by itself under the next session, with its latest value #membership-17', async () => {
+  it('registers again automatically in the next session, with its latest value #membership-17', async () => {
     const member = await one.group('workers').join('old', { id: 'a' });
     const token = member.fencingToken ?? 0n;
     await world.expireSession(one);
@@ -90,7 +90,7 @@ describe('a member', () => {
   });
 
   // guarantees.md: unique-member-id
-  it('that has crashed is gone once its lease has run out', async () => {
+  it('is removed after a crash once its lease expires', async () => {
     await one.group('workers').join('x', { id: 'a' });
     const watcher = new Watcher(other.group('workers'));
     world.partition(one);
@@ -104,7 +104,7 @@ describe('a member', () => {
     expect(await ids(other.group('workers'))).toEqual(['a']);
   });
 
-  it('ends with the Conclave, and says so', async () => {
+  it('leaves when its client closes, and aborts its signal with CLOSED', async () => {
     const member = await one.group('workers').join('x', { id: 'a' });
     const signal = member.signal;
     await one.close();
@@ -114,7 +114,7 @@ describe('a member', () => {
     await member.leave();
   });
 
-  it('under the one session of a SessionConclave ends with that', async () => {
+  it('of a SessionConclave aborts its signal with SESSION_LOST when the session is lost', async () => {
     const own = await one.withSession();
     const member = await own.group('workers').join('x', { id: 'a' });
     await world.store.lease.revoke(own.leaseId);
@@ -122,7 +122,7 @@ describe('a member', () => {
     expect(member.signal.reason).toMatchObject({ code: 'SESSION_LOST' });
   });
 
-  it('has left when that rejects an update that waits', async () => {
+  it('rejects a pending update when it leaves', async () => {
     const member = await one.group('workers').join('x', { id: 'a' });
     world.partition(one);
     const updating = outcome(member.update('y'));
@@ -141,7 +141,7 @@ describe('the value of a member', () => {
     port: z.number(),
   });
 
-  it('is what the schema describes', async () => {
+  it('is validated against the schema', async () => {
     const member = await one.group('web', { schema: address }).join({ host: 'a', port: 80 });
     const { members } = await other.group('web', { schema: address }).members();
     expect(members.map(({ value }) => value.port)).toEqual([80]);
@@ -153,7 +153,7 @@ describe('the value of a member', () => {
     });
   });
 
-  it('is refused if others could not read it, and is the one that was given, whatever the schema waits for', async () => {
+  it('is rejected if other clients could not decode it, and is captured before validation starts', async () => {
     const day = z.object({ since: z.union([z.date(), z.literal('now')]) });
     const joining = one.group('days', { schema: day }).join({ since: new Date(0) });
     expect(await outcome(joining)).toMatchObject({ code: 'INVALID_VALUE' });
@@ -165,7 +165,7 @@ describe('the value of a member', () => {
     expect([members.map((each) => each.value), unreadable]).toEqual([[{ since: 'now' }], []]);
   });
 
-  it('that a schema thinks about for ever keeps nobody waiting for longer than was said', async () => {
+  it('does not block join() past a timeout, abort or close if validation never settles', async () => {
     const silent = {
       '~standard': { version: 1, vendor: 'test', validate: () => new Promise<never>(() => {}) },
     } as const;
@@ -182,7 +182,7 @@ describe('the value of a member', () => {
     expect(await closed).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('that cannot be read is told apart, and ends no watch', async () => {
+  it('is listed as unreadable if it cannot be decoded, without hiding the other members', async () => {
     const good = await one.group('web', { schema: address }).join({ host: 'a', port: 80 });
     await one.group('web').join('not JSON', { id: 'b' });
     const { members, unreadable } = await other.group('web', { schema: address }).members();
@@ -191,9 +191,9 @@ describe('the value of a member', () => {
   });
 });
 
-describe('a watch of a group', () => {
+describe('a group watch', () => {
   // guarantees.md: membership-events
-  it('tells the present members first, then each change #membership-18', async () => {
+  it('reports the current members first, then each change #membership-18', async () => {
     const a = await one.group('workers').join('1', { id: 'a' });
     const watcher = new Watcher(other.group('workers'));
     await world.settle();
@@ -207,7 +207,7 @@ describe('a watch of a group', () => {
     expect(await watcher.stop()).toBe('enough');
   });
 
-  it('shows one that was replaced under its id as left and joined #membership-19', async () => {
+  it('reports a member that was replaced under the same id as left and joined #membership-19', async () => {
     const watcher = new Watcher(other.group('workers'));
     const a = await one.group('workers').join('1', { id: 'a' });
     const next = other.group('workers').join('2', { id: 'a' });
@@ -220,7 +220,7 @@ describe('a watch of a group', () => {
   });
 
   // guarantees.md: group-resync
-  it('adds up to the members after a compaction in its absence', async () => {
+  it('reports changes that add up to the current members after a compaction during a disconnect', async () => {
     const a = await one.group('workers').join('1', { id: 'a' });
     const watcher = new Watcher(other.group('workers'));
     await world.settle();
@@ -237,7 +237,7 @@ describe('a watch of a group', () => {
     await watcher.stop();
   });
 
-  it('sends nothing before the first next, and ends when the Conclave closes', async () => {
+  it('sends nothing before the first next(), and fails when the client closes', async () => {
     const watch = other.group('workers').watch();
     await world.settle();
     expect(world.watches(other)).toEqual([]);
@@ -249,8 +249,8 @@ describe('a watch of a group', () => {
   });
 });
 
-describe('bad arguments of a group', () => {
-  it('are refused before anything is sent', async () => {
+describe('invalid group arguments', () => {
+  it('are rejected before any request is sent', async () => {
     expect(() => one.group('')).toThrow(TypeError);
     expect(() => one.group('g', { schema: {} as never })).toThrow(TypeError);
     expect(() => one.group('g', { scheme: 1 } as never)).toThrow(TypeError);

@@ -8,13 +8,13 @@ import type { Backend } from '../store/contract.js';
 import { eventually } from '../support/eventually.js';
 import { Watcher } from './watcher.js';
 
-/** What groups and shards promise, whatever they run on. */
+/** Tests the guarantees of groups and shards, which apply on every backend. */
 export function membershipContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
   const until = (check: () => unknown): Promise<unknown> => eventually(check);
 
   describe('a group', () => {
-    it('has whoever joins, until they leave', async () => {
+    it('lists members from join until leave', async () => {
       const name = `a/${randomUUID()}`;
       const member = await stage.one.group(name).join('here', { id: 'a/b' });
       const second = await stage.other.group(name).join('there');
@@ -27,7 +27,7 @@ export function membershipContract(start: () => Promise<Backend>): void {
       expect(await stage.keysBelow(`conclave/group/${encodeURIComponent(name)}/`)).toEqual([]);
     });
 
-    it('has one member of an id at a time', async () => {
+    it('has at most one member per id at a time', async () => {
       const name = randomUUID();
       const first = await stage.one.group(name).join('1', { id: 'a' });
       const refused = stage.other.group(name).join('2', { id: 'a', timeoutMs: 0 });
@@ -40,7 +40,7 @@ export function membershipContract(start: () => Promise<Backend>): void {
       await second.leave();
     });
 
-    it('tells whoever watches of all who come, change and go, in order', async () => {
+    it('reports every join, update and leave to a watcher, in order', async () => {
       const name = randomUUID();
       const watcher = new Watcher(stage.other.group(name));
       await until(() => expect(watcher.story).toEqual(['']));
@@ -53,7 +53,7 @@ export function membershipContract(start: () => Promise<Backend>): void {
       expect(await watcher.stop()).toBe('enough');
     });
 
-    it('has values as a schema describes them', async () => {
+    it('validates values against a schema', async () => {
       const name = randomUUID();
       const schema = z.object({ port: z.number() });
       const member = await stage.one.group(name, { schema }).join({ port: 80 });
@@ -65,7 +65,7 @@ export function membershipContract(start: () => Promise<Backend>): void {
       await member.leave();
     });
 
-    it('has a member whose session is lost again, under a new token and with its latest value', async () => {
+    it('registers a member again after a session loss, with a new fencing token and its latest value', async () => {
       const name = randomUUID();
       const client = stage.another();
       const member = await client.group(name).join('1', { id: 'a' });
@@ -80,7 +80,7 @@ export function membershipContract(start: () => Promise<Backend>): void {
   });
 
   describe('shards', () => {
-    it('are all owned, evenly, by those who take part, and handed over in order', async () => {
+    it('are all owned, spread evenly across the workers, and handed over without overlap', async () => {
       const name = randomUUID();
       const running = new Map<number, Hold[]>();
       const start = (client: Conclave): { owned: Set<number>; stop: () => Promise<void> } => {
@@ -113,7 +113,7 @@ export function membershipContract(start: () => Promise<Backend>): void {
       expect(await stage.keysBelow(`conclave/lock/${name}`)).toEqual([]);
     });
 
-    it('are refused to a program that names another number of them', async () => {
+    it('reject a worker that specifies a different shard count', async () => {
       const name = randomUUID();
       const stop = new AbortController();
       let owned = 0;

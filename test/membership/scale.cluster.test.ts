@@ -4,15 +4,18 @@ import { World } from '../../src/testing/index.js';
 import { judgePlans, moves, type Plan } from '../evidence/history/invariants/plans.js';
 import { figure } from '../support/rig/figure.js';
 
-/** In virtual time, for minutes of it: too long for the unit tests. */
+/** This test simulates several minutes of virtual time, which is too slow for the unit tests. */
 const members = Number(process.env['CONCLAVE_SCALE_MEMBERS'] ?? 200);
 const shards = Number(process.env['CONCLAVE_SCALE_SHARDS'] ?? 10_000);
-/** Within which everything is owned again: the lease and the store's scan for it, or a plan and the asking. */
+/**
+ * Deadlines for every shard to have an owner again. After a crash, allow for the lease TTL and etcd's expiry
+ * scan. After a join, allow for replanning and acquiring.
+ */
 const lossMs = 17_000;
 const comingMs = 1_000;
 
 it(
-  `${shards} shards among ${members} members are owned soon after each change, and no more than a share moves`,
+  `${shards} shards among ${members} members are owned soon after each change, and at most one share moves`,
   { timeout: 180_000 },
   async () => {
     const began = performance.now();
@@ -44,7 +47,7 @@ it(
       [plan, plans] = [next, version];
     };
     await change(comingMs, members);
-    // The planner, and one of those that follow.
+    // Crash the planner, then an ordinary member.
     for (const crashed of [0, 7]) {
       const client = clients[crashed]!;
       world.crash(client);

@@ -15,7 +15,7 @@ const all = (...workers: Worker[]): number[] => workers.flatMap(({ owned }) => o
 const eight = [0, 1, 2, 3, 4, 5, 6, 7];
 
 describe('shards', () => {
-  it('all fall to one who is alone, and to nobody when that one stops #membership-20', async () => {
+  it('are all assigned to a single worker, and are unowned after it stops #membership-20', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     expect(one.owned).toEqual(eight);
@@ -27,7 +27,7 @@ describe('shards', () => {
     expect((await one.client.group('g').members()).members).toEqual([]);
   });
 
-  it('are divided again when somebody comes: only what is too much moves #membership-21', async () => {
+  it('are rebalanced when a worker joins, and only the excess moves #membership-21', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     const tokens = new Map([...one.held].map(([shard, { fencingToken }]) => [shard, fencingToken]));
@@ -53,7 +53,7 @@ describe('shards', () => {
   });
 
   // guarantees.md: one-shard-owner
-  it('are handed over only when the work on them has ended, however long that takes #membership-22', async () => {
+  it('are handed over only after their handlers return, however long that takes #membership-22', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     one.obeys = false;
@@ -70,7 +70,7 @@ describe('shards', () => {
   });
 
   // guarantees.md: one-shard-owner
-  it('of one who stops fall to the others at once, without any lease that runs out', async () => {
+  it('move to the other workers immediately when a worker stops, without waiting for a lease to expire', async () => {
     const workers = [await Worker.start(world), await Worker.start(world), await Worker.start(world)];
     await world.advance(2_000);
     expect(all(...workers)).toEqual(eight);
@@ -83,7 +83,7 @@ describe('shards', () => {
   });
 
   // guarantees.md: one-shard-owner
-  it('of one that has crashed fall to the others when its lease has run out, not before, also if it was the planner', async () => {
+  it("move to the other workers only after a crashed worker's lease expires, even if it was the planner", async () => {
     const one = await Worker.start(world);
     const two = await Worker.start(world);
     await world.advance(2_000);
@@ -102,7 +102,7 @@ describe('shards', () => {
     await Promise.all([one.stop(), two.stop()]);
   });
 
-  it('are divided evenly again when somebody has lost its session, and taken part again under the next', async () => {
+  it('are rebalanced evenly after a worker loses its session and rejoins in a new one', async () => {
     const one = await Worker.start(world);
     const two = await Worker.start(world);
     await world.advance(2_000);
@@ -113,7 +113,7 @@ describe('shards', () => {
     await Promise.all([one.stop(), two.stop()]);
   });
 
-  it('run again when the work returns, and never twice at a time', async () => {
+  it('run again when the handler returns, and never twice concurrently', async () => {
     const one = await Worker.start(world, { pauseMs: 500 });
     await world.advance(1_000);
     const tokens = [...one.held.values()].map(({ fencingToken }) => fencingToken);
@@ -124,7 +124,7 @@ describe('shards', () => {
     await one.stop();
   });
 
-  it('are numbered alike by all who take part, or one of them is refused #membership-23', async () => {
+  it('reject a worker whose shard count differs from that of the other workers #membership-23', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     const two = await Worker.start(world, { shards: 16 });
@@ -137,7 +137,7 @@ describe('shards', () => {
     await one.stop();
   });
 
-  it('end with the error of the work, once the others have ended', async () => {
+  it("reject run() with a handler's error after the other handlers have returned", async () => {
     const client = await world.client();
     const ended: number[] = [];
     const running = outcome(
@@ -156,7 +156,7 @@ describe('shards', () => {
     expect((await client.group('g').members()).members).toEqual([]);
   });
 
-  it('with onError go on after a pause', async () => {
+  it('are retried after a delay if onError is set', async () => {
     const client = await world.client();
     const errors: unknown[] = [];
     const stop = new AbortController();
@@ -178,7 +178,7 @@ describe('shards', () => {
     await running;
   });
 
-  it('of a given membership end with it #membership-24', async () => {
+  it('stop when the member that was passed to run() leaves #membership-24', async () => {
     const client = await world.client();
     const member = await client.group('g').join('here', { id: 'a' });
     const one = new Worker(client, { member });
@@ -191,7 +191,7 @@ describe('shards', () => {
     expect(one.owned).toEqual([]);
   });
 
-  it('end when the Conclave closes, and say so', async () => {
+  it('stop with CLOSED when the client closes', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     await one.client.close();
@@ -199,7 +199,7 @@ describe('shards', () => {
     expect(one.owned).toEqual([]);
   });
 
-  it('refuse bad arguments before anything is sent', async () => {
+  it('reject invalid arguments before sending a request', async () => {
     const client = await world.client();
     const group = client.group('g');
     for (const bad of [0, -1, 1.5, NaN, 100_001]) expect(() => group.shards(bad)).toThrow(RangeError);

@@ -5,7 +5,7 @@ import { useVirtualClock } from '../support/virtual-clock.js';
 
 useVirtualClock();
 
-it('a group is named by what its values are', async () => {
+it('the Group type is parameterized by its value type', async () => {
   interface Address {
     readonly host: string;
     readonly port: number;

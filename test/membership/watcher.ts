@@ -1,7 +1,7 @@
 import type { Group, GroupChange } from '../../src/index.js';
 import { outcome } from '../lock/observe.js';
 
-/** Adds up what a watch tells. */
+/** Collects the changes that a group watch reports. */
 export class Watcher {
   readonly changes: GroupChange[] = [];
   readonly ended: Promise<unknown>;
@@ -15,7 +15,7 @@ export class Watcher {
     return this.changes.at(-1);
   }
 
-  /** Each change in a word. */
+  /** A short string for each change. */
   get story(): string[] {
     return this.changes.map(({ joined, updated, left }) =>
       [

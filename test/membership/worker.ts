@@ -4,14 +4,14 @@ import { outcome } from '../lock/observe.js';
 
 export type WorkerOptions = { readonly shards?: number } & Parameters<Shards['run']>[1];
 
-/** One that takes part, and what it has been given. */
+/** A shard worker that records the shards it holds. */
 export class Worker {
   readonly client: Conclave;
   readonly shards: Shards;
   readonly held: Map<number, Hold> = new Map<number, Hold>();
   readonly told: unknown[] = [];
   readonly ended: Promise<unknown>;
-  /** Whether the work ends when it is told to. */
+  /** Whether the handler returns when its signal aborts. */
   obeys: boolean = true;
   readonly #stop = new AbortController();
   readonly #letGo = new Map<number, () => void>();
