@@ -7,7 +7,7 @@ import { useVirtualClock } from '../support/virtual-clock.js';
 describe('connect', () => {
   useVirtualClock();
 
-  it('warns of options in a second argument, by their names alone, and goes on without them', async () => {
+  it('ignores options in a second argument, with a warning that lists only their names', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
     onTestFinished(() => warn.mockRestore());
     const untyped: (target: string, second: unknown) => ReturnType<typeof connect> = connect;
@@ -33,7 +33,7 @@ describe('connect', () => {
     { endpoints: ['memory:', 'memory:'] },
     { endpoints: ['memory:'], namespace: null },
     { endpoints: ['memory:'], holder: 5 },
-  ])('refuses %j with a TypeError of its own', async (target) => {
+  ])('rejects %j with a descriptive TypeError', async (target) => {
     expect(await outcome(connect(target as ConnectOptions))).toMatchObject({
       name: 'TypeError',
       message: expect.stringMatching(/endpoint|target|host:port|namespace|holder/) as unknown,
@@ -41,13 +41,13 @@ describe('connect', () => {
   });
 
   it.each([1, 1e15, Infinity])(
-    'refuses a TTL of %j, and holds on to no shared engine',
+    'rejects a TTL of %j and does not retain the shared engine',
     async (sessionTtlMs) => {
       const options = { endpoints: ['memory:bad-arguments'], sessionTtlMs };
       expect(await outcome(connect(options))).toBeInstanceOf(RangeError);
       const first = await connect('memory:bad-arguments');
       await first.store.put('left', 'behind');
-      await first.close(); // the last user: the engine ends
+      await first.close(); // closing the last client discards the engine
 
       await using second = await connect('memory:bad-arguments');
 
@@ -56,8 +56,8 @@ describe('connect', () => {
   );
 });
 
-describe('before anything is sent', () => {
-  it.each([null, undefined, 5, {}, { path: 5 }, []])('mutex refuses %j as a name', async (place) => {
+describe('argument validation before any request', () => {
+  it.each([null, undefined, 5, {}, { path: 5 }, []])('mutex rejects %j as a name', async (place) => {
     await using world = await World.open();
     const client = await world.client();
 
@@ -65,7 +65,7 @@ describe('before anything is sent', () => {
     expect(() => client.mutex(place as Place)).toThrow('{ path }');
   });
 
-  it('run refuses what is no function', async () => {
+  it('run rejects a callback that is not a function', async () => {
     await using world = await World.open();
     const client = await world.client();
 
@@ -75,7 +75,7 @@ describe('before anything is sent', () => {
     expect(world.calls(client)).toEqual([]);
   });
 
-  it.each(['lock', 'toString'])('list refuses the kind %s', async (kind) => {
+  it.each(['lock', 'toString'])('list rejects the kind %s', async (kind) => {
     await using world = await World.open();
     const client = await world.client();
 
@@ -83,7 +83,7 @@ describe('before anything is sent', () => {
     expect(world.calls(client)).toEqual([]);
   });
 
-  it.each([null, { kinds: 'mutex' }])('list refuses the options %j', async (options) => {
+  it.each([null, { kinds: 'mutex' }])('list rejects the options %j', async (options) => {
     await using world = await World.open();
     const client = await world.client();
 
@@ -93,7 +93,7 @@ describe('before anything is sent', () => {
     });
   });
 
-  it('null is no time, no number of permits, and no way to say nothing', async () => {
+  it('null is rejected as a duration, a permit count or a signal', async () => {
     await using world = await World.open();
     const client = await world.client();
     const given = (name: string): object => ({ [name]: null });
@@ -123,7 +123,7 @@ describe('before anything is sent', () => {
     [{ options: { reason: 5 } }, /reason/],
     [{ options: { reason: ' ' } }, /reason/],
     [{ options: { reason: 'x', deadline: 5 } }, /"deadline"/],
-  ])('requestRelease and forceRelease refuse %j', async (given, message) => {
+  ])('requestRelease and forceRelease reject %j', async (given, message) => {
     await using world = await World.open();
     const client = await world.client();
     const { kind, place, options } = {
@@ -141,7 +141,7 @@ describe('before anything is sent', () => {
     expect(world.calls(client)).toEqual([]);
   });
 
-  it('requestRelease refuses a deadline that is none, forceRelease a ticket of another line', async () => {
+  it('requestRelease rejects an invalid deadline, and forceRelease rejects a ticket from another wait queue', async () => {
     await using world = await World.open();
     const client = await world.client();
 
@@ -161,7 +161,7 @@ describe('before anything is sent', () => {
     expect(world.calls(client)).toEqual([]);
   });
 
-  it('health refuses options that are none', async () => {
+  it('health rejects invalid options', async () => {
     await using world = await World.open();
     const client = await world.client();
 

@@ -3,10 +3,10 @@ import { ClosedError, type Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome, ticketsOf } from './observe.js';
 
-/** Longer than some round trips, and far less than it takes to give up on a callback, or than a TTL. */
+/** Longer than a few round trips, and much shorter than the drain timeout or a TTL. */
 const soonMs = 500;
 
-/** Each runs `work` while it holds something, and settles once that is given back. */
+/** Each function runs `work` under a hold, and settles once the hold is released. */
 const callbacks: Readonly<Record<string, (client: Conclave, work: () => Promise<void>) => Promise<unknown>>> =
   {
     'the callback of a lock': (client, work) => client.mutex('m').run(work),
@@ -18,14 +18,12 @@ const callbacks: Readonly<Record<string, (client: Conclave, work: () => Promise<
     },
     'a party inside a barrier': (client, work) => client.doubleBarrier('b', { parties: 1 }).run(work),
     'the owner of a shard': (client, work) => client.group('g').shards(1).run(work),
-    'a callback within another': (client, work) =>
-      client.mutex('m').run(() => client.rwLock('l').write.run(work)),
-    'a callback under a session of its own': async (client, work) =>
-      (await client.withSession()).mutex('m').run(work),
+    'a nested callback': (client, work) => client.mutex('m').run(() => client.rwLock('l').write.run(work)),
+    'a callback under withSession': async (client, work) => (await client.withSession()).mutex('m').run(work),
   };
 
 describe.each(Object.entries(callbacks))('%s', (_, runs) => {
-  it('may await close, and does not wait for itself #lock-1', async () => {
+  it('can await close without waiting for itself #lock-1', async () => {
     await using world = await World.open();
     const client = await world.client();
     const startedAt = world.now();
@@ -39,7 +37,7 @@ describe.each(Object.entries(callbacks))('%s', (_, runs) => {
 });
 
 describe('close inside a callback', () => {
-  it('leaves the lock to the callback until that has ended, then to the next one at once', async () => {
+  it('keeps the lock until the callback finishes, then passes it on immediately', async () => {
     await using world = await World.open();
     const client = await world.client();
     const seen: unknown[] = [];
@@ -62,7 +60,7 @@ describe('close inside a callback', () => {
     expect(world.now() - endedAt).toBeLessThan(soonMs);
   });
 
-  it('waits for all others: callbacks, and holds without one', async () => {
+  it('waits for other callbacks and for holds without a callback', async () => {
     await using world = await World.open();
     const client = await world.client();
     let isOtherDone = false;
@@ -83,7 +81,7 @@ describe('close inside a callback', () => {
     expect(seen).toEqual([true, [], []]);
   });
 
-  it('gives back what no callback holds before it resolves #lock-2', async () => {
+  it('releases holds without a callback before it resolves #lock-2', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.mutex('without').acquire();
@@ -101,7 +99,7 @@ describe('close inside a callback', () => {
     expect(waitedMs).toBeGreaterThanOrEqual(300);
   });
 
-  it('does not wait for others that await it, too #lock-3', async () => {
+  it('does not wait for other callbacks that also await close #lock-3', async () => {
     await using world = await World.open();
     const client = await world.client();
     const startedAt = world.now();
@@ -117,7 +115,7 @@ describe('close inside a callback', () => {
     expect(world.now() - startedAt).toBeLessThan(soonMs);
   });
 
-  it('is waited for outside until the callback has ended and its lock is given back', async () => {
+  it('makes an outside close wait until the callback finishes and its lock is released', async () => {
     await using world = await World.open();
     const client = await world.client();
     let isDone = false;
@@ -135,7 +133,7 @@ describe('close inside a callback', () => {
     await running;
   });
 
-  it('is waited for in full by what a callback has started, and that outlives it', async () => {
+  it('waits for the full shutdown if it is called by code that outlived the callback', async () => {
     await using world = await World.open();
     const client = await world.client();
     let later = (): void => {};
@@ -159,7 +157,7 @@ describe('close inside a callback', () => {
     await other;
   });
 
-  it('of another Conclave is waited for in full #lock-4', async () => {
+  it('waits for the full shutdown if it closes a different Conclave #lock-4', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -171,7 +169,7 @@ describe('close inside a callback', () => {
     });
   });
 
-  it('abandons a callback that never ends after drainTimeoutMs', async () => {
+  it('abandons a hung callback after drainTimeoutMs', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 5_000 });
     let isClosed = false;
@@ -194,7 +192,7 @@ describe('close inside a callback', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('rejects with the error of the callback, and gives back', async () => {
+  it('preserves the error of the callback and releases the lock', async () => {
     await using world = await World.open();
     const client = await world.client();
     const running = client.mutex('m').run(async () => {

@@ -3,16 +3,19 @@ import { ClosedError, type Conclave, type Hold } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome } from './observe.js';
 
-/** Once it is granted before `close` comes in so many turns of the microtask queue on end, it always is. */
+/**
+ * Once the grant precedes `close` for this many consecutive microtask delays, it does so for all longer
+ * delays.
+ */
 const enoughGrants = 5;
 
-/** Begins to take the lock, and resolves when `close` may come. */
+/** Starts an acquisition, and resolves when the test may call `close`. */
 type Beginning = (client: Conclave) => Promise<{ granted: Promise<unknown> }>;
 
 const beginnings: Readonly<Record<string, Beginning>> = {
   'a first acquire': (client) => Promise.resolve({ granted: outcome(client.mutex('m').acquire()) }),
   tryAcquire: (client) => Promise.resolve({ granted: outcome(client.mutex('m').tryAcquire()) }),
-  'a hand-over in the same process': async (client) => {
+  'a handover in the same process': async (client) => {
     const hold = await client.mutex('m').acquire();
     const granted = outcome(client.mutex('m').acquire());
     await hold.release();
@@ -20,19 +23,19 @@ const beginnings: Readonly<Record<string, Beginning>> = {
   },
   'a first acquire with a lock delay': (client) =>
     Promise.resolve({ granted: outcome(client.mutex('m', { lockDelayMs: 1 }).acquire()) }),
-  'a hand-over with a lock delay': async (client) => {
+  'a handover with a lock delay': async (client) => {
     const hold = await client.mutex('m', { lockDelayMs: 1 }).acquire();
     const granted = outcome(client.mutex('m', { lockDelayMs: 1 }).acquire());
     await hold.release();
     return { granted };
   },
-  'acquire of a set': (client) =>
+  'a multi-lock acquire': (client) =>
     Promise.resolve({ granted: outcome(client.multiLock(['a', 'b']).acquire()) }),
-  'tryAcquire of permits beside others': async (client) => {
+  'tryAcquire of permits alongside other holders': async (client) => {
     await client.semaphore('s', { limit: 2 }).acquire();
     return { granted: outcome(client.semaphore('s').tryAcquire()) };
   },
-  'a hand-over from a writer to a reader': async (client) => {
+  'a handover from a writer to a reader': async (client) => {
     const hold = await client.rwLock('l').write.acquire();
     const granted = outcome(client.rwLock('l').read.acquire());
     await hold.release();
@@ -40,8 +43,8 @@ const beginnings: Readonly<Record<string, Beginning>> = {
   },
 };
 
-describe.each(Object.entries(beginnings))('close at any moment of %s', (_, begin) => {
-  it('leaves no hold that was not told to stop, and no key #lock-5', async () => {
+describe.each(Object.entries(beginnings))('close at any point during %s', (_, begin) => {
+  it('aborts every granted hold and leaves no key #lock-5', async () => {
     for (let turns = 0, grants = 0; grants < enoughGrants; turns++) {
       expect(turns).toBeLessThan(200);
       await using world = await World.open();
@@ -62,7 +65,7 @@ describe.each(Object.entries(beginnings))('close at any moment of %s', (_, begin
 });
 
 describe('close', () => {
-  it('ends a session that is being opened for withSession', async () => {
+  it('ends a session that withSession is still opening', async () => {
     await using world = await World.open();
     const client = await world.client();
     const opening = outcome(client.withSession());
@@ -73,7 +76,7 @@ describe('close', () => {
     expect((await world.store.lease.list()).leases).toEqual([]);
   });
 
-  it('waits for a session of its own that is being closed already', async () => {
+  it('waits for a withSession session that is already closing', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -93,7 +96,7 @@ describe('close', () => {
     expect((await world.store.lease.list()).leases).toEqual([]);
   });
 
-  it('does not cut short the margin of a callback whose session was lost while it was waited for #lock-6', async () => {
+  it('preserves the margin of a callback whose session is lost while draining #lock-6', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 10_000 });
     const other = await world.client();
@@ -107,7 +110,7 @@ describe('close', () => {
 
     const closing = client.close({ drainTimeoutMs: 8_500 }); // half a second after the deadline
     await world.advance(8_200);
-    world.heal(client); // a revoke would get through
+    world.heal(client); // a revoke request could now succeed
     await world.advance(300);
     await closing;
     await world.advance(5_000);

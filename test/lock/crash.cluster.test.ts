@@ -28,7 +28,7 @@ describe('a holder', () => {
   // guarantees.md: process-crash
   // shutdown.md: shutdown
   it(
-    'that is killed leaves the lock to the next one, when its lease ends',
+    'that is killed loses the lock to the next waiter when its lease expires',
     { timeout: guardMs },
     async () => {
       const name = randomUUID();
@@ -48,7 +48,7 @@ describe('a holder', () => {
 
   // guarantees.md: process-pause
   it(
-    'that was stopped past its TTL finds out at the first look, and its writes are refused',
+    'that is paused past its TTL detects the loss on its first check, and its writes are rejected',
     { timeout: 2 * guardMs },
     async () => {
       const marks = `marks/${randomUUID()}`;
@@ -61,12 +61,12 @@ describe('a holder', () => {
           holder.call<Stillness>('standStill', { marks: `${marks}/${i}` }),
         );
         await Promise.all(holders.map((holder) => holder.stopped()));
-        // Whoever gets them has proof that the leases have ended.
+        // Acquiring these locks proves that the leases have expired.
         const next = await Promise.all(places.map((place) => conclave.mutex(place).acquire()));
         for (const holder of holders) holder.signal('SIGCONT');
         for (const report of await Promise.all(reports)) {
           expect(report.before).toEqual(names.map(() => true));
-          // Nothing had a turn before the first look; that look aborts the signals of the whole session.
+          // Nothing ran before the first check, and that check aborts the signals of the whole session.
           expect(report.after).toEqual(
             names.map((_, i) => ({ abortedBefore: i > 0, held: false, aborted: true })),
           );
@@ -89,7 +89,7 @@ describe('a holder', () => {
 describe('a waiter whose lease is revoked', () => {
   // guarantees.md: force-release
   it(
-    'rejects while the older holder still holds, 100 of 100, and nobody is granted a ticket that is gone',
+    'rejects in 100 of 100 cases while the lock is still held, and no deleted ticket is granted',
     { timeout: 2 * guardMs },
     async () => {
       const name = randomUUID();
@@ -103,7 +103,7 @@ describe('a waiter whose lease is revoked', () => {
       await untilWaiting(mutex, 100);
       const delays: number[] = [];
       for (const [i, session] of sessions.entries()) {
-        // Most by the store, some as an administrator does it.
+        // Revoke most leases through the client, and some with etcdctl as an operator would.
         const id = session.leaseId;
         if (i % 10 === 0) await cluster.etcdctl('lease', 'revoke', id.toString(16));
         else await conclave.store.lease.revoke(id);
@@ -117,13 +117,13 @@ describe('a waiter whose lease is revoked', () => {
       }
       figure('waiter rejected after its lease was revoked, longest', Math.max(...delays));
       expect(await mutex.inspect()).toMatchObject({ holder: { key: holder.key }, waiters: [] });
-      // Later calls of such a session stay lost.
+      // Later calls on a lost session also fail.
       await expect(sessions[0]!.mutex(name).tryAcquire()).rejects.toMatchObject({ code: 'SESSION_LOST' });
     },
   );
 
   it(
-    'just when the holder releases, gets either the lock or SessionLostError, and never a dead ticket',
+    'as the holder releases gets either the lock or SessionLostError, and never a deleted ticket',
     { timeout: 2 * guardMs },
     async () => {
       const ends = { granted: 0, rejected: 0 };
@@ -138,7 +138,8 @@ describe('a waiter whose lease is revoked', () => {
         await Promise.all([revoked, hold.release()]);
         const result = await end;
         if (result.value) {
-          // Granted at a revision at which its ticket stood; by now the store refuses what it writes.
+          // The lock was granted at a revision where the ticket existed. By now, etcd rejects its guarded
+          // writes.
           ends.granted += 1;
           expect(await conclave.store.txn({ if: result.value.guard() })).toMatchObject({ succeeded: false });
           await aborted(result.value.signal);

@@ -30,7 +30,7 @@ const lock = (path: string, ...command: string[]): EtcdctlLock =>
   new EtcdctlLock(cluster.endpoints, ttl, path, ...command);
 
 describe('a path shared with etcdctl lock', { timeout: guardMs }, () => {
-  it('held by etcdctl, is ours when it unlocks, and not before', async () => {
+  it('is granted to Conclave only after etcdctl unlocks', async () => {
     const path = randomUUID();
     await using theirs = lock(path);
     const key = await theirs.holds();
@@ -47,7 +47,7 @@ describe('a path shared with etcdctl lock', { timeout: guardMs }, () => {
     expect((await one.store.get(key)).count).toBe(0);
   });
 
-  it('held by us, is that of etcdctl when we release, and not before', async () => {
+  it('is granted to etcdctl only after Conclave releases', async () => {
     const path = randomUUID();
     const hold = await one.mutex({ path }).acquire();
     await using theirs = lock(path);
@@ -62,7 +62,7 @@ describe('a path shared with etcdctl lock', { timeout: guardMs }, () => {
   });
 
   // guarantees.md: lock-fifo
-  it('is served in the order in which two clients and two etcdctl came', async () => {
+  it('is granted to two clients and two etcdctl processes in order of arrival', async () => {
     const path = randomUUID();
     const first = await one.mutex({ path }).acquire();
     await using second = lock(path);
@@ -71,7 +71,7 @@ describe('a path shared with etcdctl lock', { timeout: guardMs }, () => {
     await untilWaiting(one.mutex({ path }), 2);
     await using fourth = lock(path);
     await untilWaiting(one.mutex({ path }), 3);
-    const fifth = one.mutex({ path }).acquire(); // in the local queue of the first, behind the others
+    const fifth = one.mutex({ path }).acquire(); // waits in the first client's local queue, behind the others
     await first.release();
 
     await second.holds();
@@ -86,7 +86,7 @@ describe('a path shared with etcdctl lock', { timeout: guardMs }, () => {
     expect(await one.mutex({ path }).inspect()).toMatchObject({ holder: undefined, waiters: [] });
   });
 
-  it('is left by an etcdctl that was killed when its lease ends', async () => {
+  it('is freed when the lease of a killed etcdctl expires', async () => {
     const path = randomUUID();
     await using theirs = new EtcdctlLock(cluster.endpoints, 2, path);
     const key = await theirs.holds();
@@ -98,7 +98,7 @@ describe('a path shared with etcdctl lock', { timeout: guardMs }, () => {
     expect((await one.store.get(key)).count).toBe(0);
   });
 
-  it('is held while the command of etcdctl runs, and its key and revision are the ticket', async () => {
+  it('is held while the etcdctl command runs, and ETCD_LOCK_KEY is its ticket', async () => {
     const path = randomUUID();
     const hold = await one.mutex({ path }).acquire();
     await using theirs = lock(path, 'sh', '-c', 'echo $ETCD_LOCK_KEY; true');
@@ -112,7 +112,7 @@ describe('a path shared with etcdctl lock', { timeout: guardMs }, () => {
     expect(next.key).toBe(waiters[1]?.key);
   });
 
-  it('has keys in the layout of Go, and nothing else below it', async () => {
+  it('uses the key layout of the Go client, with no other keys under the path', async () => {
     const path = randomUUID();
     await using hold = await one.mutex({ path }).acquire();
     const { kvs } = await one.store.do(get(hold.key));
@@ -124,7 +124,7 @@ describe('a path shared with etcdctl lock', { timeout: guardMs }, () => {
   });
 });
 
-describe('names that begin alike', { timeout: guardMs }, () => {
+describe('names with a common prefix', { timeout: guardMs }, () => {
   it('are different locks: a and a/b', async () => {
     const name = randomUUID();
     await using a = await one.mutex(name).acquire();

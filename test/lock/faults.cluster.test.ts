@@ -9,7 +9,7 @@ import { Proxy } from '../support/rig/proxy.js';
 import { patience } from '../support/rig/patience.js';
 import { aborted, figure, guardMs, outcome, recorded, type Recorded, untilWaiting } from './fixture.js';
 
-describe('on three members, a waiter keeps its place in line', () => {
+describe('with three members, a waiter keeps its position', () => {
   let cluster: Cluster;
   let holding: Conclave;
   let waiting: Recorded[];
@@ -19,7 +19,7 @@ describe('on three members, a waiter keeps its place in line', () => {
     cluster = await Cluster.start({ members: 3 });
     const options = { sessionTtlMs: 60_000 };
     holding = await connect({ endpoints: cluster.endpoints, ...options });
-    // Each prefers another member.
+    // Each client prefers a different member.
     waiting = [0, 1, 2, 0].map((i) =>
       recorded([...cluster.endpoints.slice(i), ...cluster.endpoints.slice(0, i)], options),
     );
@@ -31,7 +31,7 @@ describe('on three members, a waiter keeps its place in line', () => {
     await cluster.dispose();
   });
 
-  /** Who stands in line when `fault` happens is served in the order of the tickets. */
+  /** Asserts that clients that are waiting when `fault` occurs acquire the lock in ticket order. */
   async function expectOrderKept(fault: () => Promise<void>): Promise<void> {
     name = randomUUID();
     const hold = await holding.mutex(name).acquire();
@@ -56,7 +56,7 @@ describe('on three members, a waiter keeps its place in line', () => {
 
   // guarantees.md: etcd-leader-change
   // upgrades.md: upgrades
-  it('when the leader is killed, and comes back', { timeout: 3 * guardMs }, async () => {
+  it('when the leader is killed and restarted', { timeout: 3 * guardMs }, async () => {
     await expectOrderKept(async () => {
       const leader = await cluster.leader();
       await cluster.kill(leader);
@@ -65,19 +65,15 @@ describe('on three members, a waiter keeps its place in line', () => {
     });
   });
 
-  it(
-    'when a follower is killed, and stays away while the lock is handed on',
-    { timeout: 3 * guardMs },
-    async () => {
-      const leader = await cluster.leader();
-      const follower = (leader + 1) % 3;
-      await expectOrderKept(() => cluster.kill(follower));
-      await cluster.restart(follower);
-    },
-  );
+  it('when a follower is killed and stays down during the handover', { timeout: 3 * guardMs }, async () => {
+    const leader = await cluster.leader();
+    const follower = (leader + 1) % 3;
+    await expectOrderKept(() => cluster.kill(follower));
+    await cluster.restart(follower);
+  });
 
   // guarantees.md: etcd-leader-change
-  it('when a member is stopped while the lock is handed on', { timeout: 3 * guardMs }, async () => {
+  it('when a member is paused during the handover', { timeout: 3 * guardMs }, async () => {
     const leader = await cluster.leader();
     const follower = (leader + 2) % 3;
     try {
@@ -89,20 +85,23 @@ describe('on three members, a waiter keeps its place in line', () => {
   });
 
   // guarantees.md: etcd-leader-change
-  it('when all members are killed and started again', { timeout: 3 * guardMs }, async () => {
+  it('when all members are killed and restarted', { timeout: 3 * guardMs }, async () => {
     await expectOrderKept(() => cluster.restartAll());
   });
 });
 
-/** The ticket may stand before its owner watches: until then nothing can be missed. Its session watches, too. */
+/**
+ * Waits for the watches of the waiter and of its session. The ticket can exist before its watch does, and no
+ * event can be missed until then.
+ */
 async function untilWatching({ transport }: Recorded): Promise<void> {
   await vi.waitFor(() => expect(transport.watchesCreated).toBeGreaterThanOrEqual(2), { timeout: guardMs });
 }
 
-describe('a waiter that could not see the release', () => {
+describe('a waiter that missed the release', () => {
   // guarantees.md: etcd-compaction
   it(
-    'since its watch was cut off, and what it missed is compacted away, is granted all the same',
+    'still acquires the lock if its watch was disconnected and then compacted',
     { timeout: 2 * guardMs },
     async () => {
       await using cluster = await Cluster.start();
@@ -128,7 +127,7 @@ describe('a waiter that could not see the release', () => {
   );
 
   it(
-    'since the member that carried its watch was killed before a compaction',
+    'still acquires the lock if the member serving its watch was killed and the history compacted',
     { timeout: 3 * guardMs },
     async () => {
       await using cluster = await Cluster.start({ members: 3 });
@@ -147,7 +146,8 @@ describe('a waiter that could not see the release', () => {
 
       const carrier = ways.indexOf(waiter.transport.watchEndpoint!);
       const others = cluster.endpoints.filter((_, i) => i !== carrier);
-      // Nothing gets out of it any more, the other two go on, and the watch cannot move to them before the compaction.
+      // That member sends nothing more, the other two continue, and the watch cannot move to them before the
+      // compaction.
       for (const [i, proxy] of proxies.entries()) if (i !== carrier) await proxy.set('refuse');
       cluster.stop(carrier);
       await hold.release();
@@ -165,7 +165,7 @@ describe('a waiter that could not see the release', () => {
   );
 });
 
-describe('while etcd is away for longer than the TTL', () => {
+describe('while etcd is unavailable for longer than the TTL', () => {
   it.each(['stopped', 'killed'] as const)(
     '(%s) a holder loses its hold, a waiter rejects, and later calls work with a new session',
     { timeout: 2 * guardMs },
@@ -188,12 +188,12 @@ describe('while etcd is away for longer than the TTL', () => {
       expect(hold.isHeld()).toBe(false);
       expect(hold.signal.reason).toMatchObject({ code: 'HOLD_LOST', cause: { code: 'SESSION_LOST' } });
       expect((await waiting).error).toMatchObject({ code: 'SESSION_LOST' });
-      // What does not wait for the store says so.
+      // A call that does not wait for etcd reports the outage.
       const triedAt = performance.now();
       await expect(waiter.mutex(name).tryAcquire()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
       figure('tryAcquire refused with a dial timeout of 2000 ms', performance.now() - triedAt);
 
-      // A wait rides it out.
+      // A call that waits outlasts the outage.
       const patient = waiter.mutex(name).acquire({ timeoutMs: guardMs });
       if (how === 'stopped') cluster.cont(0);
       else await cluster.restart(0);

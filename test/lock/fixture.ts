@@ -13,7 +13,7 @@ import { RecordingTransport } from '../support/rig/recording-transport.js';
 export { figure } from '../support/rig/figure.js';
 export { guardMs };
 
-/** A Conclave on etcd whose traffic can be looked at. */
+/** A Conclave on etcd whose traffic is recorded. */
 export interface Recorded extends AsyncDisposable {
   readonly conclave: Conclave;
   readonly transport: RecordingTransport;
@@ -27,7 +27,7 @@ export function recorded(endpoints: readonly string[], options: ConclaveOptions 
   return { conclave, transport, [Symbol.asyncDispose]: () => conclave.close() };
 }
 
-/** Resolves with the line once `waiters` stand behind the holder. */
+/** Resolves with the state of the mutex once it has this many waiters. */
 export async function untilWaiting(mutex: Mutex, waiters: number): Promise<MutexState> {
   return eventually(async () => {
     const state = await mutex.inspect();
@@ -36,7 +36,7 @@ export async function untilWaiting(mutex: Mutex, waiters: number): Promise<Mutex
   }, guardMs);
 }
 
-/** How a promise ended, as a value. */
+/** The result of a settled promise. */
 export type Outcome<T> =
   { readonly value: T; readonly error?: undefined } | { readonly value?: undefined; readonly error: unknown };
 

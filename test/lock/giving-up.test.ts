@@ -3,16 +3,16 @@ import type { Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { outcome, ticketsOf } from './observe.js';
 
-/** Notes who has had the lock, in turn. */
+/** Records the order in which the lock is acquired. */
 function turns(): { readonly order: string[]; take: (client: Conclave, name: string) => Promise<void> } {
   const order: string[] = [];
   return { order, take: (client, name) => client.mutex('m').run(() => void order.push(name)) };
 }
 
-// A process has one place in line for all of its tasks.
-describe('a task that gives up', () => {
+// All tasks of a process share one position in the wait queue.
+describe('a task that stops waiting', () => {
   // guarantees.md: lock-fifo
-  it('leaves the place of its process to the next one #lock-7', async () => {
+  it('passes the position of its process to the next local task #lock-7', async () => {
     await using world = await World.open();
     const [holder, client, other] = [await world.client(), await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
@@ -33,7 +33,7 @@ describe('a task that gives up', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('leaves it also while the request for it has no answer yet', async () => {
+  it('passes the position on even while the request for the ticket is in flight', async () => {
     await using world = await World.open();
     const [holder, client, other] = [await world.client(), await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
@@ -53,7 +53,7 @@ describe('a task that gives up', () => {
     expect(order).toEqual(['second', 'later']);
   });
 
-  it('leaves it at whatever moment of the hand-over', async () => {
+  it('passes the position on at any point during the handover', async () => {
     for (let moment = 0, grants = 0; grants < 3; moment++) {
       expect(moment).toBeLessThan(200);
       await using world = await World.open();
@@ -77,13 +77,13 @@ describe('a task that gives up', () => {
         await (result as typeof hold).release();
       }
       await world.run(Promise.all([second, later]));
-      // Who has had the lock goes to the end of the line with all of its process.
+      // After a task has held the lock, its whole process moves to the back of the wait queue.
       expect(order).toEqual(result === 'enough' ? ['second', 'later'] : ['later', 'second']);
       expect(await ticketsOf(world, 'm')).toEqual([]);
     }
   });
 
-  it('leaves no place that somebody has taken away: the next one gets another #lock-8', async () => {
+  it('does not pass on a deleted ticket, so the next task gets a new one #lock-8', async () => {
     await using world = await World.open();
     const [holder, client] = [await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
@@ -93,7 +93,7 @@ describe('a task that gives up', () => {
     const [, place] = await ticketsOf(world, 'm');
 
     await world.store.remove(place?.key ?? '');
-    await world.advance(15_000); // nobody is told, so it takes a look
+    await world.advance(15_000); // there is no notification, so the periodic resync has to detect it
     expect(await first).toMatchObject({ code: 'CONFLICT' });
     await hold.release();
 
@@ -101,7 +101,7 @@ describe('a task that gives up', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('and is the last one leaves the line; who comes meanwhile gets another place #lock-9', async () => {
+  it('leaves the wait queue if it is the last local task, and a concurrent caller gets a new ticket #lock-9', async () => {
     await using world = await World.open();
     const [holder, client] = [await world.client(), await world.client()];
     const hold = await holder.mutex('m').acquire();
@@ -124,7 +124,7 @@ describe('a task that gives up', () => {
 });
 
 // guarantees.md: lock-fifo
-it('a process whose tasks wait for a moment only has its turn in each round', async () => {
+it('a process whose tasks have short timeouts still gets a turn in every round', async () => {
   await using world = await World.open({ trace: false });
   const stop = new AbortController();
   let theirs = 0;

@@ -36,7 +36,7 @@ beforeEach((context) => {
 const lock = (ttlSeconds = 60): GoProgram => go.start(cluster.endpoints, ttlSeconds, 'lock', path);
 
 describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
-  it('that has it, is ours when it unlocks, and not before', async () => {
+  it('is granted to Conclave only after Go unlocks', async () => {
     await using theirs = lock();
     const held = await theirs.holds();
     const mutex = one.mutex({ path });
@@ -53,7 +53,7 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
     expect((await one.store.get(held.key)).count).toBe(0);
   });
 
-  it('that is killed, is ours when its lease has ended', async () => {
+  it('is granted to Conclave when the lease of a killed Go holder expires', async () => {
     await using theirs = lock(2);
     const { key } = await theirs.holds();
     const mutex = one.mutex({ path });
@@ -65,7 +65,7 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
     expect(await one.store.txn({ if: hold.guard() })).toMatchObject({ succeeded: true });
   });
 
-  it('that waits, is its when we release, and not before', async () => {
+  it('is granted to a Go waiter only after Conclave releases', async () => {
     const hold = await one.mutex({ path }).acquire();
     await using theirs = lock();
     const { waiters } = await untilWaiting(one.mutex({ path }), 1);
@@ -77,7 +77,7 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
     expect(hold.fencingToken).toBeLessThan(waiters[0]!.fencingToken);
   });
 
-  it('that waits, is its when our lease has ended', async () => {
+  it('is granted to a Go waiter when the Conclave lease ends', async () => {
     await using session = await one.withSession({ ttlMs: 60_000 });
     const hold = await session.mutex({ path }).acquire();
     await using theirs = lock();
@@ -90,7 +90,7 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
     });
   });
 
-  it('goes from one to the other in the order in which they came', async () => {
+  it('is granted to Go and Conclave waiters in order of arrival', async () => {
     const mutex = one.mutex({ path });
     const first = await mutex.acquire();
     await using second = lock();
@@ -99,7 +99,7 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
     await untilWaiting(mutex, 2);
     await using fourth = lock();
     await untilWaiting(mutex, 3);
-    const fifth = mutex.acquire(); // in the local queue of the first, behind the others
+    const fifth = mutex.acquire(); // waits in the first client's local queue, behind the others
     await first.release();
 
     const { fencingToken } = await second.holds();
@@ -117,11 +117,11 @@ describe('a mutex shared with a Go program', { timeout: 2 * guardMs }, () => {
     expect(await mutex.inspect()).toMatchObject({ holder: undefined, waiters: [] });
   });
 
-  it('refuses what an overtaken Go holder writes under its guard, and takes what the next one writes', async () => {
+  it('rejects a guarded write from a former Go holder, and accepts one from the next holder', async () => {
     await using theirs = lock();
     const { key } = await theirs.holds();
     const mark = `mark/${path}`;
-    await one.store.remove(key); // as an administrator takes it away
+    await one.store.remove(key); // simulates a force-release by an operator
     await using hold = await one.mutex({ path }).acquire();
     expect(await theirs.ask(`write ${mark} theirs`)).toBe('written false');
     await hold.commit([put(mark, 'ours')]);

@@ -6,15 +6,15 @@ import { outcome, ticketsOf } from './observe.js';
 
 type Lock = Pick<LockOf<Hold>, 'acquire'>;
 
-/** Both follow the line in their own way: one its predecessor, the other the whole of it. */
+/** The two ways of waiting: a mutex watches its predecessor, and a writer watches the whole wait queue. */
 const waits = [
   ['for a mutex', (client: Conclave): Lock => client.mutex('m'), mutexLine('m')],
-  ['to write', (client: Conclave): Lock => client.rwLock('m').write, rwLine('m')],
+  ['for a write lock', (client: Conclave): Lock => client.rwLock('m').write, rwLine('m')],
 ] as const;
 
-/** Guards that no other test would miss; the mutants in `test/evidence/mutants` take them away. */
+/** Covers safety checks that no other test exercises. The mutants in `test/evidence/mutants` remove them. */
 describe.each(waits)('a waiter %s', (_, lockOf, line) => {
-  it('stands behind an older ticket, whatever their keys are #lock-10', async () => {
+  it('waits behind an older ticket regardless of key order #lock-10', async () => {
     await using world = await World.open();
     const [low, high] = [
       await world.client({ sessionTtlMs: 60_000 }),
@@ -29,14 +29,14 @@ describe.each(waits)('a waiter %s', (_, lockOf, line) => {
     expect(keys).not.toEqual([...keys].sort());
     expect(isIn).toBe(false);
 
-    world.compactUnderWatches(low); // it reads the line anew, in the order of the keys
+    world.compactUnderWatches(low); // forces a re-read of the wait queue, which is returned in key order
     await world.advance(5_000);
     expect(isIn).toBe(false);
     await hold.release();
     await (await waiting).release();
   });
 
-  it('sees what happened between its ticket and its watch #lock-11', async () => {
+  it('sees changes made between creating its ticket and starting its watch #lock-11', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await world.client(), await world.client()];
     const hold = await lockOf(holder).acquire();
@@ -50,7 +50,7 @@ describe.each(waits)('a waiter %s', (_, lockOf, line) => {
     await outcome(hold.release());
   });
 
-  it('does not take what its watch says for the whole before that gap is closed #lock-12', async () => {
+  it('does not treat its watch as complete until that gap is filled #lock-12', async () => {
     await using world = await World.open();
     const [holder, between, last] = [await world.client(), await world.client(), await world.client()];
     const hold = await lockOf(holder).acquire();
@@ -65,7 +65,7 @@ describe.each(waits)('a waiter %s', (_, lockOf, line) => {
     const third = lockOf(last).acquire();
     await world.settle();
 
-    await hold.release(); // its watch tells of this, but not of the one between
+    await hold.release(); // the watch reports this release, but not the deletion of the middle ticket
     await world.advance(600);
 
     await using next = await third;
@@ -75,13 +75,13 @@ describe.each(waits)('a waiter %s', (_, lockOf, line) => {
   });
 });
 
-describe('a take', () => {
-  it('finds the ticket that an earlier copy of the same request has put #lock-13', async () => {
+describe('ticket creation', () => {
+  it('finds the ticket that an earlier duplicate of the request created #lock-13', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const { engine } = world;
     const execute = engine.execute.bind(engine);
-    // Once, by somebody on the way who sends again and passes on the second answer.
+    // Simulates a proxy that resends the request once and forwards the second response.
     engine.execute = ((method, request) => {
       if (method !== 'txn' || !isTake(request as RequestTo<'txn'>)) return execute(method, request);
       engine.execute = execute;
@@ -97,7 +97,7 @@ describe('a take', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('goes on after a late copy of a bump has moved the epoch #lock-14', async () => {
+  it('continues after a late duplicate request advances the epoch #lock-14', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     await (await client.mutex('warm-up').acquire()).release();
@@ -114,11 +114,11 @@ describe('a take', () => {
   });
 });
 
-describe('a hand-over within a process', () => {
+describe('a handover within a process', () => {
   const isRequeue = ({ then }: RequestTo<'txn'>): boolean =>
     then.some(({ kind }) => kind === 'remove') && then.some(({ kind }) => kind === 'put');
 
-  it('whose copy lands late leaves no ticket #lock-15', async () => {
+  it('leaves no ticket if a duplicate request arrives late #lock-15', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -133,7 +133,7 @@ describe('a hand-over within a process', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('of a ticket that somebody removed is a loss, and the next one waits in line #lock-16', async () => {
+  it('reports a loss if the ticket was deleted, and the next task joins the wait queue #lock-16', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -146,7 +146,7 @@ describe('a hand-over within a process', () => {
     expect(following.fencingToken).toBeGreaterThan(hold.fencingToken);
   });
 
-  it('becomes a release while the store is full', async () => {
+  it('falls back to a plain release while etcd is over quota', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client({ sessionTtlMs: 60_000 }), await world.client()];
     const hold = await client.mutex('m').acquire();
@@ -164,7 +164,7 @@ describe('a hand-over within a process', () => {
     expect(await next).toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
   });
 
-  it('goes on when the lock is lost and never released #lock-17', async () => {
+  it('happens even if the lock is lost and never released #lock-17', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
     const hold = await client.mutex('m').acquire();
@@ -172,7 +172,7 @@ describe('a hand-over within a process', () => {
     await world.settle();
 
     await world.store.remove(hold.key);
-    await world.advance(11_000); // the slow look
+    await world.advance(11_000); // the periodic resync
 
     await using following = await next;
     expect([hold.isHeld(), following.isHeld()]).toEqual([false, true]);
@@ -180,7 +180,7 @@ describe('a hand-over within a process', () => {
 });
 
 describe('a hold', () => {
-  it('whose commit is refused knows that it is lost #lock-18', async () => {
+  it('is marked as lost when its commit is rejected #lock-18', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -192,7 +192,7 @@ describe('a hold', () => {
     expect((await world.store.get('data')).kvs).toEqual([]);
   });
 
-  it('commits although the epoch of its session has moved on #lock-19', async () => {
+  it('commits even if the epoch of its session has advanced #lock-19', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     await using hold = await client.mutex('m').acquire();
@@ -200,7 +200,7 @@ describe('a hold', () => {
     world.delayRequest(client, { method: 'txn', where: isCommit, ms: 300, isSilent: true });
     const committed = hold.commit([put('data', 'x')]);
     world.dropReply(client, { method: 'txn', where: (txn) => !isCommit(txn) });
-    const settled = client.mutex('n').tryAcquire(); // its lost answer has to be settled
+    const settled = client.mutex('n').tryAcquire(); // resolving its lost response advances the epoch
 
     await (await world.run(settled))?.release();
 
@@ -208,7 +208,7 @@ describe('a hold', () => {
     world.allowKeys('data');
   });
 
-  it('is not held from the moment its release begins #lock-20', async () => {
+  it('is not held from the moment its release starts #lock-20', async () => {
     await using world = await World.open();
     const hold = await (await world.client()).mutex('m').acquire();
 
@@ -219,7 +219,7 @@ describe('a hold', () => {
     await released;
   });
 
-  it('learns of a revoked lease from its watch after a compaction, too #lock-21', async () => {
+  it('detects a revoked lease through its watch, even after a compaction #lock-21', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -233,7 +233,7 @@ describe('a hold', () => {
 });
 
 describe('a lost session', () => {
-  it('is removed when its time is over, not before, though a leader change has prolonged it #lock-22', async () => {
+  it('is revoked only once its TTL has elapsed, even if a leader change extended the lease #lock-22', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 5_000 });
     const hold = await client.mutex('m').acquire();
@@ -245,12 +245,12 @@ describe('a lost session', () => {
     world.heal(client);
     await world.advance(900);
 
-    expect(await ticketsOf(world, 'm')).toHaveLength(1); // whoever has to stop has this time for it
+    expect(await ticketsOf(world, 'm')).toHaveLength(1); // the holder has this time to stop
     await world.advance(100);
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('that is still being opened when the client closes is closed with it #lock-23', async () => {
+  it('is closed with the client if it is still being opened #lock-23', async () => {
     await using world = await World.open();
     const client = await world.client();
     world.delayReply(client, { method: 'leaseGrant', ms: 400 });
@@ -265,7 +265,7 @@ describe('a lost session', () => {
 });
 
 describe('inspect', () => {
-  it('refuses tickets of a newer version, and shows those of other programs without a holder #lock-24', async () => {
+  it('rejects tickets from a newer version, and lists foreign tickets without a holder #lock-24', async () => {
     await using world = await World.open();
     const client = await world.client();
     await world.store.put('conclave/lock/m/1-1', '');

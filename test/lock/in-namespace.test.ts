@@ -4,7 +4,7 @@ import { World } from '../../src/testing/index.js';
 import { outcome } from './observe.js';
 
 describe('another namespace over the same connection', () => {
-  it('has its own locks, and a session only once it needs one', async () => {
+  it('has its own locks and opens its session lazily', async () => {
     await using world = await World.open();
     const client = await world.client();
     await using here = await client.mutex('m').acquire();
@@ -20,7 +20,7 @@ describe('another namespace over the same connection', () => {
     expect((await world.store.lease.list()).leases).toHaveLength(2);
   });
 
-  it('tells the holders there what it asks for', async () => {
+  it('sends release requests to holders in that namespace', async () => {
     await using world = await World.open();
     const holder = await world.client({ namespace: 'billing' });
     const hold = await holder.mutex('m').acquire();
@@ -34,7 +34,7 @@ describe('another namespace over the same connection', () => {
     await hold.release();
   });
 
-  it('opens a new session after a loss, also of the one it was asked of', async () => {
+  it('opens a new session after a loss, even if its parent is bound to a lost session', async () => {
     await using world = await World.open();
     const own = await (await world.client()).withSession();
     const other = own.inNamespace('billing');
@@ -48,7 +48,7 @@ describe('another namespace over the same connection', () => {
     expect(again.isHeld()).toBe(true);
   });
 
-  it('ends alone, or with the one it was asked of', async () => {
+  it('closes independently or together with its parent', async () => {
     await using world = await World.open();
     const client = await world.client();
     const [first, second, idle] = ['a', 'b', 'c'].map((name) => client.inNamespace(name)) as [
@@ -69,7 +69,7 @@ describe('another namespace over the same connection', () => {
     expect(() => client.inNamespace('d')).toThrow(ClosedError);
   });
 
-  it.each(['', '/a', 'a/', '\ud800', undefined])('refuses the name %j', async (name) => {
+  it.each(['', '/a', 'a/', '\ud800', undefined])('rejects the name %j', async (name) => {
     await using world = await World.open();
     const client = await world.client();
 

@@ -11,19 +11,19 @@ import { World } from '../../src/testing/index.js';
 import { outcome, ticketsOf } from './observe.js';
 
 /**
- * Interleavings that concern sessions and locks; each has been a real bug somewhere. The line of
- * code that guards each is listed with a mutant in `test/evidence/mutants`.
+ * Interleavings of sessions and locks, each of which has been a real bug in some system. The code that
+ * prevents each one has a mutant in `test/evidence/mutants`.
  */
 describe('a waiter', () => {
   // guarantees.md: one-holder
-  it('whose ticket is gone is not granted the lock when the holder leaves', async () => {
+  it('whose ticket is gone is not granted the lock when the holder releases', async () => {
     await using world = await World.open();
     const holder = await world.client();
     const dead = await world.client();
     const hold = await holder.mutex('m').acquire();
     const waiting = outcome(dead.mutex('m').acquire());
     await world.settle();
-    world.partition(dead); // it hears nothing of its end
+    world.partition(dead); // it does not learn that its session has ended
     await world.expireSession(dead);
 
     await hold.release();
@@ -33,16 +33,16 @@ describe('a waiter', () => {
     expect(await waiting).toBeInstanceOf(SessionLostError);
   });
 
-  // The one follows the ticket before its own, the other has a view of the whole line.
+  // A mutex waiter watches the preceding ticket, and a reader has a view of the whole wait queue.
   it.each([
     ['a mutex', (client: Conclave) => client.mutex('m'), (client: Conclave) => client.mutex('m')],
     [
-      'a lock to read',
+      'a read lock',
       (client: Conclave) => client.rwLock('m').write,
       (client: Conclave) => client.rwLock('m').read,
     ],
   ])(
-    'whose ticket somebody removed is not granted %s when the holder leaves #lock-25',
+    'whose ticket was deleted is not granted %s when the holder releases #lock-25',
     async (_, held, wanted) => {
       await using world = await World.open();
       const holder = await world.client();
@@ -52,7 +52,7 @@ describe('a waiter', () => {
       await world.settle();
       const line = prefix(hold.key.slice(0, hold.key.lastIndexOf('/') + 1));
       const [, mine] = (await world.store.get(line, { sort: ['create', 'ascend'] })).kvs;
-      world.lagWatches(other, 1_000); // it sees both tickets vanish at once
+      world.lagWatches(other, 1_000); // it sees both tickets disappear together
 
       await world.store.remove(mine?.key ?? '');
       await hold.release();
@@ -63,7 +63,7 @@ describe('a waiter', () => {
   );
 
   // guarantees.md: force-release
-  it('rejects as soon as its session is revoked, while the holder still holds', async () => {
+  it('rejects as soon as its session is revoked, while the lock is still held', async () => {
     await using world = await World.open();
     const holder = await world.client();
     const dead = await world.client();
@@ -79,7 +79,7 @@ describe('a waiter', () => {
   });
 
   // guarantees.md: network-partition
-  it('rejects at its own deadline when the store is out of reach #lock-26', async () => {
+  it('rejects at its own session deadline if etcd is unreachable #lock-26', async () => {
     await using world = await World.open();
     const holder = await world.client({ sessionTtlMs: 60_000 });
     const away = await world.client({ sessionTtlMs: 3_000 });
@@ -95,7 +95,7 @@ describe('a waiter', () => {
   });
 
   // guarantees.md: etcd-compaction
-  it('is served although its watch was compacted away while it waited #lock-27', async () => {
+  it('acquires the lock even if its watch was compacted while it waited #lock-27', async () => {
     await using world = await World.open();
     const holder = await world.client({ sessionTtlMs: 60_000 });
     const waiter = await world.client({ sessionTtlMs: 60_000 });
@@ -108,7 +108,7 @@ describe('a waiter', () => {
     await world.store.put('elsewhere', 'x');
     world.compact();
     world.heal(waiter);
-    await world.advance(5_000); // well before the slow look at the line
+    await world.advance(5_000); // well before the periodic resync
 
     await using next = await waiting;
     expect(next.isHeld()).toBe(true);
@@ -116,11 +116,11 @@ describe('a waiter', () => {
 
   // guarantees.md: one-holder
   // versions.md: versions
-  it('is not granted the lock by a view from before its ticket', async () => {
+  it('is not granted the lock based on a view older than its ticket', async () => {
     await using world = await World.open();
     const a = await world.client();
     const b = await world.client();
-    // b follows the line on a lagging watch: what it sees is older than the ticket it takes.
+    // b watches the wait queue with a lag, so its view is older than the ticket that it creates.
     await using first = await a.mutex('m').acquire();
     const waiting = b.mutex('m').acquire();
     await world.settle();
@@ -133,9 +133,9 @@ describe('a waiter', () => {
   });
 });
 
-describe('a take', () => {
+describe('ticket creation', () => {
   // guarantees.md: lost-response
-  it('that was applied but not answered is found, and the lock is held', async () => {
+  it('is recovered if its response is lost, and the lock is held', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -147,7 +147,7 @@ describe('a take', () => {
     expect(await ticketsOf(world, 'm')).toHaveLength(1);
   });
 
-  it('whose request got lost is sent again', async () => {
+  it('is retried if its request is lost', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -160,7 +160,7 @@ describe('a take', () => {
   });
 
   // guarantees.md: lost-response
-  it('that lands after the release of what followed it leaves nothing #lock-28', async () => {
+  it('leaves no ticket if it arrives after its retry was granted and released #lock-28', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -173,7 +173,7 @@ describe('a take', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('that lands after the wait was given up leaves nothing #lock-29', async () => {
+  it('leaves no ticket if it arrives after the wait timed out #lock-29', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -187,7 +187,7 @@ describe('a take', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('that is cancelled on its way leaves no ticket #lock-30', async () => {
+  it('leaves no ticket if it is aborted in flight #lock-30', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -205,7 +205,7 @@ describe('a take', () => {
 });
 
 describe('tryAcquire', () => {
-  it('leaves no ticket when the lock is taken', async () => {
+  it('leaves no ticket if the lock is held', async () => {
     await using world = await World.open();
     await using hold = await (await world.client()).mutex('m').acquire();
 
@@ -214,7 +214,7 @@ describe('tryAcquire', () => {
     expect((await ticketsOf(world, 'm')).map(({ key }) => key)).toEqual([hold.key]);
   });
 
-  it('recognises its own ticket when the answer was lost', async () => {
+  it('recognizes its own ticket if the response was lost', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -225,7 +225,7 @@ describe('tryAcquire', () => {
     expect(hold?.isHeld()).toBe(true);
   });
 
-  it('says "not taken" only of a request that can never take it later', async () => {
+  it('returns undefined only once its request cannot acquire the lock later', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -244,7 +244,7 @@ describe('tryAcquire', () => {
 
 describe('a release', () => {
   // guarantees.md: lost-response
-  it('whose answer was lost is a release, not a loss #lock-31', async () => {
+  it('succeeds without reporting a loss if its response is lost #lock-31', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -256,7 +256,7 @@ describe('a release', () => {
   });
 
   // guarantees.md: lost-response
-  it('that lands late deletes no newer ticket #lock-32', async () => {
+  it('does not delete a newer ticket if it arrives late #lock-32', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -270,7 +270,7 @@ describe('a release', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('does not let a local successor in before the store has answered #lock-33', async () => {
+  it('does not admit a local successor before etcd has responded #lock-33', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -290,7 +290,7 @@ describe('a release', () => {
     expect(following.fencingToken).toBeGreaterThan(hold.fencingToken);
   });
 
-  it('whose exchange was applied while the store became full leaves no ticket that nobody owns #lock-34', async () => {
+  it('leaves no orphaned ticket if its handover is applied just before etcd goes over quota #lock-34', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -298,7 +298,7 @@ describe('a release', () => {
     await world.settle();
     world.dropReply(client, { method: 'txn', nth: 1 });
     const released = hold.release();
-    await world.settle(); // applied; the answer is lost
+    await world.settle(); // applied, but the response is lost
     world.engine.noSpace = true;
 
     await world.run(released);
@@ -308,7 +308,7 @@ describe('a release', () => {
     world.engine.noSpace = false;
   });
 
-  it('while the store is full goes without a new ticket, and the follower is told #lock-35', async () => {
+  it('creates no new ticket while etcd is over quota, and the next local task rejects #lock-35', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -325,7 +325,7 @@ describe('a release', () => {
   });
 
   // guarantees.md: force-release
-  it('of a ticket that somebody removed is reported as a loss #lock-36', async () => {
+  it('reports a loss if the ticket was deleted #lock-36', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -334,7 +334,7 @@ describe('a release', () => {
     expect(await outcome(hold.release())).toBeInstanceOf(HoldLostError);
   });
 
-  it('settles at the latest when the session has run out of time', async () => {
+  it('settles no later than the session deadline', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
     const hold = await client.mutex('m').acquire();
@@ -352,7 +352,7 @@ describe('a release', () => {
 describe('a holder', () => {
   // guarantees.md: process-pause
   // ttl.md: ttl
-  it('that was stopped past its deadline finds out at the first look, before any answer is read #lock-37', async () => {
+  it('that was paused past its deadline detects the loss on its first check, before reading any response #lock-37', async () => {
     await using world = await World.open();
     const stopped = await world.client({ sessionTtlMs: 3_000 });
     const other = await world.client();
@@ -376,7 +376,7 @@ describe('a holder', () => {
 
   // guarantees.md: process-crash
   // guarantees.md: network-partition
-  it('hears of the loss before the store can give the lock away #lock-38', async () => {
+  it('is notified of the loss before etcd can grant the lock to another client #lock-38', async () => {
     await using world = await World.open();
     const crashed = await world.client({ sessionTtlMs: 3_000 });
     const hold = await crashed.mutex('m').acquire();
@@ -398,12 +398,12 @@ describe('a holder', () => {
   });
 
   // guarantees.md: process-pause
-  it('does not count its deadline from an answer that came late #lock-39', async () => {
+  it('does not compute its deadline from the arrival of a late response #lock-39', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 10_000 });
     const hold = await client.mutex('m').acquire();
     const t0 = world.now();
-    // The renewal sent at TTL/3 is answered after more than a second, and nothing after it.
+    // The response to the renewal sent at TTL/3 takes a second, and no responses follow it.
     world.latency(client, { replyMs: 1_000 });
     await world.advance(10_000 / 3 + 1_100);
     world.partition(client);
@@ -415,24 +415,24 @@ describe('a holder', () => {
   });
 
   // guarantees.md: network-partition
-  it('is not kept alive by a member with an old raft term #lock-40', async () => {
+  it('is not kept alive by a member with an old Raft term #lock-40', async () => {
     await using world = await World.open({ members: 3 });
     const client = await world.client({ sessionTtlMs: 3_000 });
     const hold = await client.mutex('m').acquire();
     const lost = new Promise((resolve) => hold.signal.addEventListener('abort', resolve));
-    // Whoever answers its renewals has been cut off from the present leader, and renews nothing.
+    // The member that confirms the renewals is cut off from the current leader, so they have no effect.
     world.staleTerms(client);
 
     await world.run(lost, { limitMs: 3_000 });
 
-    // By its own clock, before the store ends the lease.
+    // The holder's own clock detects the loss before etcd expires the lease.
     expect(hold.signal.reason).toMatchObject({ cause: { reason: 'expired' } });
   });
 
   // guarantees.md: clock-jump
   // ttl.md: ttl
   // runbooks.md: runbooks
-  it('keeps quiet but is not held while the wall clock says that the machine slept, until a renewal tells #lock-41', async () => {
+  it('is in doubt but not aborted after a wall clock jump, until a renewal succeeds #lock-41', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 9_000 });
     await using hold = await client.mutex('m').acquire();
@@ -444,17 +444,17 @@ describe('a holder', () => {
     const abortedAfterJump = hold.signal.aborted;
     await world.advance(1_000);
     world.latency(client, {});
-    await world.advance(1_000); // what is on its way arrives
+    await world.advance(1_000); // lets in-flight responses arrive
     expect({ heldAfterJump, abortedAfterJump }).toEqual({ heldAfterJump: false, abortedAfterJump: false });
     expect(hold.isHeld()).toBe(true);
   });
 
   // guarantees.md: clock-jump
-  it('with a slow clock, on a machine that slept for a moment, loses its lock before the store gives it away #lock-42', async () => {
+  it('with a slow clock on a briefly suspended machine loses its lock before etcd grants it to another client #lock-42', async () => {
     await using world = await World.open();
     const other = await world.client({ sessionTtlMs: 60_000 });
     await (await other.mutex('warm-up').acquire()).release();
-    await world.advance(450); // the store looks for leases that have run out soon after this one has
+    await world.advance(450); // makes etcd check for expired leases soon after this one expires
     const client = await world.client({ sessionTtlMs: 5_000, clockRate: 0.95 });
     const hold = await client.mutex('m').acquire();
     const next = other.mutex('m').acquire();
@@ -463,7 +463,7 @@ describe('a holder', () => {
     await world.settle();
 
     world.suspend(client);
-    await world.advance(1_040); // less than the margin of its lease by its own clock
+    await world.advance(1_040); // less than the margin, as measured by the client's own clock
     world.resume(client);
     world.partition(client);
     await world.run(next);
@@ -474,7 +474,7 @@ describe('a holder', () => {
   });
 
   // guarantees.md: clock-jump
-  it('is not granted anything while its session is suspect #lock-43', async () => {
+  it('is not granted a lock while its session is in doubt #lock-43', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 9_000 });
     await (await client.mutex('warm-up').acquire()).release();
@@ -488,7 +488,7 @@ describe('a holder', () => {
     expect(isIn).toBe(false);
     await world.advance(1_000);
     world.latency(client, {});
-    await world.advance(1_000); // what is on its way arrives
+    await world.advance(1_000); // lets in-flight responses arrive
 
     await using hold = await acquiring;
     expect(hold.isHeld()).toBe(true);
@@ -497,7 +497,7 @@ describe('a holder', () => {
   // guarantees.md: etcd-leader-change
   // guarantees.md: force-release
   // versions.md: versions
-  it('learns of a revoked lease from its watch although keep-alives go on being answered #lock-44', async () => {
+  it('detects a revoked lease through its watch, even if keep-alives still get responses #lock-44', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -510,7 +510,7 @@ describe('a holder', () => {
 
   // guarantees.md: force-release
   // versions.md: versions
-  it('learns by the slow look that its ticket was removed #lock-45', async () => {
+  it('detects a deleted ticket through the periodic resync #lock-45', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 3_000 });
     const hold = await client.mutex('m').acquire();
@@ -522,7 +522,7 @@ describe('a holder', () => {
   });
 
   // guarantees.md: etcd-leader-change
-  it('keeps its lock over a change of the leader', async () => {
+  it('keeps its lock across etcd leader changes', async () => {
     await using world = await World.open({ members: 3 });
     const client = await world.client({ sessionTtlMs: 3_000 });
     await using hold = await client.mutex('m').acquire();
@@ -537,13 +537,13 @@ describe('a holder', () => {
 });
 
 describe('a session', () => {
-  it('is opened once by many first calls #lock-46', async () => {
+  it('is opened once for many concurrent first calls #lock-46', async () => {
     await using world = await World.open();
     const client = await world.client();
 
     const first = ['a', 'b', 'c'].map((name) => client.mutex(name).acquire());
     world.delayReply(client, { method: 'leaseGrant', nth: 1, ms: 200 });
-    await world.advance(100); // it is being opened
+    await world.advance(100); // the session is still being opened
     const later = ['d', 'e'].map((name) => client.mutex(name).acquire());
     const holds = await world.run(Promise.all([...first, ...later]));
 
@@ -551,7 +551,7 @@ describe('a session', () => {
     await Promise.all(holds.map((hold) => hold.release()));
   });
 
-  it('is the same when the answer to its grant was lost #lock-47', async () => {
+  it('uses the same lease if the response to its grant was lost #lock-47', async () => {
     await using world = await World.open();
     const client = await world.client();
     world.dropReply(client, { method: 'leaseGrant', nth: 1 });
@@ -562,7 +562,7 @@ describe('a session', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('counts its first deadline from the first send of the grant #lock-48', async () => {
+  it('computes its first deadline from the first attempt of the grant #lock-48', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 10_000 });
     const t0 = world.now();
@@ -577,7 +577,7 @@ describe('a session', () => {
     await world.advance(10_000);
   });
 
-  it('that was lost is never used again: new work opens a new one #lock-49', async () => {
+  it('is never reused after a loss, and the next call opens a new one #lock-49', async () => {
     await using world = await World.open();
     const client = await world.client();
     const before = await client.mutex('m').acquire();
@@ -592,7 +592,7 @@ describe('a session', () => {
   });
 
   // guarantees.md: one-holder
-  it('of one task is not the lock of another #lock-50', async () => {
+  it("does not let one task acquire another task's lock #lock-50", async () => {
     await using world = await World.open();
     const client = await world.client();
     await using hold = await client.mutex('m').acquire();
@@ -602,7 +602,7 @@ describe('a session', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('is renewed no more once it is closed #lock-51', async () => {
+  it('stops renewing once it is closed #lock-51', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession({ ttlMs: 3_000 });
@@ -619,7 +619,7 @@ describe('a session', () => {
 });
 
 describe('run', () => {
-  it('rejects with the error of the body, not with that of the release #lock-52', async () => {
+  it('rejects with the callback error, not the release error #lock-52', async () => {
     await using world = await World.open();
     const client = await world.client();
     const failing = client.mutex('m').run(async (hold) => {
@@ -630,7 +630,7 @@ describe('run', () => {
     expect(await outcome(failing)).toMatchObject({ message: 'from the body' });
   });
 
-  it('rejects when the body ran, but not under the lock to its end', async () => {
+  it('rejects if the lock was lost before the callback finished', async () => {
     await using world = await World.open();
     const client = await world.client();
     const losing = client.mutex('m').run(async (hold) => {
@@ -641,7 +641,7 @@ describe('run', () => {
     expect(await outcome(losing)).toBeInstanceOf(HoldLostError);
   });
 
-  it('waits for its body also when the lock is lost under it', async () => {
+  it('waits for its callback even if the lock is lost', async () => {
     await using world = await World.open();
     const client = await world.client();
     let isDone = false;

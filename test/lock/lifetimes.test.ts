@@ -11,7 +11,7 @@ import { World } from '../../src/testing/index.js';
 import { outcome, ticketsOf } from './observe.js';
 
 describe('a wait', () => {
-  it('ends after its time, naming the holder, and leaves no ticket', async () => {
+  it('times out with an error that names the holder, and leaves no ticket', async () => {
     await using world = await World.open();
     await using hold = await (await world.client({ holder: 'billing-1' })).mutex('m').acquire();
     const waiting = outcome((await world.client()).mutex('m').acquire({ timeoutMs: 1_000 }));
@@ -25,7 +25,7 @@ describe('a wait', () => {
     expect((await ticketsOf(world, 'm')).map(({ key }) => key)).toEqual([hold.key]);
   });
 
-  it('ends after its time, naming this process if it waits for another task of it', async () => {
+  it('times out with an error that names this process if a local task holds the lock', async () => {
     await using world = await World.open();
     const client = await world.client();
     await using hold = await client.mutex('m').acquire();
@@ -39,7 +39,7 @@ describe('a wait', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('counts its time once, over the local queue and an unreachable store', async () => {
+  it('applies one timeout across the local queue and an etcd outage', async () => {
     await using world = await World.open();
     const client = await world.client();
     world.partition(client, { refuses: true });
@@ -58,7 +58,7 @@ describe('a wait', () => {
     });
   });
 
-  it('goes on over an unreachable store for as long as it may', async () => {
+  it('continues through an etcd outage if it has no timeout', async () => {
     await using world = await World.open();
     const client = await world.client();
     world.partition(client, { refuses: true });
@@ -72,7 +72,7 @@ describe('a wait', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('ends with the very reason of the signal', async () => {
+  it('rejects with the exact abort reason', async () => {
     await using world = await World.open();
     await using hold = await (await world.client()).mutex('m').acquire();
     const caller = new AbortController();
@@ -86,7 +86,7 @@ describe('a wait', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('in the local queue ends at once, and passes its turn on #lock-53', async () => {
+  it('in the local queue aborts immediately and passes its turn on #lock-53', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -103,14 +103,14 @@ describe('a wait', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('ends after its time also while it asks why its ticket is gone', async () => {
+  it('times out even while it is checking why its ticket is gone', async () => {
     await using world = await World.open();
     await using hold = await (await world.client()).mutex('m').acquire();
     const client = await world.client();
     const waiting = outcome(client.mutex('m').acquire({ timeoutMs: 1_000 }));
     await world.settle();
     const [, mine] = await ticketsOf(world, 'm');
-    world.dropRequest(client, { method: 'txn', isSilent: true }); // the question
+    world.dropRequest(client, { method: 'txn', isSilent: true }); // drops that check
     const before = world.now();
 
     await world.store.remove(mine?.key ?? '');
@@ -120,7 +120,7 @@ describe('a wait', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('that ends while its ticket is being handed over leaves the line to others #lock-54', async () => {
+  it('that aborts during a local handover does not block other clients #lock-54', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -141,7 +141,7 @@ describe('a wait', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it.each([Number.NaN, -1, 2 ** 31])('refuses a timeout of %s before anything is sent', async (timeoutMs) => {
+  it.each([Number.NaN, -1, 2 ** 31])('rejects a timeout of %s before any request', async (timeoutMs) => {
     await using world = await World.open();
     const client = await world.client();
 
@@ -149,7 +149,7 @@ describe('a wait', () => {
     expect(world.calls(client)).toEqual([]);
   });
 
-  it('of zero takes a free lock, and does not stand in line for another', async () => {
+  it('with a timeout of 0 acquires a free lock, and does not queue for a held one', async () => {
     await using world = await World.open();
     const client = await world.client();
     await using hold = await client.mutex('free').acquire({ timeoutMs: 0 });
@@ -163,7 +163,7 @@ describe('a wait', () => {
 });
 
 describe('the signal of a hold', () => {
-  it('can be handed to many without a warning, and is left by all', async () => {
+  it('can be passed to many calls without a warning or a leaked listener', async () => {
     await using world = await World.open();
     const client = await world.client();
     await using hold = await client.mutex('m').acquire();
@@ -183,8 +183,8 @@ describe('the signal of a hold', () => {
   });
 });
 
-describe('without patience', () => {
-  it('an unreachable store is UnavailableError after dialTimeoutMs', async () => {
+describe('a call that does not wait', () => {
+  it('rejects with UnavailableError after dialTimeoutMs if etcd is unreachable', async () => {
     await using world = await World.open();
     const client = await world.client({ dialTimeoutMs: 3_000 });
     world.partition(client);
@@ -214,7 +214,7 @@ describe('close', () => {
   });
 
   // guarantees.md: process-crash
-  it('releases by delete, before the lease is revoked #lock-56', async () => {
+  it('deletes the tickets before it revokes the lease #lock-56', async () => {
     await using world = await World.open();
     const client = await world.client();
     const names = ['a', 'b', 'c'];
@@ -227,11 +227,11 @@ describe('close', () => {
       .calls(client)
       .slice(before)
       .map(({ method }) => method);
-    // The first one, and those that came while it was under way.
+    // One transaction for the first release, and one for the releases queued while it was in flight.
     expect(sent).toEqual(['txn', 'txn', 'leaseRevoke']);
   });
 
-  it('tells a running callback to stop while its key stands, and waits for it #lock-57', async () => {
+  it('aborts a running callback and waits for it while its ticket still exists #lock-57', async () => {
     await using world = await World.open();
     const client = await world.client();
     const seen: unknown[] = [];
@@ -249,7 +249,7 @@ describe('close', () => {
     expect(await ticketsOf(world, 'm')).toEqual([]);
   });
 
-  it('leaves the key to a callback that does not stop, until its lease ends #lock-58', async () => {
+  it('keeps the ticket of a callback that does not stop until its lease expires #lock-58', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 5_000 });
     let held: Hold | undefined;
@@ -274,7 +274,7 @@ describe('close', () => {
     expect(await running).toMatchObject({ code: 'HOLD_LOST' });
   });
 
-  it('waits for a callback also when its hold was lost before', async () => {
+  it('waits for a callback even if its hold is already lost', async () => {
     await using world = await World.open();
     const client = await world.client();
     let isDone = false;
@@ -294,7 +294,7 @@ describe('close', () => {
     expect(await running).toMatchObject({ code: 'HOLD_LOST' });
   });
 
-  it('refuses a bad time to drain, and closes nothing', async () => {
+  it('rejects an invalid drainTimeoutMs and stays open', async () => {
     await using world = await World.open();
     const client = await world.client();
 
@@ -304,7 +304,7 @@ describe('close', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('can be called twice, and is over when the first is', async () => {
+  it('can be called repeatedly, and every call resolves with the first', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.mutex('m').acquire();
@@ -314,7 +314,7 @@ describe('close', () => {
     expect((await world.store.lease.list()).leases).toEqual([]);
   });
 
-  it('ends when the store is away, and not later than the drain and one request', async () => {
+  it('resolves during an etcd outage within the drain timeout plus one request', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 6_000 });
     const hold = await client.mutex('m').acquire();
@@ -328,8 +328,8 @@ describe('close', () => {
   });
 });
 
-describe('a session of its own', () => {
-  it('stands and falls alone #lock-59', async () => {
+describe('a session from withSession', () => {
+  it('is lost independently of the shared session #lock-59', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession({ ttlMs: 3_000 });
@@ -346,7 +346,7 @@ describe('a session of its own', () => {
     expect(await outcome(own.mutex('c').tryAcquire())).toBeInstanceOf(SessionLostError);
   });
 
-  it('shows its loss to a listener of its signal by its holds, too', async () => {
+  it('has already marked its holds as lost when its signal fires', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -365,7 +365,7 @@ describe('a session of its own', () => {
       expect(end).toMatchObject({ code: 'HOLD_LOST', cause: { reason: 'revoked' } });
   });
 
-  it('closes with the Conclave it came from', async () => {
+  it('closes with its parent Conclave', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -378,7 +378,7 @@ describe('a session of its own', () => {
     expect(await outcome(own.mutex('m').acquire())).toBeInstanceOf(ClosedError);
   });
 
-  it.each([1_000, 2_500, Number.NaN, 0])('refuses a TTL of %s ms before anything is sent', async (ttlMs) => {
+  it.each([1_000, 2_500, Number.NaN, 0])('rejects a TTL of %s ms before any request', async (ttlMs) => {
     await using world = await World.open();
     const client = await world.client();
 
@@ -388,7 +388,7 @@ describe('a session of its own', () => {
 });
 
 describe('options', () => {
-  it('that are misspelled, or no options, are refused before anything is sent', async () => {
+  it('that are misspelled or malformed are rejected before any request', async () => {
     await using world = await World.open();
     const client = await world.client();
     const wrong = { timeout: 5 } as object;
@@ -412,7 +412,7 @@ describe('options', () => {
 });
 
 describe('errors', () => {
-  it('carry their facts, and are told apart by code', async () => {
+  it('carry their details and are distinguished by code', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await client.mutex('m').acquire();
@@ -429,7 +429,7 @@ describe('errors', () => {
 });
 
 describe('names', () => {
-  it.each(['', '\ud800'])('that cannot be a name are refused before anything is sent: %j', async (name) => {
+  it.each(['', '\ud800'])('that are invalid are rejected before any request: %j', async (name) => {
     await using world = await World.open();
     const client = await world.client();
 
@@ -438,7 +438,7 @@ describe('names', () => {
     expect(world.calls(client)).toEqual([]);
   });
 
-  it('with a slash are lines of their own', async () => {
+  it('with a slash have their own wait queues', async () => {
     await using world = await World.open();
     const client = await world.client();
     await using a = await client.mutex('a').acquire();

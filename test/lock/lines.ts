@@ -2,7 +2,7 @@ import { type Conclave, type KeyValue, type Op, prefix } from '../../src/index.j
 import { TransportError } from '../../src/store/transport.js';
 import type { Peer, RequestTo, World } from '../../src/testing/index.js';
 
-/** A ticket, as it stands in the store. */
+/** A ticket as stored in etcd. */
 export interface Standing {
   readonly key: string;
   readonly mode?: string;
@@ -10,7 +10,7 @@ export interface Standing {
   readonly createRevision: bigint;
 }
 
-/** What stands below a prefix of keys, oldest first. */
+/** Returns the tickets under a key prefix, oldest first. */
 export async function standing(world: World, start: string): Promise<Standing[]> {
   const { kvs } = await world.store.get(prefix(start), { sort: ['create', 'ascend'] });
   return kvs.map((kv) => ({ ...wishOf(kv), key: textOf(kv.key), createRevision: kv.createRevision }));
@@ -35,32 +35,37 @@ type Txn = RequestTo<'txn'>;
 const puts = (ops: readonly Op[]): boolean => ops.some((op) => op.kind === 'put' && !op.ignoreValue);
 const removes = (ops: readonly Op[]): boolean => ops.some(({ kind }) => kind === 'remove');
 
-/** Puts a ticket in the place of another. */
+/** Matches a transaction that replaces one ticket with another. */
 export const isExchange = ({ then }: Txn): boolean => puts(then) && removes(then);
-/** Puts a ticket at the end of the line. */
+/** Matches a transaction that creates a ticket at the back of the wait queue. */
 export const isTake = ({ then }: Txn): boolean => then.length > 1 && !removes(then) && !isBump({ then });
-/** Writes on a ticket that stands. */
+/** Matches a transaction that rewrites an existing ticket. */
 export const isRewrite = ({ then }: Txn): boolean => then.length === 1 && puts(then);
-/** Moves the epoch. */
+/** Matches a transaction that advances the epoch. */
 export const isBump = ({ then: [first] }: Pick<Txn, 'then'>): boolean =>
   first?.kind === 'put' && first.ignoreValue;
-/** Gives back, and puts nothing. */
+/** Matches a transaction that releases a ticket and writes nothing. */
 export const isRemoval = ({ then }: Txn): boolean => removes(then) && !puts(then);
-/** Changes how many permits there are. */
+/** Matches a transaction that changes the limit of a semaphore. */
 export const isResize = ({ then }: Txn): boolean =>
   then.some((op) => op.kind === 'put' && textOf(op.key).endsWith('/limit'));
 
-/** Writes this key. */
+/** Returns a matcher for transactions that write this key. */
 export const isWriteTo =
   (key: string) =>
   ({ then }: Txn): boolean =>
     then.some((op) => op.kind === 'put' && textOf(op.key) === key);
 
-/** Names itself as the holder for whom a successor has to wait. */
+/**
+ * Matches a transaction that writes the lock delay marker, which names the holder that a successor must wait
+ * for.
+ */
 export const isMark = ({ then: [first] }: Pick<Txn, 'then'>): boolean =>
   first?.kind === 'put' && textOf(first.key).includes('/delay/');
 
-/** The next such request is done, and then the store says that it is full: as etcd does when it raises the alarm. */
+/**
+ * Applies the next matching request and then responds with `NOSPACE`, as etcd does when it raises the alarm.
+ */
 export function fullAfter(world: World, where: (request: Txn) => boolean): void {
   const { engine } = world;
   const execute = engine.execute.bind(engine);
@@ -73,12 +78,12 @@ export function fullAfter(world: World, where: (request: Txn) => boolean): void 
   engine.execute = once;
 }
 
-/** What can become of one request, and of its answer. */
+/** The faults that can affect one request or its response. */
 export const fates: readonly (readonly [string, Fate])[] = [
-  ['whose request got lost', (world, client, filter) => world.dropRequest(client, filter)],
-  ['whose answer got lost', (world, client, filter) => world.dropReply(client, filter)],
+  ['that is lost in transit', (world, client, filter) => world.dropRequest(client, filter)],
+  ['whose response is lost', (world, client, filter) => world.dropReply(client, filter)],
   [
-    'that is done once more much later',
+    'that is duplicated much later',
     (world, client, filter) => world.repeatRequest(client, { ...filter, ms: 20_000 }),
   ],
   [
@@ -86,7 +91,7 @@ export const fates: readonly (readonly [string, Fate])[] = [
     (world, client, filter) => world.delayRequest(client, { ...filter, ms: 20_000 }),
   ],
   [
-    'that is not heard of for long',
+    'that hangs for a long time',
     (world, client, filter) => world.delayRequest(client, { ...filter, ms: 7_000, isSilent: true }),
   ],
 ];
@@ -97,14 +102,14 @@ type Fate = (
   filter: { method: 'txn'; where: (request: Txn) => boolean },
 ) => { readonly hasFired: boolean };
 
-/** A client whose session is open. */
+/** Returns a client whose session is already open. */
 export async function opened(world: World, sessionTtlMs = 15_000): Promise<Conclave> {
   const client = await world.client({ sessionTtlMs });
   await (await client.mutex('warm-up').acquire()).release();
   return client;
 }
 
-/** Whether a promise has resolved, and when. */
+/** Tracks whether and when a promise resolved. */
 export interface Watched<T> {
   readonly promise: Promise<T>;
   isIn: boolean;

@@ -18,7 +18,7 @@ import { outcome } from './observe.js';
 
 const lockDelayMs = 4_000;
 const mutex = (client: Conclave, name = 'm'): Mutex => client.mutex(name, { lockDelayMs });
-/** Whose ticket is named as that of the last holder. */
+/** Returns the ticket key that the lock delay marker names as the last holder. */
 const marker = async (world: World, name = 'm'): Promise<string | undefined> => {
   const [kv] = (await world.store.get(delayOf(name))).kvs;
   return kv && Buffer.from(kv.value).toString();
@@ -26,7 +26,7 @@ const marker = async (world: World, name = 'm'): Promise<string | undefined> => 
 const tickets = async (world: World): Promise<string[]> =>
   (await standing(world, mutexLine('m'))).map(({ key }) => key);
 
-/** A holder whose session ends, as if it had crashed. */
+/** Acquires the lock and then expires the holder's session, to simulate a crash. */
 const crashed = async (world: World, name = 'm'): Promise<Hold> => {
   const client = await opened(world);
   const hold = await mutex(client, name).acquire();
@@ -36,7 +36,7 @@ const crashed = async (world: World, name = 'm'): Promise<Hold> => {
 
 describe('a lock delay', () => {
   // guarantees.md: lock-delay
-  it('makes who waits for a holder that crashes wait that much longer', async () => {
+  it('delays a waiter by that time after the holder crashes', async () => {
     await using world = await World.open();
     const [holder, client] = [await opened(world, 5_000), await opened(world)];
     const hold = await mutex(holder).acquire();
@@ -60,7 +60,7 @@ describe('a lock delay', () => {
     await (await impatient.promise).release();
   });
 
-  it('makes who comes after a crash wait, counted from then #lock-60', async () => {
+  it('delays a client that arrives after the crash, counting from its arrival #lock-60', async () => {
     await using world = await World.open();
     await crashed(world);
     await world.advance(60_000);
@@ -77,7 +77,7 @@ describe('a lock delay', () => {
   it.each([
     ['another process', false],
     ['another task of this process', true],
-  ])('does not make %s wait after a release #lock-61', async (_, isLocal) => {
+  ])('does not delay %s after a normal release #lock-61', async (_, isLocal) => {
     await using world = await World.open();
     const client = await opened(world);
     const other = isLocal ? client : await opened(world);
@@ -98,7 +98,7 @@ describe('a lock delay', () => {
   });
 
   // guarantees.md: lock-delay
-  it('makes the next one wait, too, if a successor crashes while it waits', async () => {
+  it('also delays the next waiter if a successor crashes during the delay', async () => {
     await using world = await World.open();
     const first = await crashed(world);
     const successor = await opened(world);
@@ -117,10 +117,10 @@ describe('a lock delay', () => {
     await (await next.promise).release();
   });
 
-  it('is no matter of who crashes before it was granted anything #lock-62', async () => {
+  it('does not apply after a waiter crashes without ever holding the lock #lock-62', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await opened(world), await opened(world)];
-    const hold = await holder.mutex('m').acquire(); // leaves no trace
+    const hold = await holder.mutex('m').acquire(); // writes no marker
     const waiting = outcome(mutex(waiter).acquire());
     await world.settle();
     await world.expireSession(waiter);
@@ -132,7 +132,7 @@ describe('a lock delay', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('is over for a process that gives up before and tries again, counted from its first attempt', async () => {
+  it('counts from the first attempt for a process that times out and retries', async () => {
     await using world = await World.open();
     await crashed(world);
     const client = await opened(world);
@@ -147,12 +147,12 @@ describe('a lock delay', () => {
     expect(hold.isHeld()).toBe(true);
     expect(world.now() - startedAt).toBe(lockDelayMs);
     await world.expireSession(client);
-    expect(await attempt()).toMatchObject({ code: 'WAIT_TIMEOUT' }); // that one has crashed just now
+    expect(await attempt()).toMatchObject({ code: 'WAIT_TIMEOUT' }); // the delay restarts for this new crash
     await (await world.run(mutex(client).acquire())).release();
     expect(await marker(world)).toBeUndefined();
   });
 
-  it('begins anew for each who crashes', async () => {
+  it('restarts after each crash', async () => {
     await using world = await World.open();
     await crashed(world);
     const second = await opened(world);
@@ -168,7 +168,7 @@ describe('a lock delay', () => {
     await (await third.promise).release();
   });
 
-  it('is honoured by those alone who name it, and they alone remove its traces #lock-63', async () => {
+  it('is honored only by clients that configure it, and only they remove its marker #lock-63', async () => {
     await using world = await World.open();
     const { key } = await crashed(world);
     const client = await opened(world);
@@ -186,7 +186,7 @@ describe('a lock delay', () => {
     expect(await marker(world)).toBeUndefined();
   });
 
-  it('counts as part of the wait, whose timeout says so', async () => {
+  it('counts toward the timeout, and is named in the timeout error', async () => {
     await using world = await World.open();
     const { key } = await crashed(world);
     const client = await opened(world);
@@ -203,7 +203,7 @@ describe('a lock delay', () => {
   });
 
   it.each(['a signal', 'close', 'the end of the session', 'a removal of the ticket'])(
-    'is ended by %s, and nothing stays but the trace of the crash #lock-64',
+    'is interrupted by %s, leaving only the crash marker #lock-64',
     async (cause) => {
       await using world = await World.open();
       world.allowKeys(delayOf('m'));
@@ -227,7 +227,7 @@ describe('a lock delay', () => {
     },
   );
 
-  it('grants nothing while the session is suspect #lock-65', async () => {
+  it('does not grant the lock while the session is in doubt #lock-65', async () => {
     await using world = await World.open();
     await crashed(world);
     const client = await opened(world, 9_000);
@@ -236,7 +236,7 @@ describe('a lock delay', () => {
     world.latency(client, { replyMs: 1_000 });
     world.jumpWall(client, 60_000);
 
-    await world.advance(1_200); // the marker is put and answered; a renewal sent after the jump is not
+    await world.advance(1_200); // the marker write is confirmed, but the renewal sent after the jump is not
     expect(next.isIn).toBe(false);
     await world.advance(3_000);
     world.latency(client, {});
@@ -246,7 +246,7 @@ describe('a lock delay', () => {
     await (await next.promise).release();
   });
 
-  it('leaves no trace of a take that a full store has done all the same #lock-66', async () => {
+  it('leaves no ticket or marker if etcd applies the request but responds with NOSPACE #lock-66', async () => {
     await using world = await World.open();
     const client = await opened(world);
     fullAfter(world, isTake);
@@ -259,7 +259,7 @@ describe('a lock delay', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('that cannot be marked because the store is full ends the wait, and lets those behind go on #lock-67', async () => {
+  it('fails the wait and removes the ticket if the marker cannot be written over quota #lock-67', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const hold = await mutex(other).acquire();
@@ -275,9 +275,9 @@ describe('a lock delay', () => {
   });
 });
 
-describe.each(fates)('with a lock delay a take %s', (_, strike) => {
+describe.each(fates)('with a lock delay, a ticket creation %s', (_, strike) => {
   it.each(['acquire', 'tryAcquire'] as const)(
-    'is held by %s, or not done in time, and leaves nothing after that, ever',
+    'succeeds or times out in %s, and never leaves keys behind',
     async (method) => {
       await using world = await World.open();
       const client = await opened(world, 60_000);
@@ -291,7 +291,7 @@ describe.each(fates)('with a lock delay a take %s', (_, strike) => {
         expect(await marker(world)).toBe(hold.key);
         await hold.release();
       } else {
-        expect(hold).toMatchObject({ code: 'UNAVAILABLE' }); // it does not wait that long
+        expect(hold).toMatchObject({ code: 'UNAVAILABLE' }); // tryAcquire does not wait that long
         expect(method).toBe('tryAcquire');
       }
       await world.advance(30_000);
@@ -300,7 +300,7 @@ describe.each(fates)('with a lock delay a take %s', (_, strike) => {
     },
   );
 
-  it('that finds the trace of a crash is not taken by tryAcquire, and leaves nothing', async () => {
+  it('does not let tryAcquire succeed after a crash, and leaves no ticket', async () => {
     await using world = await World.open();
     world.allowKeys(delayOf('m'));
     const { key } = await crashed(world);
@@ -316,8 +316,8 @@ describe.each(fates)('with a lock delay a take %s', (_, strike) => {
   });
 });
 
-describe.each(fates)('a mark %s', (_, strike) => {
-  it('after a release makes a hold that a release ends without a trace', async () => {
+describe.each(fates)('a marker write %s', (_, strike) => {
+  it('grants the lock after a release, and the next release removes the marker', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const hold = await mutex(other).acquire();
@@ -335,7 +335,7 @@ describe.each(fates)('a mark %s', (_, strike) => {
     expect(await marker(world)).toBeUndefined();
   });
 
-  it('after a crash does not shorten the delay, and overwrites no other mark', async () => {
+  it('does not shorten the delay after a crash or overwrite a later marker', async () => {
     await using world = await World.open();
     await crashed(world);
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
@@ -355,7 +355,7 @@ describe.each(fates)('a mark %s', (_, strike) => {
     expect(await marker(world)).toBe(next.key);
   });
 
-  it('that is given up leaves nothing, also when it comes late #lock-68', async () => {
+  it('leaves no keys if it is aborted, even if it arrives late #lock-68', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const hold = await mutex(other).acquire();
@@ -365,12 +365,12 @@ describe.each(fates)('a mark %s', (_, strike) => {
     const fault = strike(world, client, { method: 'txn', where: isMark });
     world.latency(client, { replyMs: 10 });
     await hold.release();
-    await world.advance(22); // it has heard of that, has looked, and the mark is on its way
+    await world.advance(22); // the client has seen the release and read the wait queue, and the marker write is in flight
 
     caller.abort('enough');
 
     expect(fault.hasFired).toBe(true);
-    expect(await waiting).toBe('enough'); // at once, whatever the mark is up to
+    expect(await waiting).toBe('enough'); // immediately, regardless of the marker write
     await world.advance(30_000);
     expect(await tickets(world)).toEqual([]);
     expect(await marker(world)).toBeUndefined();
@@ -378,7 +378,7 @@ describe.each(fates)('a mark %s', (_, strike) => {
 });
 
 describe.each(fates)('a release %s', (_, strike) => {
-  it('removes the mark once, and no other', async () => {
+  it('removes its own marker once and does not remove a later one', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const hold = await mutex(client).acquire();
@@ -394,7 +394,7 @@ describe.each(fates)('a release %s', (_, strike) => {
 });
 
 describe('a multi-lock with a lock delay', () => {
-  it('waits once, however many of its locks somebody held who has crashed', async () => {
+  it('waits only once, however many of its locks a crashed client held', async () => {
     await using world = await World.open();
     const holder = await opened(world);
     await holder.multiLock(['a', 'b', 'c'], { lockDelayMs }).acquire();
@@ -415,7 +415,7 @@ describe('a multi-lock with a lock delay', () => {
     );
   });
 
-  it('waits for one of its locks alone', async () => {
+  it('waits even if only one of its locks has a crash marker', async () => {
     await using world = await World.open();
     await crashed(world, 'b');
     const client = await opened(world);
@@ -429,7 +429,7 @@ describe('a multi-lock with a lock delay', () => {
     await (await next.promise).release();
   });
 
-  it('whose ticket is removed in one line while it waits in another gives up at once', async () => {
+  it('rejects and releases its other tickets if one is deleted during the delay', async () => {
     await using world = await World.open();
     world.allowKeys(delayOf('b'));
     await crashed(world, 'b');
@@ -445,7 +445,7 @@ describe('a multi-lock with a lock delay', () => {
     expect(await standing(world, mutexLine('a'))).toEqual([]);
   });
 
-  it.each(fates)('whose take is one %s has all of it or nothing', async (_, strike) => {
+  it.each(fates)('acquires all locks or none with a request %s', async (_, strike) => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     strike(world, client, { method: 'txn', where: isTake });
@@ -460,12 +460,12 @@ describe('a multi-lock with a lock delay', () => {
   });
 });
 
-it('a take whose fate is open while the store is full leaves nothing once there is space', async () => {
+it('a ticket creation with an unknown outcome is cleaned up once etcd is back under quota', async () => {
   await using world = await World.open();
   const client = await opened(world, 60_000);
   world.repeatRequest(client, { method: 'txn', where: isTake, isSilent: true, ms: 20_000 });
   const waiting = outcome(mutex(client).acquire({ timeoutMs: 3_000 }));
-  await world.settle(); // it is done, and not answered
+  await world.settle(); // applied, but with no response
   const [mine] = await tickets(world);
   world.engine.noSpace = true;
   await world.advance(8_000);
@@ -481,9 +481,9 @@ it('a take whose fate is open while the store is full leaves nothing once there 
   expect(await tickets(world)).toEqual([]);
 });
 
-describe('a task with a lock delay behind one of its process that has none', () => {
+describe('a task with a lock delay queued behind a local task without one', () => {
   it.each(['gives up', 'releases'])(
-    'waits for its own place if that one %s, and is waited for',
+    'gets its own ticket if the other task %s, and its crash delays the next holder',
     async (end) => {
       await using world = await World.open();
       const [client, next] = [await opened(world, 3_000), await opened(world, 60_000)];

@@ -4,7 +4,7 @@ import { put } from '../../src/index.js';
 import { outcome } from './observe.js';
 import { Order, places, type Stage, until } from './stage.js';
 
-/** Whatever one holds at a time: a mutex, a writer, the only permit, all locks of a set. */
+/** Any lock with one holder at a time: a mutex, a writer, a semaphore with one permit, or a multi-lock. */
 export interface Exclusive {
   acquire(options?: WaitOptions): Promise<Hold>;
   tryAcquire(options?: { signal?: AbortSignal }): Promise<Hold | undefined>;
@@ -13,11 +13,11 @@ export interface Exclusive {
 
 export interface Subject {
   readonly of: (conclave: Conclave, place: Place) => Exclusive;
-  /** How many tickets stand in its line, those of holders included. */
+  /** Returns the number of tickets in its wait queue, including those of holders. */
   readonly standing: (conclave: Conclave, place: Place) => Promise<number>;
 }
 
-/** What every lock does, whatever it runs on. */
+/** Defines the tests that every lock must pass on every backend. */
 export function lockContract(stage: Stage, { of, standing }: Subject): void {
   describe.each(places)('as a lock, %s,', (_, newPlace) => {
     const at = (
@@ -28,7 +28,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       untilStanding: (count) => until(() => standing(stage.one, place), count),
     });
 
-    it('goes from one to the next in the order in which they came', async () => {
+    it('is granted in order of arrival', async () => {
       const place = newPlace();
       const { one, other, untilStanding } = at(place);
       const third = of(stage.another(), place);
@@ -52,7 +52,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       await untilStanding(0);
     });
 
-    it('is held until it is released, as the hold and the store both say', async () => {
+    it('is held until it is released, according to both the hold and etcd', async () => {
       const { one, other } = at();
       const hold = await one.acquire();
       expect(hold.isHeld()).toBe(true);
@@ -70,7 +70,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       await next?.release();
     });
 
-    it('is not to be had by tryAcquire while it is held, and that leaves nothing', async () => {
+    it('is not granted to tryAcquire while held, and the attempt leaves no ticket', async () => {
       const { one, other, untilStanding } = at();
       await using hold = await one.acquire();
 
@@ -81,7 +81,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       expect(hold.isHeld()).toBe(true);
     });
 
-    it('is not to be had by tryAcquire before those who wait', async () => {
+    it('does not let tryAcquire overtake waiters', async () => {
       const { one, other, untilStanding } = at();
       const hold = await one.acquire();
       const waiting = other.acquire();
@@ -93,7 +93,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       await (await waiting).release();
     });
 
-    it('ends a wait after its time, naming the holder, and leaves no ticket', async () => {
+    it('times out a wait and leaves no ticket', async () => {
       const { one, other, untilStanding } = at();
       await using hold = await one.acquire();
 
@@ -104,7 +104,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       expect(hold.isHeld()).toBe(true);
     });
 
-    it('ends a wait with the very reason of the signal, and lets those behind go on', async () => {
+    it('rejects an aborted wait with the abort reason, and later waiters continue', async () => {
       const place = newPlace();
       const { one, other, untilStanding } = at(place);
       const third = of(stage.another(), place);
@@ -123,13 +123,13 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       await untilStanding(0);
     });
 
-    it('gives with timeoutMs 0 what is free', async () => {
+    it('is granted with timeoutMs 0 if it is free', async () => {
       const { one } = at();
       await using hold = await one.acquire({ timeoutMs: 0 });
       expect(hold.isHeld()).toBe(true);
     });
 
-    it('runs something under it, gives back its result, and releases', async () => {
+    it('runs a callback, returns its result and releases', async () => {
       const { one, untilStanding } = at();
       const result = await one.run(async (hold) => {
         expect(hold.isHeld()).toBe(true);
@@ -139,7 +139,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       await untilStanding(0);
     });
 
-    it('rejects with the error of what ran, and releases', async () => {
+    it('rejects with the error of the callback and releases', async () => {
       const { one, untilStanding } = at();
       const failing = one.run(() => {
         throw new Error('from the body');
@@ -148,7 +148,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       await untilStanding(0);
     });
 
-    it('refuses a guarded write once somebody has removed the ticket, and then is lost', async () => {
+    it('rejects a guarded write after the ticket is deleted, and marks the hold as lost', async () => {
       const { one } = at();
       const hold = await one.acquire();
       await stage.other.store.remove(hold.key);
@@ -161,7 +161,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       expect(await outcome(hold.release())).toMatchObject({ code: 'HOLD_LOST' });
     });
 
-    it('says on release that it had been lost', async () => {
+    it('reports an earlier loss on release', async () => {
       const { one, untilStanding } = at();
       const hold = await one.acquire();
       await stage.other.store.remove(hold.key);
@@ -170,7 +170,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       await untilStanding(0);
     });
 
-    it('does not grant a ticket that somebody removed while it waited', async () => {
+    it('is not granted to a waiter whose ticket was deleted', async () => {
       const place = newPlace();
       const { one, other, untilStanding } = at(place);
       const hold = await one.acquire();
@@ -192,7 +192,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       await (await behind).release();
     });
 
-    it('is given back by close, which rejects those who wait here and refuses who comes later', async () => {
+    it('is released by close, which rejects local waiters and later calls', async () => {
       const place = newPlace();
       const { one, untilStanding } = at(place);
       const closing = stage.another();
@@ -215,7 +215,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
       await hold.release();
     });
 
-    it('is let go with the session it was taken in', async () => {
+    it('is released when its session ends', async () => {
       const place = newPlace();
       const { one, untilStanding } = at(place);
       const own = await stage.other.withSession();
@@ -232,7 +232,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
     });
   });
 
-  it('refuses bad options before anything is sent', async () => {
+  it('rejects invalid options before any request', async () => {
     const lock = of(stage.one, 'options');
     for (const timeoutMs of [NaN, -1, 2 ** 31])
       expect(await outcome(lock.acquire({ timeoutMs }))).toBeInstanceOf(RangeError);

@@ -8,11 +8,11 @@ import { outcome } from './observe.js';
 const limit = 10;
 const several = [
   ['a semaphore', (client: Conclave) => client.semaphore('s', { limit }), permitLine('s')],
-  ['a lock to read', (client: Conclave) => client.rwLock('s').read, rwLine('s')],
-  ['a lock to write', (client: Conclave) => client.rwLock('s').write, rwLine('s')],
+  ['a read lock', (client: Conclave) => client.rwLock('s').read, rwLine('s')],
+  ['a write lock', (client: Conclave) => client.rwLock('s').write, rwLine('s')],
 ] as const;
 
-it.each(several)('300 tasks of a process on %s are few places in line', async (_, of, line) => {
+it.each(several)('300 tasks of one process on %s use only a few tickets at a time', async (_, of, line) => {
   await using world = await World.open();
   const client = await opened(world, 60_000);
   world.latency(client, { requestMs: 1, replyMs: 1 });
@@ -30,10 +30,10 @@ it.each(several)('300 tasks of a process on %s are few places in line', async (_
 
   expect(done).toBe(300);
   expect(most).toBeLessThanOrEqual(limit + 2 * 16);
-  expect(world.calls(client).length - before).toBeLessThan(630); // a take and a release each
+  expect(world.calls(client).length - before).toBeLessThan(630); // one request to acquire and one to release per task
 });
 
-it('two hundred readers that try at once do not refuse each other', async () => {
+it('200 concurrent readers all succeed with tryAcquire', async () => {
   await using world = await World.open();
   const client = await opened(world, 60_000);
   world.latency(client, { requestMs: 5, replyMs: 5 });
@@ -43,13 +43,13 @@ it('two hundred readers that try at once do not refuse each other', async () => 
 
   const holds = await world.run(Promise.all(Array.from({ length: 200 }, () => read.tryAcquire())));
 
-  expect(world.now() - begun).toBeLessThanOrEqual(50); // five round trips, however many they are
+  expect(world.now() - begun).toBeLessThanOrEqual(50); // five round trips, regardless of the number of readers
   expect(holds.filter((hold) => hold?.isHeld())).toHaveLength(200);
   expect(world.calls(client).length - before).toBeLessThanOrEqual(400);
   await world.run(Promise.all(holds.map(async (hold) => hold?.release())));
 });
 
-it('a task on a semaphore that gives up leaves its place to one that wants as many permits', async () => {
+it('a semaphore task that times out passes its position to a local task that needs as many permits', async () => {
   await using world = await World.open();
   const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
   const taken = await other.semaphore('s', { limit: 2 }).acquire({ permits: 2 });
@@ -72,7 +72,7 @@ it('a task on a semaphore that gives up leaves its place to one that wants as ma
   expect(served).toEqual(['patient', 'later']);
 });
 
-it('a try is told at once that others of its process wait', async () => {
+it('tryAcquire returns undefined immediately if other local tasks are waiting', async () => {
   await using world = await World.open();
   const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
   await using taken = await other.semaphore('s', { limit: 2 }).acquire({ permits: 2 });
@@ -80,7 +80,7 @@ it('a try is told at once that others of its process wait', async () => {
   const waiting = Array.from({ length: 40 }, () =>
     outcome(client.semaphore('s').acquire({ signal: stop.signal })),
   );
-  const early = client.semaphore('s').tryAcquire(); // before it is known that they have to wait
+  const early = client.semaphore('s').tryAcquire(); // called before the other tasks are known to be blocked
   await world.settle();
 
   expect(await early).toBeUndefined();
@@ -90,7 +90,7 @@ it('a try is told at once that others of its process wait', async () => {
   await Promise.all(waiting);
 });
 
-it('nothing is left of a name that was tried', async () => {
+it('a failed or released attempt leaves no local queue behind', async () => {
   const of = vi.spyOn(LocalQueues.prototype, 'of');
   await using world = await World.open();
   const client = await opened(world);

@@ -6,7 +6,7 @@ import { useVirtualClock } from '../support/virtual-clock.js';
 
 useVirtualClock();
 
-it('a process may hold many locks and wait for many without a warning of Node', async () => {
+it('a process can hold and wait for many locks without a Node.js warning', async () => {
   const warnings: Error[] = [];
   const warned = (warning: Error): void => void warnings.push(warning);
   process.on('warning', warned);

@@ -6,8 +6,8 @@ import { outcome } from './observe.js';
 const all = async (world: World): Promise<string[]> =>
   (await standing(world, 'conclave/lock/')).map(({ key }) => key);
 
-describe('multi-locks that name the same in another order', () => {
-  it.each([1, 2, 3, 4, 5])('never wait for each other, in one process and in two (seed %i)', async (seed) => {
+describe('multi-locks with the same names in a different order', () => {
+  it.each([1, 2, 3, 4, 5])('never deadlock, within or between processes (seed %i)', async (seed) => {
     await using world = await World.open({ seed });
     const clients = [await opened(world), await opened(world)];
     for (const client of clients) world.latency(client, { requestMs: [0, 40], replyMs: [0, 40] });
@@ -38,7 +38,7 @@ describe('multi-locks that name the same in another order', () => {
     expect(await all(world)).toEqual([]);
   });
 
-  it('do not wait for the local queue of a mutex either', async () => {
+  it('do not wait in the local queue of a mutex', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const hold = await client.mutex('a').acquire();
@@ -50,16 +50,16 @@ describe('multi-locks that name the same in another order', () => {
     await hold.release();
     await world.settle();
 
-    // The follower's ticket is taken when the hold is given back: behind the multi-lock.
+    // The next task's ticket is created when the hold is released, so it is behind the multi-lock.
     expect([both.isIn, follower.isIn]).toEqual([true, false]);
     await (await both.promise).release();
     await (await follower.promise).release();
   });
 });
 
-describe.each(fates)('a take of many %s', (_, strike) => {
+describe.each(fates)('a multi-lock request %s', (_, strike) => {
   it.each(['acquire', 'tryAcquire'] as const)(
-    'has all or nothing by %s, and leaves nothing ever',
+    'acquires all locks or none in %s, and never leaves a ticket',
     async (method) => {
       await using world = await World.open();
       const client = await opened(world, 12_000);
@@ -76,7 +76,7 @@ describe.each(fates)('a take of many %s', (_, strike) => {
     },
   );
 
-  it('that is given up leaves nothing in any line, ever', async () => {
+  it('never leaves a ticket in any wait queue if it is aborted', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     const caller = new AbortController();
@@ -93,8 +93,8 @@ describe.each(fates)('a take of many %s', (_, strike) => {
   });
 });
 
-describe('a take of many', () => {
-  it('of which somebody removed a ticket before it was heard of is not granted, and leaves nothing #lock-69', async () => {
+describe('a multi-lock request', () => {
+  it('is not granted and leaves no ticket if one is deleted before the response arrives #lock-69', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     world.repeatRequest(client, { method: 'txn', where: isTake, isSilent: true, ms: 20_000 });
@@ -109,7 +109,7 @@ describe('a take of many', () => {
     expect(await all(world)).toEqual([]);
   });
 
-  it('that a full store has done all the same leaves nothing in any line', async () => {
+  it('leaves no ticket if etcd applies it but responds with NOSPACE', async () => {
     await using world = await World.open();
     const client = await opened(world);
     fullAfter(world, isTake);
@@ -122,9 +122,9 @@ describe('a take of many', () => {
   });
 });
 
-describe('a waiter for many', () => {
+describe('a multi-lock waiter', () => {
   // guarantees.md: multi-lock-atomic
-  it('is not granted if a ticket was removed where its turn had come already, also on a lagging watch', async () => {
+  it('is not granted if an already admitted ticket is deleted, even with a lagging watch', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const hold = await other.mutex('b').acquire();
@@ -141,7 +141,7 @@ describe('a waiter for many', () => {
     expect(await all(world)).toEqual([]);
   });
 
-  it('is let in when its turn has come everywhere, in whatever order', async () => {
+  it('is granted once it is first in every wait queue, in any order', async () => {
     for (const order of [
       ['a', 'b', 'c'],
       ['c', 'a', 'b'],
@@ -165,7 +165,7 @@ describe('a waiter for many', () => {
     }
   });
 
-  it('is let in although its watches were compacted away', async () => {
+  it('is granted even if its watches were compacted', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const holds = [await other.mutex('a').acquire(), await other.mutex('b').acquire()];
@@ -181,7 +181,7 @@ describe('a waiter for many', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('whose session is lost rejects, and leaves all lines to those behind', async () => {
+  it('rejects if its session is lost, and unblocks all its wait queues', async () => {
     await using world = await World.open();
     const [client, dead] = [await opened(world), await opened(world)];
     await using hold = await client.mutex('b').acquire();
@@ -197,7 +197,7 @@ describe('a waiter for many', () => {
     expect(hold.isHeld() && next.isHeld()).toBe(true);
   });
 
-  it('is told in a timeout which line it waits for', async () => {
+  it('names the blocking lock in its timeout error', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await world.client({ holder: 'billing-1' })];
     await using hold = await other.mutex('b').acquire();
@@ -212,9 +212,9 @@ describe('a waiter for many', () => {
   });
 });
 
-describe('a hold on many', () => {
+describe('a multi-lock hold', () => {
   // guarantees.md: multi-lock-atomic
-  it('learns by the slow look that any of its tickets was removed, and gives back the others #lock-70', async () => {
+  it('detects any deleted ticket through the periodic resync, and releases the others #lock-70', async () => {
     for (const name of ['a', 'b', 'c']) {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 3_000 });
@@ -230,7 +230,7 @@ describe('a hold on many', () => {
     }
   });
 
-  it.each(fates)('whose release is one %s gives back all of it once', async (_, strike) => {
+  it.each(fates)('releases all its locks once with a request %s', async (_, strike) => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const hold = await client.multiLock(['a', 'b']).acquire();
@@ -243,7 +243,7 @@ describe('a hold on many', () => {
     expect(await all(world)).toEqual([...next.keys].sort());
   });
 
-  it('is given back by one request, in one revision', async () => {
+  it('is released in one request and one revision', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const hold = await client.multiLock(['a', 'b', 'c']).acquire();

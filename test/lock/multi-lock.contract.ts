@@ -6,7 +6,7 @@ import { lockContract } from './lock.contract.js';
 import { outcome } from './observe.js';
 import { Order, places, Stage, until } from './stage.js';
 
-/** What a multi-lock promises, whatever it runs on. */
+/** Defines the tests that a multi-lock must pass on every backend. */
 export function multiLockContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
   const standing = async (conclave: Conclave, place: Place): Promise<number> => {
@@ -32,7 +32,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
     }));
 
   describe.each(places)('a multi-lock, each %s,', (_, newPlace) => {
-    it('stands in every line at the same place, and its token is good for each', async () => {
+    it('creates all its tickets at the same revision, so one fencing token covers every lock', async () => {
       const [a, b, c] = [newPlace(), newPlace(), newPlace()];
       await using hold = await stage.one.multiLock([c, a, b]).acquire();
       const lines = await Promise.all([c, a, b].map((place) => stage.one.mutex(place).inspect()));
@@ -41,7 +41,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       expect(hold.key).toBe(hold.keys[0]);
     });
 
-    it('keeps each of its mutexes, and waits for each', async () => {
+    it('holds each of its mutexes and waits for each', async () => {
       const [a, b] = [newPlace(), newPlace()];
       const both = stage.one.multiLock([a, b]);
       const hold = await both.acquire();
@@ -61,7 +61,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       await (await waiting).release();
     });
 
-    it('that cannot be had by tryAcquire leaves nothing in any line', async () => {
+    it('leaves no ticket in any wait queue if tryAcquire fails', async () => {
       const [a, b] = [newPlace(), newPlace()];
       await using hold = await stage.other.mutex(b).acquire();
 
@@ -72,7 +72,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       expect(hold.isHeld()).toBe(true);
     });
 
-    it('keeps others waiting while it waits itself', async () => {
+    it('blocks other clients while it waits', async () => {
       const [a, b] = [newPlace(), newPlace()];
       const hold = await stage.other.mutex(b).acquire();
       const waiting = stage.one.multiLock([a, b]).acquire();
@@ -85,7 +85,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
     });
 
     it.each(['in one process', 'between two processes'])(
-      '%s does not deadlock with one that names the same the other way round',
+      '%s does not deadlock with a multi-lock that has the names in reverse order',
       async (where) => {
         const [a, b, c] = [newPlace(), newPlace(), newPlace()];
         const second = where === 'in one process' ? stage.one : stage.other;
@@ -112,14 +112,14 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       },
     );
 
-    it('names the same thing once, however often it is named', async () => {
+    it('deduplicates repeated names', async () => {
       const [a, b] = [newPlace(), newPlace()];
       await using hold = await stage.one.multiLock([a, b, a, b, b]).acquire();
       expect(hold.keys).toHaveLength(2);
       expect(await standing(stage.one, a)).toBe(1);
     });
 
-    it('is lost as a whole if one of its tickets was removed, whatever stands first', async () => {
+    it('is lost entirely if any of its tickets is deleted, not only the first', async () => {
       const [a, b, c] = [newPlace(), newPlace(), newPlace()];
       const hold = await stage.one.multiLock([a, b, c]).acquire();
 
@@ -129,7 +129,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       expect(await outcome(hold.commit([put('stale', 'write')]))).toMatchObject({ code: 'FENCED_OUT' });
       expect(hold.isHeld()).toBe(false);
       expect(hold.signal.reason).toMatchObject({ code: 'HOLD_LOST' });
-      for (const place of [a, b, c]) await untilStanding(place, 0); // the others are given back
+      for (const place of [a, b, c]) await untilStanding(place, 0); // the other tickets are released
     });
 
     it('guards with all of its tickets #lock-71', async () => {
@@ -140,7 +140,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       );
     });
 
-    it('gives back what is left of it, and says that it had been lost #lock-72', async () => {
+    it('releases its remaining tickets and reports the loss #lock-72', async () => {
       const [a, b, c] = [newPlace(), newPlace(), newPlace()];
       const hold = await stage.one.multiLock([a, b, c]).acquire();
       await stage.other.store.remove(hold.keys[0]!);
@@ -150,7 +150,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       for (const place of [a, b, c]) expect(await standing(stage.one, place)).toBe(0);
     });
 
-    it('is not granted if a ticket was removed where its turn had come already, while it waited elsewhere', async () => {
+    it('is not granted if an already admitted ticket is deleted while it waits for another lock', async () => {
       const [a, b] = [newPlace(), newPlace()];
       const hold = await stage.other.mutex(b).acquire();
       const waiting = outcome(stage.one.multiLock([a, b]).acquire());
@@ -164,11 +164,11 @@ export function multiLockContract(start: () => Promise<Backend>): void {
       await hold.release();
 
       expect(await waiting).toMatchObject({ code: 'CONFLICT' });
-      await untilStanding(b, 0); // its other ticket blocks nobody
+      await untilStanding(b, 0); // its other ticket is removed too
       expect(next.isHeld()).toBe(true);
     });
 
-    it('shows who stands in each line, by name', async () => {
+    it('lists the holder and waiters of each lock by name', async () => {
       const [a, b] = [newPlace(), newPlace()];
       const both = stage.one.multiLock([a, b]);
       await using first = await stage.other.mutex(b).acquire();
@@ -189,7 +189,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
     it.each([
       [60, {}],
       [30, { lockDelayMs: 20 }],
-    ])('takes %i at a time with the options %j, and no more #lock-73', async (most, options) => {
+    ])('accepts at most %i locks with the options %j #lock-73', async (most, options) => {
       const many = Array.from({ length: most }, newPlace);
       const all = stage.one.multiLock(many, options);
       const blocker = await stage.other.mutex(many[most - 1]!).acquire();
@@ -211,7 +211,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
     });
   });
 
-  it('refuses what is no list of different things #lock-74', () => {
+  it('rejects an invalid or overlapping list of names #lock-74', () => {
     const of = (names: unknown) => (): unknown => stage.one.multiLock(names as Place[]);
     for (const bad of [[], 'a', null, undefined, 5, [''], [null], [{ path: '' }], ['a', '\ud800']])
       expect(of(bad)).toThrow(TypeError);
@@ -225,7 +225,7 @@ export function multiLockContract(start: () => Promise<Backend>): void {
   });
 }
 
-/** Two others that go with it. */
+/** Returns two more names or paths derived from `place`. */
 function beside(place: Place): readonly Place[] {
   return ['x', 'y'].map((end) =>
     typeof place === 'string' ? `${place}-${end}` : { path: `${place.path}-${end}` },

@@ -3,7 +3,10 @@ import type { Backend } from '../store/contract.js';
 import { lockContract } from './lock.contract.js';
 import { Stage } from './stage.js';
 
-/** What a mutex promises, whatever it runs on; what concerns tasks of one process is in `lifetimes.test.ts`. */
+/**
+ * Defines the tests that a mutex must pass on every backend. Tasks within one process are covered in
+ * `lifetimes.test.ts`.
+ */
 export function mutexContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
   const standing = async ({ one }: Stage, place: Parameters<typeof one.mutex>[0]): Promise<number> => {

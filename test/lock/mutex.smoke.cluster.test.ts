@@ -7,7 +7,7 @@ import { Client } from '../support/rig/client.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { untilWaiting } from './fixture.js';
 
-it('a lock on a real etcd goes from one process to the next: by release, and when its holder is killed', async () => {
+it('a lock on a real etcd passes to the next process on release and when its holder is killed', async () => {
   await using cluster = await Cluster.start();
   const namespace = randomUUID();
   const options = { endpoints: cluster.endpoints, namespace, sessionTtlMs: 60_000 };

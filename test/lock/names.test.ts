@@ -11,25 +11,28 @@ const kinds = [
   ['semaphore', (client: Conclave): Promise<Hold> => client.semaphore('m', { limit: 2 }).acquire()],
 ] as const;
 
-/** The key with which something was held for a moment. */
+/** Releases the hold immediately and returns its key. */
 async function keyOf(acquire: Promise<Hold>): Promise<string> {
   await using hold = await acquire;
   return hold.key;
 }
 
-describe('the names of tickets', () => {
-  it.each(kinds)('of a %s come back, so that etcd does not walk each use', async (_, acquire) => {
-    await using world = await World.open();
-    const client = await opened(world);
-    const keys = new Set<string>();
-    for (let use = 0; use < 100; use++) keys.add(await keyOf(acquire(client)));
-    expect(keys.size).toBe(1);
-  });
+describe('ticket names', () => {
+  it.each(kinds)(
+    'of a %s are reused, so that etcd does not scan one deleted key per use',
+    async (_, acquire) => {
+      await using world = await World.open();
+      const client = await opened(world);
+      const keys = new Set<string>();
+      for (let use = 0; use < 100; use++) keys.add(await keyOf(acquire(client)));
+      expect(keys.size).toBe(1);
+    },
+  );
 
   it.each([
-    ['that is refused', (client: Conclave) => client.mutex('m').tryAcquire()],
-    ['to read beside others', (client: Conclave) => client.rwLock('m').read.tryAcquire()],
-  ])('come back from a try %s', async (_, attempt) => {
+    ['that fails', (client: Conclave) => client.mutex('m').tryAcquire()],
+    ['alongside other readers', (client: Conclave) => client.rwLock('m').read.tryAcquire()],
+  ])('are reused after a tryAcquire %s', async (_, attempt) => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     await using alone = await other.mutex('m').acquire();
@@ -41,14 +44,14 @@ describe('the names of tickets', () => {
     expect(reader.isHeld()).toBe(true);
   });
 
-  it('are two for a process that hands a lock on and on', async () => {
+  it('alternate between two values during repeated local handovers', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const keys = await Promise.all(Array.from({ length: 100 }, () => keyOf(client.mutex('m').acquire())));
     expect(new Set(keys).size).toBe(2);
   });
 
-  it('are never those of another lock: who asks for a ticket names it alone', async () => {
+  it('are never shared between locks, because a release request identifies a ticket by name alone', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const names = new Set<string>();
@@ -58,7 +61,7 @@ describe('the names of tickets', () => {
     expect(names.size).toBe(2);
   });
 
-  it('do not come back as long as a request that names them may come #lock-75', async () => {
+  it('are not reused while a request that refers to them may still arrive #lock-75', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const first = await client.mutex('m').acquire();
@@ -70,7 +73,7 @@ describe('the names of tickets', () => {
     expect(next.key).not.toBe(first.key);
   });
 
-  it('do not come back once people may have read them, who want to have that one released', async () => {
+  it('are not reused once an operator may have read them in order to request a release', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const first = await client.mutex('m').acquire();
@@ -80,8 +83,8 @@ describe('the names of tickets', () => {
   });
 });
 
-describe('a ticket with the name of another', () => {
-  it('is not hit by what was said about the one before, however late that comes #lock-76', async () => {
+describe('a ticket with a reused name', () => {
+  it('ignores a late release request for the previous ticket #lock-76', async () => {
     await using world = await World.open();
     const [client, asker] = [await opened(world), await opened(world)];
     const first = await client.mutex('m').acquire();

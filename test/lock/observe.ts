@@ -1,12 +1,15 @@
 import { prefix, type KeyValue } from '../../src/index.js';
 import type { World } from '../../src/testing/index.js';
 
-/** What became of a promise: its value, or what it was rejected with. Taken at once, so that nothing is unhandled. */
+/**
+ * Resolves to the promise's value or rejection reason. The handler is attached immediately, so no rejection
+ * is unhandled.
+ */
 export function outcome(promise: Promise<unknown>): Promise<unknown> {
   return promise.catch((error: unknown) => error);
 }
 
-/** The tickets that stand in a mutex's line, oldest first. */
+/** Returns the tickets in a mutex's wait queue, oldest first. */
 export async function ticketsOf(world: World, name: string): Promise<{ key: string; kv: KeyValue }[]> {
   const { kvs } = await world.store.get(prefix(`conclave/lock/${encodeURIComponent(name)}/`), {
     sort: ['create', 'ascend'],

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { Hold } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 
-/** Notes who is granted the lock, in order. */
+/** Records the order in which the lock is granted. */
 function noting(order: string[]): (name: string, acquiring: Promise<Hold>) => Promise<void> {
   return async (name, acquiring) => {
     const hold = await acquiring;
@@ -12,7 +12,7 @@ function noting(order: string[]): (name: string, acquiring: Promise<Hold>) => Pr
 }
 
 // guarantees.md: lock-fifo
-it('the lock goes from process to process in the order in which they came', async () => {
+it('processes acquire the lock in order of arrival', async () => {
   await using world = await World.open();
   const order: string[] = [];
   const note = noting(order);
@@ -30,7 +30,7 @@ it('the lock goes from process to process in the order in which they came', asyn
 });
 
 // guarantees.md: lock-fifo
-it('the lock goes from task to task in the order in which they came', async () => {
+it('tasks of one process acquire the lock in order of arrival', async () => {
   await using world = await World.open();
   const order: string[] = [];
   const note = noting(order);
@@ -41,7 +41,7 @@ it('the lock goes from task to task in the order in which they came', async () =
 });
 
 // guarantees.md: lock-fifo
-it('a process with further tasks in wait lets the next process go before them', async () => {
+it('a process with more waiting tasks lets the next process go first', async () => {
   await using world = await World.open();
   const order: string[] = [];
   const note = noting(order);
@@ -68,7 +68,7 @@ it('every later holder has a larger token', async () => {
   expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => Number(a - b)));
 });
 
-it('places that one process asks for at the same time have different tokens: no commit puts two tickets of a line', async () => {
+it('concurrent acquisitions by one process get distinct tokens, because no commit creates two tickets in one wait queue', async () => {
   await using world = await World.open();
   const client = await world.client();
   const { read } = client.rwLock('rw');

@@ -43,12 +43,12 @@ async function pass(ms: number): Promise<void> {
   }
 }
 
-it('a take whose answer was lost is settled when a permission that was withdrawn is back', async () => {
+it('a ticket creation with a lost response is resolved once a revoked permission is restored', async () => {
   const mutex = conclave.mutex('m');
   await (await mutex.acquire()).release();
   transport.onAnswer = () => {
     transport.onAnswer = () => {};
-    withdraw(); // before the answer can be settled
+    withdraw(); // before the outcome can be determined
     throw new TransportError('unavailable', 'the connection broke');
   };
   const acquiring = mutex.acquire();
@@ -60,7 +60,7 @@ it('a take whose answer was lost is settled when a permission that was withdrawn
   expect((await acquiring).isHeld()).toBe(true);
 });
 
-it('a ticket whose release was refused is removed when the permission is back', async () => {
+it('a ticket whose release was denied is removed once the permission is restored', async () => {
   const mutex = conclave.mutex('m');
   const hold = await mutex.acquire();
   withdraw();

@@ -4,9 +4,9 @@ import { type RequestTo, World } from '../../src/testing/index.js';
 import { mutexLine, opened, standing, watched } from './lines.js';
 import { outcome } from './observe.js';
 
-/** Who waits for a mutex follows the ticket right before its own, and nobody else. */
-describe('the end of the one before', () => {
-  it('is not its turn if that one gives up while others hold #lock-77', async () => {
+/** A mutex waiter watches only the ticket immediately ahead of its own. */
+describe('the removal of the preceding ticket', () => {
+  it('does not grant the lock while an earlier ticket still holds it #lock-77', async () => {
     await using world = await World.open();
     const [holder, between, last] = [await opened(world), await opened(world), await opened(world)];
     await using hold = await holder.mutex('m').acquire();
@@ -26,13 +26,13 @@ describe('the end of the one before', () => {
     await (await third.promise).release();
   });
 
-  it('may have gone before it was watched #lock-78', async () => {
+  it('is detected even if it happens before the watch starts #lock-78', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await opened(world), await opened(world)];
     const hold = await holder.mutex('m').acquire();
     world.latency(waiter, { replyMs: 50 });
     const waiting = watched(world, waiter.mutex('m').acquire());
-    await world.advance(75); // its take is answered; who is before it has been read, and that answer is on its way
+    await world.advance(75); // the ticket is confirmed, and the response that names its predecessor is in flight
     world.engine.execute('remove', remove(hold.key));
 
     await world.advance(1_000);
@@ -42,13 +42,13 @@ describe('the end of the one before', () => {
     await outcome(hold.release());
   });
 
-  it('is seen although its key is there again, by another ticket', async () => {
+  it('is detected even if another ticket has re-created the key', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await opened(world), await opened(world)];
     const hold = await holder.mutex('m').acquire();
     const waiting = watched(world, waiter.mutex('m').acquire());
     await world.settle();
-    world.compactUnderWatches(waiter); // nobody tells it of what follows
+    world.compactUnderWatches(waiter); // the waiter misses the following events
     world.engine.execute('remove', remove(hold.key));
     world.engine.execute('txn', txn({ then: [put(hold.key, 'of another program')] }));
 
@@ -60,7 +60,7 @@ describe('the end of the one before', () => {
     await outcome(hold.release());
   });
 
-  it('is found by a look if its watch does not tell', async () => {
+  it('is detected by the periodic resync if the watch misses it', async () => {
     await using world = await World.open();
     const [holder, waiter] = [await opened(world, 60_000), await opened(world, 60_000)];
     const hold = await holder.mutex('m').acquire();
@@ -76,13 +76,13 @@ describe('the end of the one before', () => {
   });
 });
 
-it('a look that began before it was followed does not hide its end', async () => {
+it('a resync that started before the predecessor was watched does not hide its removal', async () => {
   await using world = await World.open();
   const [holder, waiter] = [await opened(world, 60_000), await opened(world, 60_000)];
   await using other = await holder.mutex('other').acquire();
   const hold = await holder.mutex('m').acquire();
   const stop = new AbortController();
-  const elsewhere = outcome(waiter.mutex('other').acquire({ signal: stop.signal })); // for whom it looks each 15 s
+  const elsewhere = outcome(waiter.mutex('other').acquire({ signal: stop.signal })); // causes a resync every 15 s
   await world.advance(14_980);
   world.latency(waiter, { requestMs: 5, replyMs: 5 });
   world.lagWatches(waiter, 50);
@@ -103,10 +103,10 @@ it('a look that began before it was followed does not hide its end', async () =>
   await elsewhere;
 });
 
-it('a key at the very prefix of a line is none of its tickets', async () => {
+it('a key that equals the prefix of a wait queue is not a ticket', async () => {
   await using world = await World.open();
   const [one, other] = [await opened(world), await opened(world)];
-  await world.store.put('locks/a/', ''); // a "folder"
+  await world.store.put('locks/a/', ''); // a directory placeholder
   const place = { path: 'locks/a' };
   const hold = await one.mutex(place).tryAcquire();
   expect(hold?.isHeld()).toBe(true);
@@ -118,7 +118,7 @@ it('a key at the very prefix of a line is none of its tickets', async () => {
 });
 
 describe('a multi-lock', () => {
-  it('that has lost one of its places is not granted the others #lock-79', async () => {
+  it('is not granted its other locks after losing one ticket #lock-79', async () => {
     await using world = await World.open();
     const [holder, client] = [await opened(world), await opened(world)];
     const hold = await holder.mutex('a').acquire();
@@ -135,7 +135,7 @@ describe('a multi-lock', () => {
     expect(await standing(world, mutexLine('a'))).toEqual([]);
   });
 
-  it('learns that it has lost a place while it waits for another', async () => {
+  it('detects a lost ticket while it waits for another lock', async () => {
     await using world = await World.open();
     const [holder, client] = [await opened(world, 60_000), await opened(world, 60_000)];
     await using hold = await holder.mutex('a').acquire();
@@ -151,7 +151,7 @@ describe('a multi-lock', () => {
   });
 });
 
-it('to wait for a thousand locks costs a few requests each quarter of a minute', async () => {
+it('waiting for 1,000 locks costs a few requests every 15 s', async () => {
   await using world = await World.open();
   const [holder, client] = [await opened(world, 600_000), await opened(world, 600_000)];
   const names = Array.from({ length: 1_000 }, (_, i) => `lock ${i}`);
@@ -163,14 +163,14 @@ it('to wait for a thousand locks costs a few requests each quarter of a minute',
 
   await world.advance(60_000);
 
-  // Two keys each, 120 in a request, four times. Its session looks after itself, too.
+  // Two keys per lock, 120 keys per request, four resyncs. The session also resyncs its own keys.
   expect(world.calls(client).length - before).toBeLessThan(4 * 17 + 10);
   stop.abort('enough');
   await Promise.all(waiting);
   await world.run(Promise.all(holds.map((hold) => hold.release())));
 }, 60_000);
 
-it('a lock that was waited for is given back at once, whatever else its process has under way', async () => {
+it('a contended lock is released immediately, even if its process has other requests in flight', async () => {
   await using world = await World.open();
   const [first, second, third] = [await opened(world), await opened(world), await opened(world)];
   const hold = await first.mutex('wanted').acquire();

@@ -16,7 +16,7 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-/** Until etcd raises the alarm, from which on it takes no put. */
+/** Writes until etcd raises the `NOSPACE` alarm, after which it rejects puts. */
 async function fillStore(): Promise<void> {
   for (let i = 0; i < 100; i++) {
     const error: unknown = await conclave.store
@@ -40,10 +40,10 @@ async function renewals(leaseId: bigint, count: number): Promise<void> {
   });
 }
 
-describe('while etcd is over its quota', () => {
+describe('while etcd is over quota', () => {
   // guarantees.md: etcd-quota
   // runbooks.md: runbooks
-  it('a hold is renewed and released, and new ones are refused without a trace', async () => {
+  it('a hold is renewed and released, and new acquisitions are rejected without leaving keys', async () => {
     await using session = await conclave.withSession({ ttlMs: 9_000 });
     const hold = await session.mutex('held').acquire();
     await fillStore();
@@ -64,9 +64,9 @@ describe('while etcd is over its quota', () => {
     ['reader', () => conclave.rwLock('other').read],
     ['writer', () => conclave.rwLock('other').write],
     ['permit', () => conclave.semaphore('other', { limit: 1 })],
-    ['set', () => conclave.multiLock(['other', 'another'])],
+    ['multi-lock', () => conclave.multiLock(['other', 'another'])],
     ['lock with a delay', () => conclave.mutex('other', { lockDelayMs: 1 })],
-  ])('no %s is to be had, and none leaves a trace', async (_, lock) => {
+  ])('acquiring a %s fails and leaves no keys', async (_, lock) => {
     await fillStore();
 
     await expect(lock().acquire()).rejects.toThrow(ResourceExhaustedError);
@@ -77,7 +77,7 @@ describe('while etcd is over its quota', () => {
   });
 
   // guarantees.md: etcd-quota
-  it('a process without a session cannot open one, and says why', async () => {
+  it('a process cannot open a session, and the error names the quota', async () => {
     const late = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
     const error: unknown = await late
       .mutex('other')

@@ -23,7 +23,7 @@ const tickets = async (world: World): Promise<string[]> =>
   ).flatMap((line) => line.map(({ key }) => key));
 
 describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
-  it('and acquires it again is told at once, and leaves no second ticket #lock-80', async () => {
+  it('is rejected immediately if it acquires the lock again, and creates no second ticket #lock-80', async () => {
     await using world = await World.open();
     const client = await world.client();
     await lockOf(client).run(async (hold) => {
@@ -42,7 +42,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     expect(await tickets(world)).toEqual([]);
   });
 
-  it('is known also deep inside, after other callbacks and waits #lock-81', async () => {
+  it('is recognized inside nested callbacks and after awaits #lock-81', async () => {
     await using world = await World.open();
     const client = await world.client();
     await lockOf(client).run(async () => {
@@ -54,7 +54,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     });
   });
 
-  it('and asks in a session of its own over the same connection is told, too', async () => {
+  it('is also rejected if it acquires through withSession on the same connection', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -64,21 +64,21 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     await own.close();
   });
 
-  it('is no business of another process #lock-82', async () => {
+  it('does not affect another process #lock-82', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     await client.mutex('elsewhere').run(async () => {
-      // Other connections, so other locks, as far as can be told.
+      // A different connection cannot be known to refer to the same lock.
       await lockOf(client).run(async () => {
         const waiting = outcome(lockOf(other).acquire({ timeoutMs: 0 }));
         const hold = await waiting;
         if (hold instanceof Error) expect(hold).toMatchObject({ code: 'WAIT_TIMEOUT' });
-        else await (hold as Hold).release(); // a reader
+        else await (hold as Hold).release(); // readers share the lock
       });
     });
   });
 
-  it('waits as anybody does once it has released it #lock-83', async () => {
+  it('waits normally after it has released the lock #lock-83', async () => {
     await using world = await World.open();
     const client = await world.client();
     await lockOf(client).run(async (hold) => {
@@ -89,7 +89,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     });
   });
 
-  it('waits as anybody does once it has lost it', async () => {
+  it('waits normally after it has lost the lock', async () => {
     await using world = await World.open();
     const client = await world.client();
     const running = outcome(
@@ -103,7 +103,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     expect(await running).toMatchObject({ code: 'HOLD_LOST' });
   });
 
-  it('may have left code behind, which then waits as anybody does', async () => {
+  it('can start code that outlives it and then waits normally', async () => {
     await using world = await World.open();
     const client = await world.client();
     let begin = (): void => {};
@@ -119,7 +119,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     expect(hold?.isHeld()).toBe(true);
   });
 
-  it('does not concern what was acquired without a callback', async () => {
+  it('is required for the check, which ignores holds acquired without a callback', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await lockOf(client).acquire();
@@ -130,7 +130,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     expect(next.fencingToken).toBeGreaterThan(hold.fencingToken);
   });
 
-  it('does not concern others who ask at the same time', async () => {
+  it('does not affect concurrent callers outside the callback', async () => {
     await using world = await World.open();
     const client = await world.client();
     const outside = Promise.resolve();
@@ -144,7 +144,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
   });
 
   describe('reentrantly', () => {
-    it('gets the same hold once more: same key, same token, and no request', async () => {
+    it('gets another hold with the same key and token, without a request', async () => {
       await using world = await World.open();
       const client = await world.client();
       const lock = lockOf(client, true);
@@ -169,7 +169,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
     });
 
     // guarantees.md: reentrancy
-    it('gives it back when the last of them is released, whichever that is #lock-84', async () => {
+    it('releases the lock with the last of its holds, in any order #lock-84', async () => {
       await using world = await World.open();
       const client = await world.client();
       const lock = lockOf(client, true);
@@ -188,7 +188,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       expect(await tickets(world)).toEqual([]);
     });
 
-    it('ends with the inner hold what was sent under it #lock-85', async () => {
+    it('cancels the in-flight commits of an inner hold when that hold is released #lock-85', async () => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 60_000 });
       const lock = lockOf(client, true);
@@ -210,7 +210,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       world.allowKeys('data');
     });
 
-    it('runs callbacks within callbacks, each of which releases its own', async () => {
+    it('runs nested callbacks, each of which releases its own hold', async () => {
       await using world = await World.open();
       const client = await world.client();
       const lock = lockOf(client, true);
@@ -231,7 +231,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       expect(await tickets(world)).toEqual([]);
     });
 
-    it('loses all of them at once', async () => {
+    it('loses all its holds together', async () => {
       await using world = await World.open();
       const client = await world.client();
       const lock = lockOf(client, true);
@@ -247,7 +247,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       expect(await running).toMatchObject({ code: 'HOLD_LOST' });
     });
 
-    it('hears of all of them that the ticket was removed', async () => {
+    it('is notified on all its holds when the ticket is deleted', async () => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 3_000 });
       const lock = lockOf(client, true);
@@ -261,14 +261,14 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       );
       await world.settle();
       await world.store.remove(holds[0]!.key);
-      await world.advance(10_500); // the slow look
+      await world.advance(10_500); // the periodic resync
 
       expect(holds.map((hold) => hold.signal.aborted)).toEqual([true, true]);
       finish();
       expect(await running).toMatchObject({ code: 'HOLD_LOST' });
     });
 
-    it('grants nothing while its session is suspect #lock-86', async () => {
+    it('is not granted another hold while its session is in doubt #lock-86', async () => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 9_000 });
       const lock = lockOf(client, true);
@@ -294,7 +294,7 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
       expect(again?.isIn).toBe(true);
     });
 
-    it('that ends while it waits for a suspect session leaves nothing #lock-87', async () => {
+    it('leaves no ticket if it aborts while its session is in doubt #lock-87', async () => {
       await using world = await World.open();
       const client = await world.client({ sessionTtlMs: 9_000 });
       const lock = lockOf(client, true);
@@ -323,8 +323,8 @@ describe.each(kinds)('a callback that holds %s', (_, lockOf) => {
   });
 });
 
-describe('what stands in the same line', () => {
-  it('a mutex within a multi-lock that contains it #lock-88', async () => {
+describe('nested acquisition', () => {
+  it('rejects a mutex inside a multi-lock that contains it #lock-88', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.multiLock(['a', 'b']).run(async () => {
@@ -336,7 +336,7 @@ describe('what stands in the same line', () => {
     });
   });
 
-  it('a multi-lock within a mutex that it contains', async () => {
+  it('rejects a multi-lock inside a mutex that it contains', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.mutex('b').run(async () => {
@@ -349,7 +349,7 @@ describe('what stands in the same line', () => {
     expect(await standing(world, mutexLine('a'))).toEqual([]);
   });
 
-  it('a multi-lock within one that shares a part of it #lock-89', async () => {
+  it('rejects a multi-lock inside a partly overlapping multi-lock #lock-89', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.multiLock(['a', 'b']).run(async () => {
@@ -358,7 +358,7 @@ describe('what stands in the same line', () => {
     });
   });
 
-  it('a multi-lock within one that names the same in another order', async () => {
+  it('reenters a multi-lock with the same names in a different order', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.multiLock(['a', 'b']).run(async (hold) => {
@@ -367,7 +367,7 @@ describe('what stands in the same line', () => {
     });
   });
 
-  it('a multi-lock of one name is as good as the mutex of that name', async () => {
+  it('treats a multi-lock with one name as the mutex of that name', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.mutex('a').run(async (hold) => {
@@ -377,7 +377,7 @@ describe('what stands in the same line', () => {
   });
 
   it.each(['read', 'write'] as const)(
-    'a reader within a writer, and the reverse: %s first #lock-90',
+    'rejects a reader inside a writer and the reverse: %s first #lock-90',
     async (first) => {
       await using world = await World.open();
       const client = await world.client();
@@ -392,7 +392,7 @@ describe('what stands in the same line', () => {
     },
   );
 
-  it('`reentrant` is recommended only where it helps', async () => {
+  it('recommends `reentrant` only where it would help', async () => {
     await using world = await World.open();
     const client = await world.client();
     const lock = client.rwLock('l');
@@ -405,7 +405,7 @@ describe('what stands in the same line', () => {
     });
   });
 
-  it('the same path, however it is named', async () => {
+  it('recognizes the same lock by name and by path', async () => {
     await using world = await World.open();
     const client = await world.client();
     await client.mutex('m').run(async () => {
@@ -414,7 +414,7 @@ describe('what stands in the same line', () => {
     });
   });
 
-  it('another kind of lock of the same name is another lock', async () => {
+  it('treats a different kind of lock with the same name as a separate lock', async () => {
     await using world = await World.open();
     const client = await world.client();
     const isHeld = await client
@@ -425,7 +425,7 @@ describe('what stands in the same line', () => {
     expect(isHeld).toBe(true);
   });
 
-  it('permits: a callback that holds some is told, for it would wait for itself', async () => {
+  it('rejects a semaphore inside its own callback, because the callback would wait for itself', async () => {
     await using world = await World.open();
     const client = await world.client();
     const semaphore = client.semaphore('s', { limit: 1 });
@@ -436,8 +436,8 @@ describe('what stands in the same line', () => {
   });
 });
 
-describe('a hold that has changed within its callback', () => {
-  it('is known in its new mode, and in no other #lock-91', async () => {
+describe('a hold that is upgraded or downgraded inside its callback', () => {
+  it('can be reentered only in its new mode #lock-91', async () => {
     await using world = await World.open();
     const client = await world.client();
     const lock = client.rwLock('l', { reentrant: true });
@@ -455,7 +455,7 @@ describe('a hold that has changed within its callback', () => {
     expect(await standing(world, rwLine('l'))).toEqual([]);
   });
 
-  it('does not change while others count on what it is #lock-92', async () => {
+  it('does not change mode while inner holds depend on it #lock-92', async () => {
     await using world = await World.open();
     const client = await world.client();
     const lock = client.rwLock('l', { reentrant: true });
@@ -471,7 +471,7 @@ describe('a hold that has changed within its callback', () => {
     });
   });
 
-  it('is not shared while it changes #lock-93', async () => {
+  it('cannot be reentered while the change is in flight #lock-93', async () => {
     await using world = await World.open();
     const client = await world.client();
     const lock = client.rwLock('l', { reentrant: true });
@@ -484,7 +484,7 @@ describe('a hold that has changed within its callback', () => {
   });
 });
 
-it('close waits for callbacks within callbacks, and then gives back what they shared', async () => {
+it('close waits for nested callbacks and then releases their shared lock', async () => {
   await using world = await World.open();
   const client = await world.client();
   const lock = client.mutex('m', { reentrant: true });
@@ -505,7 +505,7 @@ it('close waits for callbacks within callbacks, and then gives back what they sh
   await running;
 });
 
-it('a callback gets nothing once more after close has begun', async () => {
+it('a callback cannot reenter its lock after close has started', async () => {
   await using world = await World.open();
   const client = await world.client();
   const lock = client.mutex('m', { reentrant: true });

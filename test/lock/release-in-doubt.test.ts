@@ -14,21 +14,21 @@ describe.each<[string, Locks]>([
   ['several mutexes', (client) => client.multiLock(['m', 'n'])],
 ])('the release of %s', (_, lock) => {
   // guarantees.md: clock-jump
-  it('is a loss if the store had removed the lease before, whichever answer comes first', async () => {
+  it('reports a loss if etcd had already expired the lease, regardless of which response arrives first', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     const hold = await lock(client).acquire();
     const next = lock(other).acquire();
-    world.suspend(client); // no clock of it runs on but that on the wall
+    world.suspend(client); // only its wall clock keeps running
     await world.advance(60_000);
     const following = await next;
-    world.resume(client); // the news of its lease, and the answer to its release, are on their way
+    world.resume(client); // the lease expiry event races with the response to the release
 
     expect(await world.run(outcome(hold.release()))).toMatchObject({ code: 'HOLD_LOST' });
     await following.release();
   });
 
-  it('is a loss if the lease is revoked before the request arrives #lock-94', async () => {
+  it('reports a loss if the lease is revoked before the request arrives #lock-94', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await lock(client).acquire();
@@ -40,7 +40,7 @@ describe.each<[string, Locks]>([
   });
 
   // guarantees.md: clock-jump
-  it('after the function that ran under it, while the machine slept, makes run reject', async () => {
+  it('makes run reject if the machine was suspended during the callback', async () => {
     await using world = await World.open();
     const client = await world.client();
     let wake = (): void => {};
@@ -54,7 +54,7 @@ describe.each<[string, Locks]>([
     expect(await world.run(running)).toMatchObject({ code: 'HOLD_LOST' });
   });
 
-  it('is a loss if the machine slept, and the store cannot be asked any more how that went #lock-95', async () => {
+  it('reports a loss if the machine was suspended and etcd is unreachable #lock-95', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await lock(client).acquire();
@@ -67,7 +67,7 @@ describe.each<[string, Locks]>([
     world.heal(client);
   });
 
-  it('is one if the store cannot be reached until the time of the session is over', async () => {
+  it('succeeds if etcd is unreachable until the session deadline', async () => {
     await using world = await World.open();
     const client = await world.client();
     const hold = await lock(client).acquire();

@@ -9,20 +9,23 @@ import { eventually } from '../support/eventually.js';
 import type { Backend } from '../store/contract.js';
 import { type CountedClient, countedClient, requests } from './counted-client.js';
 
-/** The budget of requests, counted where they leave the library. One round trip each; streams are listed apart. */
+/**
+ * Defines the request budgets of locks. Requests are counted at the transport and take one round trip each.
+ * Streams are counted separately.
+ */
 export function roundTrips(start: () => Promise<Backend>): void {
   let backend: Backend;
   let one: CountedClient;
   let other: CountedClient;
 
   const revision = async (): Promise<bigint> => (await one.conclave.store.get('any')).header.revision;
-  /** What `work` costs: one request, which makes one revision. */
+  /** Asserts that `work` costs one request and creates one revision. */
   const once = async (client: CountedClient, work: () => Promise<unknown>): Promise<void> => {
     const before = await revision();
     expect(await requests(client, work)).toEqual(['txn']);
     expect(await revision()).toBe(before + 1n);
   };
-  /** Waits with `one` until `hold` is released: nothing may be asked after that. */
+  /** Makes `one` wait until `hold` is released, and returns its requests and watch commands. */
   const handOver = async (
     acquire: () => Promise<Hold>,
     untilBehind: () => Promise<void>,
@@ -33,8 +36,8 @@ export function roundTrips(start: () => Promise<Backend>): void {
     const createdBefore = created();
     const next = acquire();
     await untilBehind();
-    // The ticket may stand before its owner has heard of that. The watch is open once its creation is answered; a release
-    // before that would be seen by a read.
+    // The ticket can exist before its owner has the response. Wait until the watch is confirmed, because an
+    // earlier release would be detected by a read instead.
     await eventually(() => {
       expect(created()).toBeGreaterThan(createdBefore);
       expect(one.transport.watchesCreated).toBe(created());
@@ -58,7 +61,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     backend = await start();
     one = countedClient(backend);
     other = countedClient(backend);
-    // Their sessions are open before anything is counted.
+    // Open both sessions before counting requests.
     for (const { conclave } of [one, other]) await conclave.mutex(randomUUID()).run(async () => {});
   });
 
@@ -68,13 +71,13 @@ export function roundTrips(start: () => Promise<Backend>): void {
     await backend[Symbol.asyncDispose]();
   });
 
-  it('opening a session: the grant, and its key', async () => {
+  it('opening a session costs the lease grant and one write of its key', async () => {
     const fresh = countedClient(backend);
     expect(await requests(fresh, () => fresh.conclave.withSession())).toEqual(['leaseGrant', 'txn']);
     await fresh.conclave.close();
   });
 
-  it('the first use of a Conclave opens one session, however many come at once, and they share commits', async () => {
+  it('concurrent first calls on a Conclave open one session and share commits', async () => {
     const fresh = countedClient(backend);
     const names = Array.from({ length: 10 }, () => randomUUID());
     const asked = await requests(fresh, () =>
@@ -85,7 +88,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     await fresh.conclave.close();
   });
 
-  it('64 free locks at once, each taken and released: a few for all, and each has its own answer', async () => {
+  it('64 concurrent uncontended locks share a few requests, and each gets its own result', async () => {
     const names = Array.from({ length: 64 }, () => randomUUID());
     const done: string[] = [];
     const cycles = names.map((name) => () => one.conclave.mutex(name).run(() => void done.push(name)));
@@ -96,7 +99,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       expect((await one.conclave.mutex(name).inspect()).holder).toBeUndefined();
   });
 
-  it('acquire of a free lock: 1, release: 1, and no watch', async () => {
+  it('acquiring and releasing a free lock cost 1 each, with no watch', async () => {
     const mutex = one.conclave.mutex(randomUUID());
     const watches = one.transport.watchCommands.filter((kind) => kind === 'create').length;
     let hold: Awaited<ReturnType<typeof mutex.acquire>> | undefined;
@@ -107,13 +110,13 @@ export function roundTrips(start: () => Promise<Backend>): void {
     expect(one.transport.watchCommands.filter((kind) => kind === 'create')).toHaveLength(watches);
   });
 
-  it('run: 2', async () => {
+  it('run costs 2', async () => {
     const mutex = one.conclave.mutex(randomUUID());
     expect(await requests(one, () => mutex.run(async () => {}))).toEqual(['txn', 'txn']);
   });
 
-  describe('tryAcquire: 1', () => {
-    it('when it gets the lock', async () => {
+  describe('tryAcquire', () => {
+    it('costs 1 if it acquires the lock', async () => {
       const mutex = one.conclave.mutex(randomUUID());
       let hold: Awaited<ReturnType<typeof mutex.tryAcquire>>;
       expect(await requests(one, async () => (hold = await mutex.tryAcquire()))).toEqual(['txn']);
@@ -121,7 +124,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       await hold?.release();
     });
 
-    it('when it does not, and it leaves no trace #lock-96', async () => {
+    it('costs 1 and writes nothing if the lock is held #lock-96', async () => {
       const name = randomUUID();
       await using hold = await other.conclave.mutex(name).acquire();
       const before = await revision();
@@ -133,7 +136,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       expect(hold.isHeld()).toBe(true);
     });
 
-    it('none when somebody of this process has it', async () => {
+    it('costs nothing if this process holds the lock', async () => {
       const mutex = one.conclave.mutex(randomUUID());
       await using hold = await mutex.acquire();
       expect(await requests(one, () => mutex.tryAcquire())).toEqual([]);
@@ -141,7 +144,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     });
   });
 
-  it('acquire of a lock that is taken: 1, a look at who is before it, and a watch of that one; 1 look after it has gone', async () => {
+  it('acquiring a held lock costs 1, a read and a watch of the predecessor, and 1 read after its release', async () => {
     const name = randomUUID();
     const hold = await other.conclave.mutex(name).acquire();
     const { asked, watched, granted } = await handOver(
@@ -154,11 +157,11 @@ export function roundTrips(start: () => Promise<Backend>): void {
     await granted.release();
   });
 
-  it('a hand-over within a process: 1, which makes one revision', async () => {
+  it('a handover within a process costs 1 and creates one revision', async () => {
     const mutex = one.conclave.mutex(randomUUID());
     const hold = await mutex.acquire();
     const next = mutex.acquire();
-    await systemRuntime.untilLoopTurns?.(); // after a long turn of the event loop it gets in line only then
+    await systemRuntime.untilLoopTurns?.(); // after a long event loop turn, the call joins the local queue only at this point
     const before = await revision();
     const asked = await requests(one, async () => {
       await hold.release();
@@ -169,7 +172,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     await (await next).release();
   });
 
-  it('inspect: 1; commit: 1', async () => {
+  it('inspect and commit cost 1 each', async () => {
     const mutex = one.conclave.mutex(randomUUID());
     await using hold = await mutex.acquire();
     expect(await requests(one, () => mutex.inspect())).toEqual(['get']);
@@ -186,18 +189,21 @@ export function roundTrips(start: () => Promise<Backend>): void {
     });
 
   describe('a read/write lock', () => {
-    it.each(['read', 'write'] as const)('to %s, free: 1; release: 1; inspect: 1', async (mode) => {
-      const lock = one.conclave.rwLock(randomUUID());
-      let hold: Hold | undefined;
-      await once(one, async () => (hold = await lock[mode].acquire()));
-      expect(await requests(one, () => lock.inspect())).toEqual(['get']);
-      await once(one, async () => hold?.release());
-      await once(one, async () => (hold = await lock[mode].tryAcquire()));
-      expect(hold?.isHeld()).toBe(true);
-      await hold?.release();
-    });
+    it.each(['read', 'write'] as const)(
+      'costs 1 each to acquire for %s when free, to release and to inspect',
+      async (mode) => {
+        const lock = one.conclave.rwLock(randomUUID());
+        let hold: Hold | undefined;
+        await once(one, async () => (hold = await lock[mode].acquire()));
+        expect(await requests(one, () => lock.inspect())).toEqual(['get']);
+        await once(one, async () => hold?.release());
+        await once(one, async () => (hold = await lock[mode].tryAcquire()));
+        expect(hold?.isHeld()).toBe(true);
+        await hold?.release();
+      },
+    );
 
-    it('beside another reader: 1 to acquire, 2 to try', async () => {
+    it('costs 1 for acquire and 2 for tryAcquire alongside another reader', async () => {
       const name = randomUUID();
       await using hold = await other.conclave.rwLock(name).read.acquire();
       const lock = one.conclave.rwLock(name);
@@ -207,7 +213,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       expect(tried?.isHeld() && hold.isHeld()).toBe(true);
     });
 
-    it('tried and not free: 1, and no trace #lock-97', async () => {
+    it('costs 1 and writes nothing if tryAcquire fails #lock-97', async () => {
       const name = randomUUID();
       await using hold = await other.conclave.rwLock(name).read.acquire();
       const before = await revision();
@@ -219,7 +225,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       expect(hold.isHeld()).toBe(true);
     });
 
-    it('downgrade: 1; upgrade: 1, also when it is not alone', async () => {
+    it('costs 1 to downgrade and 1 to upgrade, even if the upgrade fails', async () => {
       const name = randomUUID();
       const writer = await one.conclave.rwLock(name).write.acquire();
       let reader: Awaited<ReturnType<typeof writer.downgrade>> | undefined;
@@ -233,22 +239,25 @@ export function roundTrips(start: () => Promise<Backend>): void {
       await second.release();
     });
 
-    it.each(['read', 'write'] as const)('a hand-over to %s: nothing after the event', async (mode) => {
-      const name = randomUUID();
-      const hold = await other.conclave.rwLock(name).write.acquire();
-      const { asked, watched, granted } = await handOver(
-        () => one.conclave.rwLock(name)[mode].acquire(),
-        () => untilStanding(() => other.conclave.rwLock(name).inspect(), 2),
-        hold,
-      );
-      expect(asked).toEqual(['txn']);
-      expect(watched).toEqual(['create', 'cancel']);
-      await granted.release();
-    });
+    it.each(['read', 'write'] as const)(
+      'needs no request after the event for a handover to %s',
+      async (mode) => {
+        const name = randomUUID();
+        const hold = await other.conclave.rwLock(name).write.acquire();
+        const { asked, watched, granted } = await handOver(
+          () => one.conclave.rwLock(name)[mode].acquire(),
+          () => untilStanding(() => other.conclave.rwLock(name).inspect(), 2),
+          hold,
+        );
+        expect(asked).toEqual(['txn']);
+        expect(watched).toEqual(['create', 'cancel']);
+        await granted.release();
+      },
+    );
   });
 
   describe('a semaphore', () => {
-    it('free: 1, also when that stores the limit; release: 1; inspect: 1', async () => {
+    it('costs 1 each to acquire when free (including storing the limit), to release and to inspect', async () => {
       const semaphore = one.conclave.semaphore(randomUUID(), { limit: 3 });
       let hold: Hold | undefined;
       for (let i = 0; i < 2; i++) {
@@ -260,7 +269,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       await hold?.release();
     });
 
-    it('beside others: 1 to acquire, 2 to try, 1 if nothing is free', async () => {
+    it('costs 1 for acquire and 2 for tryAcquire alongside other holders, or 1 if no permit is free', async () => {
       const name = randomUUID();
       await using hold = await other.conclave.semaphore(name, { limit: 3 }).acquire();
       const semaphore = one.conclave.semaphore(name);
@@ -275,7 +284,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       expect(await revision()).toBe(before);
     });
 
-    it('a hand-over: nothing after the event; a resize that lets in: neither', async () => {
+    it('needs no request after the event for a handover or for a resize that admits a waiter', async () => {
       const name = randomUUID();
       const hold = await other.conclave.semaphore(name, { limit: 1 }).acquire();
       const { asked, granted } = await handOver(
@@ -291,24 +300,27 @@ export function roundTrips(start: () => Promise<Backend>): void {
       await eventually(() => expect(one.transport.watchesCreated).toBe(created()));
       expect(await requests(other, () => other.conclave.semaphore(name).resize(2))).toEqual(['get', 'txn']);
       await (await second).release();
-      expect(one.transport.calls.slice(before)).toEqual(['txn', 'txn']); // the take, and the release
+      expect(one.transport.calls.slice(before)).toEqual(['txn', 'txn']); // the acquisition and the release
       await granted.release();
     });
   });
 
   describe('a multi-lock', () => {
-    it.each([2, 60])('of %i, free: 1, which makes one revision; release: 1; inspect: 1', async (count) => {
-      const lock = one.conclave.multiLock(Array.from({ length: count }, () => randomUUID()));
-      let hold: Hold | undefined;
-      await once(one, async () => (hold = await lock.acquire()));
-      expect(await requests(one, () => lock.inspect())).toHaveLength(1);
-      expect(await requests(one, async () => hold?.commit([]))).toEqual(['txn']);
-      await once(one, async () => hold?.release());
-      await once(one, async () => (hold = await lock.tryAcquire()));
-      await hold?.release();
-    });
+    it.each([2, 60])(
+      'of %i free locks costs 1 request and one revision to acquire, and 1 each to release and inspect',
+      async (count) => {
+        const lock = one.conclave.multiLock(Array.from({ length: count }, () => randomUUID()));
+        let hold: Hold | undefined;
+        await once(one, async () => (hold = await lock.acquire()));
+        expect(await requests(one, () => lock.inspect())).toHaveLength(1);
+        expect(await requests(one, async () => hold?.commit([]))).toEqual(['txn']);
+        await once(one, async () => hold?.release());
+        await once(one, async () => (hold = await lock.tryAcquire()));
+        await hold?.release();
+      },
+    );
 
-    it('tried and not free: 1, and no trace', async () => {
+    it('costs 1 and writes nothing if tryAcquire fails', async () => {
       const names = [randomUUID(), randomUUID()];
       await using hold = await other.conclave.mutex(names[1]!).acquire();
       const before = await revision();
@@ -320,7 +332,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       expect(hold.isHeld()).toBe(true);
     });
 
-    it('a hand-over: a watch for each line, and 1 look after the last event', async () => {
+    it('needs one watch per wait queue and 1 read after the last event for a handover', async () => {
       const names = [randomUUID(), randomUUID()];
       const hold = await other.conclave.multiLock(names).acquire();
       const { asked, watched, granted } = await handOver(
@@ -335,9 +347,9 @@ export function roundTrips(start: () => Promise<Backend>): void {
   });
 
   describe('with a lock delay', () => {
-    const lockDelayMs = 60_000; // nothing here may wait for it
+    const lockDelayMs = 60_000; // no test here may wait for this delay
 
-    it('free: 1, release: 1, also by tryAcquire #lock-98', async () => {
+    it('acquire, tryAcquire and release of a free lock cost 1 each #lock-98', async () => {
       const mutex = one.conclave.mutex(randomUUID(), { lockDelayMs });
       let hold: Hold | undefined;
       await once(one, async () => (hold = await mutex.acquire()));
@@ -346,7 +358,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       await once(one, async () => hold?.release());
     });
 
-    it('a hand-over: 1 more after the event', async () => {
+    it('a handover costs 1 more after the event', async () => {
       const name = randomUUID();
       const hold = await other.conclave.mutex(name, { lockDelayMs }).acquire();
       const { asked, granted } = await handOver(
@@ -359,14 +371,14 @@ export function roundTrips(start: () => Promise<Backend>): void {
     });
   });
 
-  it('what a callback holds already: nothing', async () => {
+  it('reentering a lock costs nothing', async () => {
     const mutex = one.conclave.mutex(randomUUID(), { reentrant: true });
     await mutex.run(async () => {
       expect(await requests(one, () => mutex.run(async () => {}))).toEqual([]);
     });
   });
 
-  it('refused before any request: bad names, times and TTLs, on a store that cannot be reached, too', async () => {
+  it('invalid names, timeouts and TTLs are rejected before any request', async () => {
     const { conclave, transport } = countedClient(backend);
     expect(() => conclave.mutex('')).toThrow(TypeError);
     expect(() => conclave.mutex({ path: '' })).toThrow(TypeError);

@@ -17,12 +17,12 @@ import {
 } from './lines.js';
 import { outcome } from './observe.js';
 
-/** What stands in the line of the lock that all tests use. */
+/** Returns the modes of the tickets in the lock that all these tests use. */
 const modes = async (world: World): Promise<(string | undefined)[]> =>
   (await standing(world, rwLine('l'))).map(({ mode }) => mode);
 
 describe.each(fates)('a downgrade %s', (_, strike) => {
-  it('lets in the readers right behind and no writer, and overwrites nothing later', async () => {
+  it('admits the readers directly behind it but no writer, and overwrites nothing later', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const writer = await client.rwLock('l').write.acquire();
@@ -50,7 +50,7 @@ describe.each(fates)('a downgrade %s', (_, strike) => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('ends the guard of the writer, and not that of the reader #lock-99', async () => {
+  it("invalidates the writer's guard but not the reader's #lock-99", async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     const writer = await client.rwLock('l').write.acquire();
@@ -68,7 +68,7 @@ describe.each(fates)('a downgrade %s', (_, strike) => {
     expect((await world.store.txn({ if: again!.guard() })).succeeded).toBe(true);
   });
 
-  it('that is over when it comes again changes no ticket of later', async () => {
+  it('does not change a later ticket if a duplicate arrives after it completed', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     strike(world, client, { method: 'txn', where: isRewrite });
@@ -84,7 +84,7 @@ describe.each(fates)('a downgrade %s', (_, strike) => {
 
 describe('a downgrade', () => {
   // guarantees.md: downgrade-upgrade
-  it('is no writer any more from the call on, and no reader until the store has said so', async () => {
+  it('ends the write hold immediately, and grants the read hold only after etcd responds', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const writer = await client.rwLock('l').write.acquire();
@@ -99,7 +99,7 @@ describe('a downgrade', () => {
     await (await downgrading.promise).release();
   });
 
-  it('leaves nothing to come of what the writer has sent', async () => {
+  it("cancels the writer's in-flight commits", async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const writer = await client.rwLock('l').write.acquire();
@@ -116,7 +116,7 @@ describe('a downgrade', () => {
     expect([reader.isHeld(), another.isHeld()]).toEqual([true, true]);
   });
 
-  it('during which the session ends is a loss, of the one hold and of the other', async () => {
+  it('loses both holds if the session ends while it is in flight', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const writer = await client.rwLock('l').write.acquire();
@@ -133,13 +133,13 @@ describe('a downgrade', () => {
     await (await next).release();
   });
 
-  it('that close ends is told so #lock-100', async () => {
+  it('rejects with CLOSED if close interrupts it #lock-100', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const writer = await client.rwLock('l').write.acquire();
     world.dropRequest(client, { method: 'txn', where: isRewrite });
     const downgrading = outcome(writer.downgrade());
-    await world.settle(); // it is about to be sent again
+    await world.settle(); // the request is about to be retried
 
     const closing = client.close();
 
@@ -148,7 +148,7 @@ describe('a downgrade', () => {
     expect(writer.signal.reason).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('is not granted while its session is suspect, and is a loss if that ends meanwhile', async () => {
+  it('is not granted while its session is in doubt, and reports a loss if the session ends', async () => {
     await using world = await World.open();
     const client = await opened(world, 9_000);
     for (const isLost of [false, true]) {
@@ -156,7 +156,7 @@ describe('a downgrade', () => {
       world.delayReply(client, { method: 'keepAlive', ms: 500 });
       const downgrading = watched(world, outcome(writer.downgrade()));
       world.jumpWall(client, 60_000);
-      await world.advance(100); // its answer is there, that to a renewal is not
+      await world.advance(100); // its response has arrived, but the renewal's has not
 
       expect(downgrading.isIn).toBe(false);
       if (isLost) world.partition(client);
@@ -168,7 +168,7 @@ describe('a downgrade', () => {
     }
   });
 
-  it('in a store that is full gives the lock back #lock-101', async () => {
+  it('releases the lock if etcd is over quota #lock-101', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const writer = await client.rwLock('l').write.acquire();
@@ -183,7 +183,7 @@ describe('a downgrade', () => {
     world.engine.noSpace = false;
   });
 
-  it('that fails in a callback leaves nothing when the callback has ended', async () => {
+  it('that fails inside a callback leaves no ticket after the callback finishes', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const running = client.rwLock('l').write.run(async (writer) => {
@@ -197,7 +197,7 @@ describe('a downgrade', () => {
     expect(await modes(world)).toEqual([]);
   });
 
-  it('is seen by a reader whose watch lags, and by one whose watch was compacted away #lock-102', async () => {
+  it('is seen by readers whose watches lag or were compacted #lock-102', async () => {
     await using world = await World.open();
     const [client, lagging, broken] = [await opened(world), await opened(world), await opened(world)];
     const writer = await client.rwLock('l').write.acquire();
@@ -219,7 +219,7 @@ describe('a downgrade', () => {
     for (const { promise } of readers) await (await promise).release();
   });
 
-  it('of a ticket that somebody removed is a loss', async () => {
+  it('reports a loss if the ticket was deleted', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const writer = await client.rwLock('l').write.acquire();
@@ -245,7 +245,7 @@ describe('a ticket that was downgraded', () => {
 });
 
 describe.each(fates)('an upgrade %s', (_, strike) => {
-  it('succeeds with one ticket, and leaves nothing after its release', async () => {
+  it('succeeds with one ticket and leaves none after the release', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     const reader = await client.rwLock('l').read.acquire();
@@ -257,7 +257,7 @@ describe.each(fates)('an upgrade %s', (_, strike) => {
     expect(writer?.isHeld()).toBe(true);
     expect(await modes(world)).toEqual(['write']);
     expect((await world.store.txn({ if: writer!.guard() })).succeeded).toBe(true);
-    await world.advance(12_000); // the slow look passes
+    await world.advance(12_000); // lets the periodic resync run
     expect(writer?.isHeld()).toBe(true);
     expect(reader.signal.aborted).toBe(false);
     await writer?.release();
@@ -265,7 +265,7 @@ describe.each(fates)('an upgrade %s', (_, strike) => {
     expect(await modes(world)).toEqual([]);
   });
 
-  it('never exchanges the ticket after it was answered "not alone"', async () => {
+  it('never replaces the ticket after it has failed because of another reader', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const reader = await client.rwLock('l').read.acquire();
@@ -283,7 +283,7 @@ describe.each(fates)('an upgrade %s', (_, strike) => {
 });
 
 describe('an upgrade', () => {
-  it('is not granted while its session is suspect, and is a loss if that ends meanwhile', async () => {
+  it('is not granted while its session is in doubt, and reports a loss if the session ends', async () => {
     await using world = await World.open();
     const client = await opened(world, 9_000);
     for (const isLost of [false, true]) {
@@ -291,7 +291,7 @@ describe('an upgrade', () => {
       world.latency(client, { replyMs: 200 });
       const upgrading = watched(world, outcome(reader.tryUpgrade()));
       world.jumpWall(client, 60_000);
-      await world.advance(200); // its answer is there, that to a renewal is not
+      await world.advance(200); // its response has arrived, but the renewal's has not
 
       expect(upgrading.isIn).toBe(false);
       if (isLost) world.partition(client);
@@ -305,7 +305,7 @@ describe('an upgrade', () => {
   });
 
   // guarantees.md: downgrade-upgrade
-  it('that is on its way when another reader comes is not done, also when its copy lands later', async () => {
+  it('is not applied if another reader arrives while it is in flight, even if a duplicate arrives later', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     const reader = await client.rwLock('l').read.acquire();
@@ -314,7 +314,7 @@ describe('an upgrade', () => {
     const second = await other.rwLock('l').read.acquire();
 
     expect(await world.run(upgrading)).toBeUndefined();
-    await second.release(); // it would be alone now
+    await second.release(); // the first reader is now the only one
     await world.advance(30_000);
 
     expect((await standing(world, rwLine('l'))).map(({ mode }) => mode)).toEqual(['read']);
@@ -322,7 +322,7 @@ describe('an upgrade', () => {
     await reader.release();
   });
 
-  it('goes on after a late copy of a bump has moved the epoch #lock-104', async () => {
+  it('continues after a late duplicate request advances the epoch #lock-104', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     world.dropRequest(client, { method: 'txn', where: isTake });
@@ -335,7 +335,7 @@ describe('an upgrade', () => {
     expect(writer?.isHeld()).toBe(true);
   });
 
-  it('that a full store has done all the same is a loss, and known to be #lock-105', async () => {
+  it('reports a loss if etcd applies it but responds with NOSPACE #lock-105', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const reader = await client.rwLock('l').read.acquire();
@@ -350,7 +350,7 @@ describe('an upgrade', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('of two readers at once: none of them', async () => {
+  it('fails for both of two readers that try concurrently', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     await using reader = await client.rwLock('l').read.acquire();
@@ -360,7 +360,7 @@ describe('an upgrade', () => {
     expect(await modes(world)).toEqual(['read', 'read']);
   });
 
-  it('asked for twice at once is done once #lock-106', async () => {
+  it('is applied once if it is requested twice concurrently #lock-106', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const reader = await client.rwLock('l').read.acquire();
@@ -372,12 +372,12 @@ describe('an upgrade', () => {
     await writer?.release();
   });
 
-  it('is no loss to a look at the tickets that finds the old one gone #lock-107', async () => {
+  it('is not reported as a loss by a resync that finds the old ticket gone #lock-107', async () => {
     await using world = await World.open();
     const client = await opened(world, 3_000);
     const reader = await client.rwLock('l').read.acquire();
     world.delayReply(client, { method: 'txn', where: isExchange, ms: 900 });
-    // The slow look comes every ten seconds after the session was opened: between the exchange and its answer.
+    // The resync runs every 10 s after the session opens, so it falls between the upgrade and its response.
     await world.advance(9_500);
 
     const writer = await world.run(reader.tryUpgrade());
@@ -388,7 +388,7 @@ describe('an upgrade', () => {
     await writer?.release();
   });
 
-  it('of a ticket that somebody removed is a loss #lock-108', async () => {
+  it('reports a loss if the ticket was deleted #lock-108', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const reader = await client.rwLock('l').read.acquire();
@@ -400,7 +400,7 @@ describe('an upgrade', () => {
     expect(await modes(world)).toEqual([]);
   });
 
-  it('during which the session ends is a loss, and leaves nothing #lock-109', async () => {
+  it('reports a loss and leaves no ticket if the session ends while it is in flight #lock-109', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const reader = await client.rwLock('l').read.acquire();
@@ -418,7 +418,7 @@ describe('an upgrade', () => {
     expect(following.isHeld()).toBe(true);
   });
 
-  it('while the store cannot be reached is refused, and the reader stays one', async () => {
+  it('rejects and keeps the read hold while etcd is unreachable', async () => {
     await using world = await World.open();
     const client = await opened(world);
     await using reader = await client.rwLock('l').read.acquire();
@@ -434,7 +434,7 @@ describe('an upgrade', () => {
     await writer?.release();
   });
 
-  it('in a store that is full is refused, and the reader stays one', async () => {
+  it('rejects and keeps the read hold while etcd is over quota', async () => {
     await using world = await World.open();
     const client = await opened(world);
     await using reader = await client.rwLock('l').read.acquire();
@@ -449,38 +449,41 @@ describe('an upgrade', () => {
   });
 });
 
-/** Every moment of an upgrade's round trip, in steps of this. */
+/** The interval at which the round trip of an upgrade is sampled. */
 const stepMs = 50;
 
 describe('a release during an upgrade', () => {
   it.each([
-    ['that is done', false],
-    ['that is refused', true],
-  ])('%s gives back what there is, is no loss, and ends the upgrade #lock-110', async (_, isShared) => {
-    for (let atMs = 0; atMs <= 250; atMs += stepMs) {
-      await using world = await World.open();
-      const [client, other] = [await opened(world), await opened(world)];
-      const reader = await client.rwLock('l').read.acquire();
-      const second = isShared ? await other.rwLock('l').read.acquire() : undefined;
-      world.latency(client, { requestMs: 100, replyMs: 100 });
-      const upgrading = outcome(reader.tryUpgrade());
-      await world.advance(atMs);
-      const released = outcome(reader.release());
+    ['that succeeds', false],
+    ['that fails', true],
+  ])(
+    '%s removes the current ticket without reporting a loss, and ends the upgrade #lock-110',
+    async (_, isShared) => {
+      for (let atMs = 0; atMs <= 250; atMs += stepMs) {
+        await using world = await World.open();
+        const [client, other] = [await opened(world), await opened(world)];
+        const reader = await client.rwLock('l').read.acquire();
+        const second = isShared ? await other.rwLock('l').read.acquire() : undefined;
+        world.latency(client, { requestMs: 100, replyMs: 100 });
+        const upgrading = outcome(reader.tryUpgrade());
+        await world.advance(atMs);
+        const released = outcome(reader.release());
 
-      const [upgraded] = await world.run(Promise.all([upgrading, released]));
+        const [upgraded] = await world.run(Promise.all([upgrading, released]));
 
-      expect(await released).toBeUndefined();
-      const isDone = !isShared && atMs >= 200; // it was a writer by then, and the release did nothing
-      if (isDone) expect((upgraded as WriteHold).isHeld()).toBe(true);
-      else if (atMs < 200) expect(upgraded).toMatchObject({ code: 'HOLD_LOST' });
-      const left = isDone ? ['write'] : [];
-      expect(await modes(world)).toEqual(isShared ? ['read'] : left);
-      if (isDone) await world.run((upgraded as WriteHold).release());
-      await second?.release();
-    }
-  });
+        expect(await released).toBeUndefined();
+        const isDone = !isShared && atMs >= 200; // the upgrade had completed, so the release did nothing
+        if (isDone) expect((upgraded as WriteHold).isHeld()).toBe(true);
+        else if (atMs < 200) expect(upgraded).toMatchObject({ code: 'HOLD_LOST' });
+        const left = isDone ? ['write'] : [];
+        expect(await modes(world)).toEqual(isShared ? ['read'] : left);
+        if (isDone) await world.run((upgraded as WriteHold).release());
+        await second?.release();
+      }
+    },
+  );
 
-  it('whose answer is lost leaves nothing', async () => {
+  it('whose response is lost leaves no ticket', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     const reader = await client.rwLock('l').read.acquire();
@@ -508,8 +511,8 @@ const changes = {
   },
 } as const;
 
-describe.each(Object.entries(changes))('close at any moment of %s', (name, begin) => {
-  it('leaves no hold that was not told to stop, and no key', async () => {
+describe.each(Object.entries(changes))('close at any point during %s', (name, begin) => {
+  it('aborts every granted hold and leaves no key', async () => {
     for (let turns = 0; turns < 40; turns++) {
       await using world = await World.open();
       const client = await opened(world);
@@ -527,7 +530,7 @@ describe.each(Object.entries(changes))('close at any moment of %s', (name, begin
     }
   });
 
-  it('in a callback waits for the callback, which is told to stop and keeps its key until it has #lock-111', async () => {
+  it('inside a callback aborts the callback and keeps its key until it finishes #lock-111', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const seen: unknown[] = [];
@@ -547,8 +550,8 @@ describe.each(Object.entries(changes))('close at any moment of %s', (name, begin
   });
 });
 
-describe('a callback that is told to stop', () => {
-  it('while its hold is being exchanged hears of it by the new one, too #lock-112', async () => {
+describe('an aborted callback', () => {
+  it('also sees the abort on the new hold if an upgrade was in flight #lock-112', async () => {
     await using world = await World.open();
     const client = await opened(world);
     world.latency(client, { requestMs: 50, replyMs: 50 });
@@ -559,7 +562,7 @@ describe('a callback that is told to stop', () => {
         await new Promise((resolve) => writer?.signal.addEventListener('abort', resolve));
       reasons.push(reader.signal.reason, writer?.signal.reason, writer?.isHeld());
     });
-    await world.advance(120); // acquired; the upgrade is on its way
+    await world.advance(120); // acquired, and the upgrade is in flight
     world.latency(client, {});
 
     await world.run(client.close(), { limitMs: 1_000 });
@@ -568,7 +571,7 @@ describe('a callback that is told to stop', () => {
     await running;
   });
 
-  it('and changes its hold after that hears of it by the new one, too', async () => {
+  it('also sees the abort on the new hold if it downgrades afterward', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const seen: unknown[] = [];
@@ -587,19 +590,22 @@ describe('a callback that is told to stop', () => {
 });
 
 describe('a waiter for a read/write lock', () => {
-  it.each(['read', 'write'] as const)('to %s whose take was applied unheard is let in', async (mode) => {
-    await using world = await World.open();
-    const [client, other] = [await opened(world), await opened(world)];
-    const writer = await other.rwLock('l').write.acquire();
-    world.dropReply(client, { method: 'txn', where: isTake });
-    const waiting = world.run<Hold>(client.rwLock('l')[mode].acquire());
-    await writer.release();
-    await using hold = await waiting;
-    expect(hold.isHeld()).toBe(true);
-    expect(await modes(world)).toEqual([mode]);
-  });
+  it.each(['read', 'write'] as const)(
+    'is granted %s access if the response to its ticket creation is lost',
+    async (mode) => {
+      await using world = await World.open();
+      const [client, other] = [await opened(world), await opened(world)];
+      const writer = await other.rwLock('l').write.acquire();
+      world.dropReply(client, { method: 'txn', where: isTake });
+      const waiting = world.run<Hold>(client.rwLock('l')[mode].acquire());
+      await writer.release();
+      await using hold = await waiting;
+      expect(hold.isHeld()).toBe(true);
+      expect(await modes(world)).toEqual([mode]);
+    },
+  );
 
-  it('that gives up lets in the readers behind it', async () => {
+  it('admits the readers behind it when it aborts', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     await using reader = await client.rwLock('l').read.acquire();
@@ -616,7 +622,7 @@ describe('a waiter for a read/write lock', () => {
     expect(reader.isHeld() && next.isHeld()).toBe(true);
   });
 
-  it('whose session is lost rejects, and the readers behind it are let in', async () => {
+  it('rejects if its session is lost, and the readers behind it are admitted', async () => {
     await using world = await World.open();
     const [client, dead] = [await opened(world), await opened(world)];
     await using reader = await client.rwLock('l').read.acquire();
@@ -632,7 +638,7 @@ describe('a waiter for a read/write lock', () => {
     expect(reader.isHeld() && next.isHeld()).toBe(true);
   });
 
-  it('is not granted while its session is suspect', async () => {
+  it('is not granted the lock while its session is in doubt', async () => {
     await using world = await World.open();
     const client = await opened(world, 9_000);
     world.jumpWall(client, 60_000);
@@ -649,7 +655,7 @@ describe('a waiter for a read/write lock', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('is one of many in a process, and each gets its turn, in order', async () => {
+  it('gets its turn in order among many tasks of one process', async () => {
     await using world = await World.open();
     const client = await opened(world);
     const lock = client.rwLock('l');
@@ -678,7 +684,7 @@ describe('a waiter for a read/write lock', () => {
   });
 });
 
-it('a removal that lands late hits no newer ticket of a read/write lock', async () => {
+it('a late release does not delete a newer ticket of a read/write lock', async () => {
   await using world = await World.open();
   const client = await opened(world);
   const reader = await client.rwLock('l').read.acquire();

@@ -5,7 +5,7 @@ import { lockContract } from './lock.contract.js';
 import { outcome } from './observe.js';
 import { Order, places, Stage, until } from './stage.js';
 
-/** What a read/write lock promises, whatever it runs on. */
+/** Defines the tests that a read/write lock must pass on every backend. */
 export function rwLockContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
   const standingIn = async (lock: RwLock): Promise<number> => {
@@ -57,7 +57,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       await writer.release();
     });
 
-    it('lets no reader overtake a writer that waits #lock-114', async () => {
+    it('does not let a reader overtake a waiting writer #lock-114', async () => {
       const { one, other, untilStanding } = at();
       const reader = await one.read.acquire();
       const order = new Order();
@@ -77,7 +77,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       await (await late).release();
     });
 
-    it('lets all readers in at once that wait between two writers', async () => {
+    it('admits all readers that wait between two writers together', async () => {
       const { one, other, untilStanding } = at();
       const first = await one.write.acquire();
       const readers = [one.read.acquire(), other.read.acquire(), one.read.acquire()];
@@ -93,7 +93,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       await (await last).release();
     });
 
-    it('shows who holds and who waits, each with key, token, holder and mode', async () => {
+    it('lists holders and waiters with their key, token, holder and mode', async () => {
       const { one } = at();
       await using hold = await one.write.acquire();
       const { revision, holders, waiters } = await one.inspect();
@@ -104,7 +104,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(revision).toBeGreaterThanOrEqual(hold.fencingToken);
     });
 
-    it('a writer that becomes a reader keeps its place: readers right behind it come in, no writer between', async () => {
+    it('keeps the position on downgrade, and admits the readers directly behind but no writer', async () => {
       const { one, other, untilStanding } = at();
       const order = new Order();
       const writer = await one.write.acquire();
@@ -126,7 +126,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(modes(await one.inspect())).toEqual({ holders: ['read', 'read'], waiters: ['write', 'read'] });
       expect(await stage.other.store.txn({ if: reader.guard() })).toMatchObject({ succeeded: true });
 
-      await writer.release(); // ended already: nothing happens
+      await writer.release(); // no-op, because the write hold has already ended
       expect(reader.isHeld()).toBe(true);
       await reader.release();
       await untilStanding(3);
@@ -137,7 +137,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(order.seen).toEqual(['reader', 'writer', 'last']);
     });
 
-    it('a reader that is alone becomes a writer, with a larger token and a key of its own #lock-115', async () => {
+    it('upgrades a sole reader to a writer with a larger token and a new key #lock-115', async () => {
       const { one, other, untilStanding } = at();
       const reader = await one.read.acquire();
 
@@ -156,7 +156,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       await untilStanding(0);
     });
 
-    it('a reader stays one while another reads', async () => {
+    it('does not upgrade a reader while another reader holds the lock', async () => {
       const { one, other } = at();
       await using reader = await one.read.acquire();
       await using second = await other.read.acquire();
@@ -168,9 +168,9 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(modes(await one.inspect())).toEqual({ holders: ['read', 'read'], waiters: [] });
     });
 
-    it('a reader stays one while a writer waits behind it #lock-116', async () => {
+    it('does not upgrade a reader while a writer waits behind it #lock-116', async () => {
       const { one, other, untilStanding } = at();
-      // In the order of keys the writer comes first in one of them, last in the other.
+      // The writer's key sorts first in one iteration and last in the other.
       for (const [its, others] of [
         [one, other],
         [other, one],
@@ -187,7 +187,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       }
     });
 
-    it('of two readers that want to write, one can as soon as the other has left', async () => {
+    it('upgrades one of two readers once the other has released', async () => {
       const { one, other } = at();
       const reader = await one.read.acquire();
       const second = await other.read.acquire();
@@ -199,7 +199,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(writer?.isHeld()).toBe(true);
     });
 
-    it('run gives back what its hold has become #lock-117', async () => {
+    it('releases the upgraded or downgraded hold when run finishes #lock-117', async () => {
       const { one, other, untilStanding } = at();
       await one.write.run(async (writer) => {
         const reader = await writer.downgrade();
@@ -220,7 +220,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       await untilStanding(0);
     });
 
-    it('run that fails gives back what its hold has become', async () => {
+    it('releases the downgraded hold when run fails', async () => {
       const { one, untilStanding } = at();
       const failing = one.write.run(async (writer) => {
         await writer.downgrade();
@@ -231,7 +231,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
     });
 
     it.each(['downgrade', 'tryUpgrade'] as const)(
-      'the signal of a hold speaks for what it has become by %s #lock-118',
+      'aborts the signal of the original hold when the hold from %s is lost #lock-118',
       async (change) => {
         const { one } = at();
         const first = change === 'downgrade' ? await one.write.acquire() : await one.read.acquire();
@@ -245,7 +245,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       },
     );
 
-    it('run rejects if what its hold has become was lost', async () => {
+    it('rejects run if the downgraded hold was lost', async () => {
       const { one } = at();
       const losing = one.write.run(async (writer) => {
         const reader = await writer.downgrade();
@@ -254,7 +254,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       expect(await outcome(losing)).toMatchObject({ code: 'HOLD_LOST' });
     });
 
-    it('what was released or lost can be neither downgraded nor upgraded', async () => {
+    it('cannot downgrade or upgrade a released or lost hold', async () => {
       const { one } = at();
       const writer = await one.write.acquire();
       await writer.release();
@@ -272,7 +272,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
     });
   });
 
-  it('refuses options it does not know', () => {
+  it('rejects unknown and invalid options', () => {
     expect(() => stage.one.rwLock('options', { lockDelayMs: 5 } as object)).toThrow(TypeError);
     expect(() => stage.one.rwLock('options', { reentrant: 1 } as never)).toThrow(TypeError);
   });

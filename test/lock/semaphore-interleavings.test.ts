@@ -9,12 +9,12 @@ const stored = async (world: World, key: string): Promise<string | undefined> =>
   const [kv] = (await world.store.get(`conclave/semaphore/s/${key}`)).kvs;
   return kv && Buffer.from(kv.value).toString();
 };
-/** Puts a ticket, by nested transactions. */
+/** Matches the nested transaction that creates a semaphore ticket. */
 const isTake = ({ then: [first] }: { then: readonly { kind: string }[] }): boolean => first?.kind === 'txn';
 
-describe.each(fates)('a take of permits %s', (_, strike) => {
+describe.each(fates)('a request for permits %s', (_, strike) => {
   it.each(['acquire', 'tryAcquire'] as const)(
-    'has them once by %s, and leaves nothing ever',
+    'acquires them once in %s, and never leaves a ticket',
     async (method) => {
       await using world = await World.open();
       const client = await opened(world, 60_000);
@@ -25,7 +25,7 @@ describe.each(fates)('a take of permits %s', (_, strike) => {
 
       expect(fault.hasFired).toBe(true);
       if (result instanceof Error) {
-        expect(result).toMatchObject({ code: 'UNAVAILABLE' }); // it does not wait that long
+        expect(result).toMatchObject({ code: 'UNAVAILABLE' }); // tryAcquire does not wait that long
         expect(method).toBe('tryAcquire');
       } else {
         expect(await weights(world)).toEqual([2]);
@@ -38,7 +38,7 @@ describe.each(fates)('a take of permits %s', (_, strike) => {
     },
   );
 
-  it('that is given up leaves nothing, ever', async () => {
+  it('never leaves a ticket if it is aborted', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     const caller = new AbortController();
@@ -54,7 +54,7 @@ describe.each(fates)('a take of permits %s', (_, strike) => {
     expect(await weights(world)).toEqual([]);
   });
 
-  it('that names another limit is refused, and no copy of it puts a ticket or a limit later', async () => {
+  it('is rejected for a mismatched limit, and no duplicate writes a ticket or limit later', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
     await using hold = await other.semaphore('s', { limit: 1 }).acquire();
@@ -62,18 +62,18 @@ describe.each(fates)('a take of permits %s', (_, strike) => {
 
     const refused = outcome(client.semaphore('s', { limit: 2 }).acquire());
     expect(await world.run(refused)).toMatchObject({ code: 'CONFLICT' });
-    await other.semaphore('s').resize(2); // now it would be right
+    await other.semaphore('s').resize(2); // the limit would now match
     await world.advance(30_000);
 
     expect((await standing(world, permitLine('s'))).map(({ key }) => key)).toEqual([hold.key]);
   });
 });
 
-/** Such that a request is given up before a resize is. */
+/** Chosen so that a single request times out before the whole resize does. */
 const patientTtlMs = 12_000;
 
 describe.each(fates)('a resize %s', (_, strike) => {
-  it('is done when it says so, and is not done again when another has come since #lock-119', async () => {
+  it('is applied when it resolves, and is not applied again after a later resize #lock-119', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, patientTtlMs), await opened(world, patientTtlMs)];
     await client.semaphore('s').resize(4); // leaves a receipt in the slot that the next one uses
@@ -90,7 +90,7 @@ describe.each(fates)('a resize %s', (_, strike) => {
     expect(await stored(world, 'limit')).toBe('3');
   });
 
-  it('is done once, beside one that another does meanwhile', async () => {
+  it('is applied once alongside a concurrent resize by another client', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, patientTtlMs), await opened(world, patientTtlMs)];
     await (await client.semaphore('s', { limit: 2 }).acquire()).release();
@@ -107,7 +107,7 @@ describe.each(fates)('a resize %s', (_, strike) => {
     expect(await stored(world, 'limit')).toBe(wasDone ? '9' : '5');
   });
 
-  it('is seen by who waits', async () => {
+  it('is seen by waiters', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, patientTtlMs), await opened(world, patientTtlMs)];
     await using hold = await other.semaphore('s', { limit: 1 }).acquire();
@@ -121,7 +121,7 @@ describe.each(fates)('a resize %s', (_, strike) => {
     expect(hold.isHeld() && next.isHeld()).toBe(true);
   });
 
-  it('leaves no receipt behind its session', async () => {
+  it('leaves no receipt after its session closes', async () => {
     await using world = await World.open();
     const client = await opened(world, patientTtlMs);
     strike(world, client, { method: 'txn', where: isResize });
@@ -134,7 +134,7 @@ describe.each(fates)('a resize %s', (_, strike) => {
 });
 
 describe('a resize', () => {
-  it('whose session ends before it was heard that it is done says so, and is not done again', async () => {
+  it('succeeds and is not repeated if its session ends before the response arrives', async () => {
     await using world = await World.open();
     const client = await opened(world, patientTtlMs);
     const fault = world.dropReply(client, { method: 'txn', where: isResize, isSilent: true });
@@ -149,7 +149,7 @@ describe('a resize', () => {
   });
 
   // guarantees.md: resize-once
-  it('whose session ends before it arrives is done under the next one, once', async () => {
+  it('is applied once in the next session if its session ends before the request arrives', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world, patientTtlMs), await opened(world, 60_000)];
     await client.semaphore('s').resize(2);
@@ -166,7 +166,7 @@ describe('a resize', () => {
     expect(await stored(world, 'limit')).toBe('3');
   });
 
-  it('whose session ends when there is no more time for it is not done later', async () => {
+  it('is not applied later if its session ends with no time left to retry', async () => {
     await using world = await World.open();
     const client = await opened(world);
     await client.semaphore('s').resize(2);
@@ -181,7 +181,7 @@ describe('a resize', () => {
     expect(await stored(world, 'limit')).toBe('2');
   });
 
-  it('that cannot reach the store gives up in time, and is not done later', async () => {
+  it('times out if etcd is unreachable, and is not applied later', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     await client.semaphore('s').resize(2);
@@ -194,7 +194,7 @@ describe('a resize', () => {
     expect(await stored(world, 'limit')).toBe('2');
   });
 
-  it('that was given up in time is not done later', async () => {
+  it('is not applied after it has timed out', async () => {
     await using world = await World.open();
     const client = await opened(world, 60_000);
     await client.semaphore('s').resize(2);
@@ -206,14 +206,14 @@ describe('a resize', () => {
     expect(await stored(world, 'limit')).toBe('2');
   });
 
-  it('goes by what is taken when it is done, not when it looked #lock-120', async () => {
+  it('uses the permits held when it is applied, not when it read the state #lock-120', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const semaphore = other.semaphore('s');
     await semaphore.resize(1);
     world.latency(client, { requestMs: 20, replyMs: 20 });
     const resized = client.semaphore('s').resize(2);
-    await world.advance(45); // it has looked
+    await world.advance(45); // the initial read has completed
     await semaphore.resize(9);
     await using hold = await semaphore.acquire({ permits: 7 });
 
@@ -223,7 +223,7 @@ describe('a resize', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('in a store that is full is done if it has crossed the quota, else it may be', async () => {
+  it('succeeds if it crosses the quota, and has an unknown outcome if etcd was already over quota', async () => {
     await using world = await World.open();
     const client = await opened(world);
     world.engine.noSpace = true;
@@ -237,7 +237,7 @@ describe('a resize', () => {
     expect(await stored(world, 'limit')).toBe('8');
   });
 
-  it('after a close is refused, and during it ends', async () => {
+  it('settles during close and is rejected afterward', async () => {
     await using world = await World.open();
     const client = await opened(world);
     world.latency(client, { requestMs: 50, replyMs: 50 });
@@ -256,7 +256,7 @@ describe('a resize', () => {
     expect(await outcome(client.semaphore('s').resize(6))).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('by many at once does each of them once #lock-121', async () => {
+  it('is applied once for each of many concurrent calls #lock-121', async () => {
     await using world = await World.open();
     const clients = [await opened(world), await opened(world), await opened(world)];
     await Promise.all(
@@ -267,7 +267,7 @@ describe('a resize', () => {
   });
 
   // guarantees.md: permit-limit
-  it('downward turns away the waiter that is too heavy, wherever it stands, also if its watch lags', async () => {
+  it('to a lower limit rejects a waiter that needs too many permits, at any position and with a lagging watch', async () => {
     await using world = await World.open();
     const [client, lagging] = [await opened(world, 60_000), await opened(world, 60_000)];
     const hold = await client.semaphore('s', { limit: 4 }).acquire({ permits: 4 });
@@ -292,7 +292,7 @@ describe('a resize', () => {
     await (await last.promise).release();
   });
 
-  it('is seen by a waiter whose watch was compacted away', async () => {
+  it('is seen by a waiter whose watch was compacted', async () => {
     await using world = await World.open();
     const [client, waiter] = [await opened(world, 60_000), await opened(world, 60_000)];
     await using hold = await client.semaphore('s', { limit: 1 }).acquire();
@@ -310,7 +310,7 @@ describe('a resize', () => {
 });
 
 describe('a waiter for permits', () => {
-  it('is told when the limit is deleted, instead of waiting for ever', async () => {
+  it('rejects instead of waiting forever if the limit is deleted', async () => {
     await using world = await World.open();
     const [client, waiter] = [await opened(world), await opened(world)];
     await using hold = await client.semaphore('s', { limit: 1 }).acquire();
@@ -325,7 +325,7 @@ describe('a waiter for permits', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('whose session is lost rejects, and the line goes on', async () => {
+  it('rejects if its session is lost, and later waiters continue', async () => {
     await using world = await World.open();
     const [client, dead] = [await opened(world), await opened(world)];
     await using hold = await client.semaphore('s', { limit: 2 }).acquire();
@@ -341,7 +341,7 @@ describe('a waiter for permits', () => {
     expect(hold.isHeld() && next.isHeld()).toBe(true);
   });
 
-  it('counts the ticket of a program that does not say what it takes as all permits #lock-122', async () => {
+  it('counts a foreign ticket without a permit count as holding all permits #lock-122', async () => {
     await using world = await World.open();
     const client = await opened(world);
     await client.semaphore('s').resize(5);
@@ -357,7 +357,7 @@ describe('a waiter for permits', () => {
   });
 
   // guarantees.md: permit-limit
-  it('is one of many in a process, and never do they hold more than there is', async () => {
+  it('never exceeds the limit together with many other tasks', async () => {
     await using world = await World.open();
     const clients = [await opened(world), await opened(world)];
     let taken = 0;
@@ -379,9 +379,9 @@ describe('a waiter for permits', () => {
   });
 });
 
-describe('permits of a store that is full', () => {
+describe('permits while etcd is over quota', () => {
   it.each([{ limit: 2 }, {}])(
-    'are not to be had (%j), and nothing of that stays #lock-123',
+    'cannot be acquired (%j), and the attempt leaves no ticket #lock-123',
     async (options) => {
       await using world = await World.open();
       const client = await opened(world);
@@ -401,7 +401,7 @@ describe('permits of a store that is full', () => {
     },
   );
 
-  it('that were taken all the same are given back', async () => {
+  it('are released if etcd applied the request despite NOSPACE', async () => {
     await using world = await World.open();
     const client = await opened(world);
     fullAfter(world, isTake);
@@ -417,12 +417,12 @@ describe('permits of a store that is full', () => {
 });
 
 describe('tryAcquire of permits', () => {
-  it('that finds the line changed looks again, and says what is true then', async () => {
+  it('re-reads a changed wait queue and returns the current result', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     await using hold = await other.semaphore('s', { limit: 2 }).acquire();
     let second: Promise<unknown> | undefined;
-    // Somebody takes the last permit between its look and its take.
+    // Another client acquires the last permit between the read and the write.
     const seen = world.onProbe(
       'ticket.take',
       () => {
@@ -443,13 +443,13 @@ describe('tryAcquire of permits', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('takes what is free although somebody has left meanwhile', async () => {
+  it('acquires a free permit even if a holder releases concurrently', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const hold = await other.semaphore('s', { limit: 2 }).acquire();
     world.latency(client, { requestMs: 20, replyMs: 20 });
     const trying = client.semaphore('s').tryAcquire();
-    await world.advance(45); // it has looked
+    await world.advance(45); // the initial read has completed
     await hold.release();
 
     const mine = await world.run(trying);
@@ -466,7 +466,7 @@ describe('tryAcquire of permits', () => {
     await using hold = await other.semaphore('s', { limit: 2 }).acquire();
     world.latency(client, { requestMs: 20, replyMs: 20 });
     const trying = client.semaphore('s').tryAcquire();
-    await world.advance(45); // it has looked: one is free
+    await world.advance(45); // the initial read found one free permit
     await other.semaphore('s').resize(1);
 
     expect(await world.run(trying)).toBeUndefined();
@@ -475,7 +475,7 @@ describe('tryAcquire of permits', () => {
   });
 });
 
-it.each(fates)('a release of permits %s gives back once', async (_, strike) => {
+it.each(fates)('a release of permits %s is applied once', async (_, strike) => {
   await using world = await World.open();
   const client = await opened(world, 60_000);
   const hold = await client.semaphore('s', { limit: 1 }).acquire();
@@ -488,7 +488,7 @@ it.each(fates)('a release of permits %s gives back once', async (_, strike) => {
   expect((await standing(world, permitLine('s'))).map(({ key }) => key)).toEqual([next.key]);
 });
 
-it.each(['05', '5.0', '0x5', 'many', ''])('a limit that somebody stored as %j is none', async (text) => {
+it.each(['05', '5.0', '0x5', 'many', ''])('the stored limit %j is rejected as invalid', async (text) => {
   await using world = await World.open();
   const client = await opened(world);
   await world.store.put('conclave/semaphore/s/limit', text);

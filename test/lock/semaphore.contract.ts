@@ -6,7 +6,7 @@ import { lockContract } from './lock.contract.js';
 import { outcome } from './observe.js';
 import { Order, places, Stage, until } from './stage.js';
 
-/** What a semaphore promises, whatever it runs on. */
+/** Defines the tests that a semaphore must pass on every backend. */
 export function semaphoreContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
   const standingIn = async (semaphore: Semaphore): Promise<number> => {
@@ -14,7 +14,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
     return holders.length + waiters.length;
   };
 
-  describe('its only permit', () =>
+  describe('with a single permit', () =>
     lockContract(stage, {
       of: (conclave, place) => conclave.semaphore(place, { limit: 1 }),
       standing: (conclave, place) => standingIn(conclave.semaphore(place)),
@@ -40,7 +40,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       waiters: waiters.map((each) => each.permits),
     });
 
-    it('gives as many permits as its limit says, and no more #lock-125', async () => {
+    it('grants permits up to its limit #lock-125', async () => {
       const { one, other, untilStanding } = at({ limit: 3 });
       const held = [await one.acquire(), await other.acquire(), await one.acquire()];
       expect(await one.tryAcquire()).toBeUndefined();
@@ -63,7 +63,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       await untilStanding(0);
     });
 
-    it('gives several at a time, all or none #lock-126', async () => {
+    it('grants several permits atomically #lock-126', async () => {
       const { one, other } = at({ limit: 5 });
       await using three = await one.acquire({ permits: 3 });
       expect(await other.tryAcquire({ permits: 3 })).toBeUndefined();
@@ -75,13 +75,13 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       expect(await other.tryAcquire()).toBeUndefined();
     });
 
-    it('does not let those who want few starve one who wants many', async () => {
+    it('does not let small requests starve a large request', async () => {
       const { one, other, untilStanding } = at({ limit: 3 });
       const [first, second] = [await one.acquire(), await one.acquire()];
       const order = new Order();
       const heavy = order.note('heavy', other.acquire({ permits: 3 }));
       await untilStanding(3);
-      // One permit is free, and it stays so.
+      // One permit is free, but it must not be granted.
       expect(await one.tryAcquire()).toBeUndefined();
       const light = order.note('light', one.acquire());
       await untilStanding(4);
@@ -97,7 +97,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       await (await light).release();
     });
 
-    it('lets in at once all who fit', async () => {
+    it('admits all waiters that fit together', async () => {
       const { one, other, untilStanding } = at({ limit: 4 });
       const all = await one.acquire({ permits: 4 });
       const waiting = [other.acquire({ permits: 2 }), one.acquire(), other.acquire()];
@@ -110,7 +110,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       for (const hold of holds) await hold.release();
     });
 
-    it('stores the limit, which holds for those who name none, also when nobody holds #lock-127', async () => {
+    it('stores the limit for clients that omit it, even while no permit is held #lock-127', async () => {
       const place = newPlace();
       await (await stage.one.semaphore(place, { limit: 2 }).acquire()).release();
       const { one, other } = at({}, place);
@@ -121,7 +121,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
     });
 
     it.each(['acquire', 'tryAcquire'] as const)(
-      '%s refuses who names another limit, and nothing of that stays #lock-128',
+      'rejects %s with a mismatched limit and leaves no ticket #lock-128',
       async (method) => {
         const place = newPlace();
         await using hold = await stage.one.semaphore(place, { limit: 2 }).acquire();
@@ -138,7 +138,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       },
     );
 
-    it('tryAcquire refuses who names another limit also while nothing is free #lock-129', async () => {
+    it('rejects tryAcquire with a mismatched limit even if no permit is free #lock-129', async () => {
       const place = newPlace();
       await using hold = await stage.one.semaphore(place, { limit: 1 }).acquire();
 
@@ -149,7 +149,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
     });
 
     it.each(['acquire', 'tryAcquire'] as const)(
-      '%s refuses while there is no limit, and nothing of that stays',
+      'rejects %s if no limit is set and leaves no keys',
       async (method) => {
         const place = newPlace();
 
@@ -160,14 +160,14 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       },
     );
 
-    it('has a limit once it was resized', async () => {
+    it('has a limit after a resize', async () => {
       const { one } = at();
       await one.resize(2);
       await using hold = await one.acquire({ permits: 2 });
       expect(hold.isHeld()).toBe(true);
     });
 
-    it('made larger lets those in who wait', async () => {
+    it('admits waiters when the limit is raised', async () => {
       const place = newPlace();
       await using first = await stage.one.semaphore(place, { limit: 1 }).acquire();
       const { one, other, untilStanding } = at({}, place);
@@ -181,7 +181,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       expect(await one.inspect()).toMatchObject({ limit: 2, used: 2, isOverLimit: false });
     });
 
-    it('made smaller takes nothing back, says so, and grants nothing until enough were given back #lock-130', async () => {
+    it('keeps existing holds when the limit is lowered, reports isOverLimit, and waits for enough releases #lock-130', async () => {
       const place = newPlace();
       const owner = stage.one.semaphore(place, { limit: 3 });
       const held = [await owner.acquire(), await owner.acquire(), await owner.acquire()];
@@ -206,7 +206,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       await (await waiting).release();
     });
 
-    it('made smaller turns away who waits for more than that, and the line goes on #lock-131', async () => {
+    it('rejects a waiter that needs more than a lowered limit, and later waiters continue #lock-131', async () => {
       const place = newPlace();
       const hold = await stage.one.semaphore(place, { limit: 3 }).acquire();
       const { one, other, untilStanding } = at({}, place);
@@ -218,13 +218,13 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       await one.resize(2);
 
       expect(await heavy).toMatchObject({ code: 'CONFLICT' });
-      await using behind = await light; // beside the first
+      await using behind = await light; // alongside the first holder
       expect(hold.isHeld() && behind.isHeld()).toBe(true);
       await hold.release();
     });
 
     it.each(['acquire', 'tryAcquire'] as const)(
-      '%s refuses who wants more than the stored limit, and nothing of that stays',
+      'rejects %s for more permits than the stored limit and leaves no ticket',
       async (method) => {
         const { one, untilStanding } = at();
         await one.resize(2);
@@ -237,7 +237,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       },
     );
 
-    it('once resized refuses who names the limit of before', async () => {
+    it('rejects the previous limit after a resize', async () => {
       const place = newPlace();
       await (await stage.one.semaphore(place, { limit: 2 }).acquire()).release();
       await stage.one.semaphore(place, { limit: 2 }).resize(3);
@@ -245,7 +245,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       expect(await outcome(late.acquire())).toMatchObject({ code: 'CONFLICT' });
     });
 
-    it('resized by two at once has the limit of the one or the other', async () => {
+    it('ends up with one of the limits after concurrent resizes', async () => {
       const { one, other } = at();
       await Promise.all([one.resize(5), other.resize(7), one.resize(6)]);
       const { limit } = await one.inspect();
@@ -254,7 +254,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
       expect(await one.inspect()).toMatchObject({ limit: 1, isOverLimit: false });
     });
 
-    it('never grants more than its limit, whoever comes and goes', async () => {
+    it('never exceeds its limit under contention', async () => {
       const place = newPlace();
       const { one, other, untilStanding } = at({ limit: 4 }, place);
       let taken = 0;
@@ -277,7 +277,7 @@ export function semaphoreContract(start: () => Promise<Backend>): void {
     });
   });
 
-  it('refuses bad numbers before anything is sent', async () => {
+  it('rejects invalid numbers before any request', async () => {
     const semaphore = stage.one.semaphore('numbers', { limit: 3 });
     for (const permits of [0, -1, 1.5, NaN, Infinity, 4, 2 ** 53]) {
       expect(await outcome(semaphore.acquire({ permits }))).toBeInstanceOf(RangeError);

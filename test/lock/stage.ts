@@ -7,16 +7,16 @@ import { prefix } from '../../src/store/model/operations.js';
 import type { Backend } from '../store/contract.js';
 import { eventually } from '../support/eventually.js';
 
-/** So long that none of them ends within a test. */
+/** Long enough that no session expires during a test. */
 const sessionTtlMs = 60_000;
 
-/** A store, and processes on it, as far as a lock can tell: each a connection and a session. */
+/** A backend with simulated processes, each of which has its own connection and session. */
 export class Stage {
   readonly #start: () => Promise<Backend>;
   #backend: Backend | undefined;
   readonly #opened: Conclave[] = [];
 
-  /** Made before the tests of the present `describe`, and gone after them. */
+  /** Creates a stage that opens before the tests of the current `describe` and closes after them. */
   static on(start: () => Promise<Backend>): Stage {
     const stage = new Stage(start);
     beforeAll(() => stage.#open());
@@ -36,7 +36,7 @@ export class Stage {
     return this.#opened[1]!;
   }
 
-  /** One more, for tests that close theirs. */
+  /** Opens an extra client, for tests that close their client. */
   another(): Conclave {
     const conclave = Conclave.over(this.#backend!.transport(), { runtime: systemRuntime, sessionTtlMs });
     this.#opened.push(conclave);
@@ -60,18 +60,18 @@ export class Stage {
   }
 }
 
-/** Where a lock can be: each call gives one that nobody has used. */
+/** The ways to identify a lock. Each call returns an unused name or path. */
 export const places: readonly (readonly [string, () => Place])[] = [
   ['with a name', () => `a/${randomUUID()}`],
   ['with a path', () => ({ path: `/shared/${randomUUID()}` })],
 ];
 
-/** Resolves once `count` says so. */
+/** Resolves once `count` returns `wanted`. */
 export async function until(count: () => Promise<number>, wanted: number): Promise<void> {
   await eventually(async () => expect(await count()).toBe(wanted));
 }
 
-/** Notes in which order promises resolve. */
+/** Records the order in which promises resolve. */
 export class Order {
   readonly seen: string[] = [];
 
