@@ -7,7 +7,7 @@ import { between, client, member } from './rig/node.js';
 import { guardMs, until } from './scenarios/until.js';
 import type { Stage } from './stage.js';
 
-/** Points at which a client that stops or dies does the most harm. */
+/** The probe points at which a client pause or crash does the most harm. */
 export const tender: readonly string[] = [
   'session.granted',
   'ticket.take',
@@ -19,10 +19,13 @@ export const tender: readonly string[] = [
   'line.watching',
 ];
 
-/** How long a client may take to come to a point. */
+/** How long to wait for a client to reach a probe point. */
 const patienceMs = 3_000;
 
-/** Faults that a client does to itself when it passes a point: `a client killed at hold.granted`. */
+/**
+ * Returns the targeted faults, such as `a client killed at hold.granted`, which a client injects itself at a
+ * probe point.
+ */
 export function aimedNemeses(stage: Stage): readonly Nemesis[] {
   const atPoints = tender.flatMap((probe) => [stopped(stage, probe), killed(stage, probe)]);
   return [...atPoints, jumping(stage), stoppedPastTtl(stage), compactedBehind(stage)];
@@ -33,7 +36,7 @@ const jump = 'the wall clock of a client jumps';
 const pastTtl = 'the holder stopped past its TTL';
 const behind = 'the holder cut off while history is compacted';
 
-/** How their names are written. */
+/** The name patterns of the targeted faults. */
 export const aimedNames: readonly string[] = [
   'a client killed at POINT',
   'a client stopped at POINT',
@@ -46,7 +49,7 @@ export function isAimed(name: string): boolean {
   return aimed.test(name) || [jump, pastTtl, behind].includes(name);
 }
 
-/** The one of this name, at whatever point. */
+/** Returns the fault with this name, for any probe point. */
 export function aimedNemesis(stage: Stage, name: string): Nemesis | undefined {
   const [, act, probe] = aimed.exec(name) ?? [];
   if (probe === undefined) return undefined;
@@ -61,7 +64,7 @@ function stopped(stage: Stage, probe: string): Nemesis {
       const player = stage.player(pick(random, range(rig.clients)));
       player.aim({ probe, nth: 1, act: 'stop' });
       if (!(await player.stopped(patienceMs))) {
-        await player.disarm(); // or it would stop when nobody resumes it
+        await player.disarm(); // otherwise it could pause later and never be resumed
         throw new MissedError(`${player.name} has not come by ${probe}`);
       }
       return async () => player.resume();
@@ -77,7 +80,7 @@ function killed(stage: Stage, probe: string): Nemesis {
       const player = stage.player(pick(random, range(rig.clients)));
       player.aim({ probe, nth: 1, act: 'kill' });
       await Promise.race([player.launched.ended, delay(patienceMs, undefined, { ref: false })]);
-      await player.disarm(); // or it would die when nobody takes its place
+      await player.disarm(); // otherwise it could die later and never be replaced
       if (player.launched.isRunning) throw new MissedError(`${player.name} has not come by ${probe}`);
       return () => stage.revive(player.place);
     },
@@ -109,7 +112,9 @@ function stoppedPastTtl(stage: Stage): Nemesis {
   };
 }
 
-/** Cuts a holder off until its lease has expired, and compacts the revisions that its watches have missed. */
+/**
+ * Partitions a holder until its lease has expired, and compacts the revisions that its watches have missed.
+ */
 function compactedBehind(stage: Stage): Nemesis {
   return {
     name: behind,
@@ -127,7 +132,7 @@ function compactedBehind(stage: Stage): Nemesis {
 
 const jumpMs = 30_000;
 
-/** To another time, and back in the end. */
+/** Shifts a client's wall clock, and restores it when the fault is undone. */
 function jumping(stage: Stage): Nemesis {
   return {
     name: jump,

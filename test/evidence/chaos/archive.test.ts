@@ -9,8 +9,8 @@ import { workloadNamed } from './loads.js';
 import { register } from './loads/register.js';
 import { maySoonReadStale } from './run.js';
 
-describe('aims', () => {
-  it('hit at the passing that was said, counted from when they were made, and once', () => {
+describe('probe triggers', () => {
+  it('fire once, on the nth pass after they were armed', () => {
     const hits: Aim[] = [];
     const probes = new Probes((aim) => hits.push(aim));
     probes.pass('hold.granted');
@@ -23,7 +23,7 @@ describe('aims', () => {
     expect(hits).toEqual([{ probe: 'hold.granted', nth: 2, act: 'stop' }]);
   });
 
-  it('are forgotten when told so, but those that only tell', () => {
+  it('are removed by disarm, except those that only report', () => {
     const hits: string[] = [];
     const probes = new Probes(({ act }) => hits.push(act));
     for (const act of ['stop', 'kill', 'tell'] as const) probes.aim({ probe: 'use.write', nth: 1, act });
@@ -34,7 +34,7 @@ describe('aims', () => {
 });
 
 describe('a fault', () => {
-  it('of a client makes no read stale, that of a member may', () => {
+  it('can cause stale reads if it pauses a member, but not if it pauses a client', () => {
     const stale = ['a member stopped', 'the leader frozen', 'the disk of the leader stalled'];
     const fresh = ['a client stopped', 'the holder stopped', 'a client stopped at hold.granted'];
     expect([...stale, ...fresh].filter(maySoonReadStale)).toEqual(stale);
@@ -52,7 +52,7 @@ describe('an archive', () => {
     for (const archive of archives.splice(0)) archive.remove();
   });
 
-  it('has what a client wrote that was killed in the middle of a line, and all in the order of time', () => {
+  it('sorts entries by time, and skips the partial last line of a killed client', () => {
     const archive = created();
     const note = (at: number): string =>
       JSON.stringify({ kind: 'note', at, client: 'c', what: 'w', on: '', facts: {} });
@@ -61,7 +61,7 @@ describe('an archive', () => {
     expect(archive.entries().map(({ at }) => at)).toEqual([3, 4, 5]);
   });
 
-  it('can be judged again: a hole in the dump is found', () => {
+  it('can be rechecked, which detects a gap in the recorded history', () => {
     const archive = created();
     const put = (revision: number): Change => ({
       ...{ revision, at: revision, type: 'put', key: 'k', value: '' },
@@ -75,14 +75,14 @@ describe('an archive', () => {
     expect(rulesOf()).toContain('replay');
   });
 
-  it('allows for a stall of the recorder when it is judged again', () => {
+  it('allows for a stall of the recorder when it is rechecked', () => {
     const archive = created();
     const facts = { workload: 'register', namespace: 'conclave', ttlMs: 2_000, options: {}, schedule: [] };
     archive.write({ ...facts, stallMs: 3_000 }, [], [], '');
     expect(archive.read().evidence.lagMs).toBe(4_000);
   });
 
-  it('has what was found then: not all of it can be found again', () => {
+  it('keeps the original violations, because a recheck cannot reproduce all of them', () => {
     const archive = created();
     const facts = { workload: 'register', namespace: 'conclave', ttlMs: 2_000, options: {}, schedule: [] };
     const found = [{ rule: 'liveness', what: 'c0.0 has not ended a round' }];
@@ -91,7 +91,7 @@ describe('an archive', () => {
   });
 });
 
-it('a workload is found by its name, whichever folder it is in, and a wrong name is refused', async () => {
+it('finds a workload by name in either folder, and rejects an unknown name', async () => {
   for (const name of ['mutex', 'register', 'unfenced-register'])
     expect((await workloadNamed(name)).name).toBe(name);
   await expect(workloadNamed('none')).rejects.toThrow(RangeError);

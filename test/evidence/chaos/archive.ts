@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Change, Entry, Json, Violation } from '../history/record.js';
 import type { Evidence } from '../workload/workload.js';
 
-/** What a run was: enough to judge it again, and to run the like of it. */
+/** The parameters of a run, sufficient to recheck it or to start a similar run. */
 export interface Facts {
   readonly workload: string;
   readonly namespace: string;
@@ -12,25 +12,28 @@ export interface Facts {
   /** See `Recorder.stallMs`. @default 0 */
   readonly stallMs?: number;
   readonly options: Json;
-  /** What was done to it, and when. */
+  /** The injected faults and their times. */
   readonly schedule: readonly Struck[];
 }
 
-/** A fault that was there. Times as those of the history. */
+/** An injected fault. Its times use the same clock as the history. */
 export interface Struck {
   readonly nemesis: string;
   readonly from: number;
   readonly to: number;
-  /** Nothing was done: its victim has not come by. */
+  /** Set if the fault had no effect because its target never reached the probe point. */
   readonly isMissed?: true;
-  /** Why it could not begin, or be undone. */
+  /** Why the fault could not be injected or undone. */
   readonly error?: string;
 }
 
 const clientsFolder = 'clients';
-/** Three members tell of a change: one of them is never that late, and if all are a client knows it no sooner. */
+/**
+ * The maximum delay before a change is recorded. Three members report each change, and at least one is faster
+ * than this. If all of them are slow, clients do not learn of the change any sooner.
+ */
 const lagMs = 1_000;
-/** All processes read the clock of one machine. */
+/** Zero, because all processes read the same machine's clock. */
 const clockDrift = 0;
 
 export function evidenceOf(
@@ -41,7 +44,10 @@ export function evidenceOf(
   return { entries, changes, namespace, ttlMs, lagMs: lagMs + stallMs, clockDrift };
 }
 
-/** The directory of a run: what its clients write, and at the end the rest. */
+/**
+ * The directory of a run. Clients write their histories to it, and the other files are added when the run
+ * ends.
+ */
 export class Archive {
   readonly directory: string;
 
@@ -59,7 +65,7 @@ export class Archive {
     return join(this.directory, clientsFolder, `${client}.ndjson`);
   }
 
-  /** What all clients have written so far, in the order of time. */
+  /** Returns the entries that all clients have written so far, sorted by time. */
   entries(): Entry[] {
     const folder = join(this.directory, clientsFolder);
     const entries = readdirSync(folder).flatMap((file) => readLines<Entry>(join(folder, file)));
@@ -73,7 +79,7 @@ export class Archive {
     this.#put('members.log', logs);
   }
 
-  /** With the violations that were found then. */
+  /** Reads the archive, including the violations that the original run found. */
   read(): {
     readonly facts: Facts;
     readonly evidence: Evidence;
@@ -98,7 +104,7 @@ export class Archive {
   }
 }
 
-/** A process that was killed may have left half a line at the end. */
+/** Reads NDJSON. Ignores an incomplete last line, which a killed process may leave. */
 function readLines<T>(path: string): T[] {
   const text = readFileSync(path, 'utf8');
   const lines = text.slice(0, text.lastIndexOf('\n') + 1).split('\n');

@@ -8,10 +8,13 @@ import { phantomOf } from './server-locks.js';
 import { Stage } from './stage.js';
 import { toldEarly } from './told-early.js';
 
-/** Something that is known to be wrong: whoever judges must see it. */
+/** A positive control: a known bug that the checkers must detect. */
 interface Control {
   readonly name: string;
-  /** Which rules it breaks: a client that hangs, or a gap in the history, is not what is to be found. */
+  /**
+   * The invariants that it must violate. Other findings, such as a hung client or a gap in the history, do
+   * not count.
+   */
   readonly rules: readonly string[];
   readonly run: (seed: number) => Promise<readonly Violation[]>;
 }
@@ -70,7 +73,7 @@ async function stopEtcd3(seed: number): Promise<readonly Violation[]> {
   await until('it goes on', () => player.rounds > rounds);
   await stage.end();
   const evidence = await stage.evidence();
-  stage.conclude(evidence, []); // it is wrong, as it must be
+  stage.conclude(evidence, []); // violations are expected, so do not keep the archive
   return judge(stage.workload, evidence).filter(({ rule }) => rule !== 'error');
 }
 
@@ -78,7 +81,7 @@ async function stopEtcd3(seed: number): Promise<readonly Violation[]> {
 export const positiveControls: Scenario = {
   number: 32,
   title:
-    'What is known to be wrong is found: no fence, a holder told too early, the locks of the server, the lock of npm etcd3',
+    'The checkers detect known bugs: no fencing, an early grant, the server-side locks of etcd, the lock of npm etcd3',
   tier: 'P',
   needs: [],
   repetitions: { full: 1, tenth: 1 },

@@ -4,25 +4,25 @@ import { judgeReplay } from '../history/replay.js';
 import { caseOf } from '../workload/judge-lines.js';
 import type { Evidence, Workload } from '../workload/workload.js';
 
-/** What the evidence of a run says against it. */
+/** Runs all checkers on the evidence of a run, and returns the violations. */
 export function judge(workload: Workload, evidence: Evidence): Violation[] {
   return [...judgeReplay(evidence.changes), ...errorsOf(evidence), ...workload.judge(evidence)];
 }
 
-/** How many of the holds that clients were told of I1 has looked at. */
+/** Returns how many of the holds granted to clients were checked by invariant I1. */
 export function holdsJudged(evidence: Evidence): Coverage {
   return coverageOf(caseOf(evidence));
 }
 
-/** Of fewer it may be that nobody wrote under one. */
+/** With fewer holds than this, it is plausible that no client wrote under any of them. */
 const many = 10;
 
-/** Whether I1 has looked at none of many holds: it has shown nothing. */
+/** Whether I1 checked none of many holds, in which case the run proves nothing. */
 export function isBlind({ told, judged }: Coverage): boolean {
   return told >= many && judged === 0;
 }
 
-/** What the library threw that is no error of its own. */
+/** Reports every error thrown by the library that is not a Conclave error. */
 function errorsOf({ entries }: Evidence): Violation[] {
   return notesOf(entries)
     .filter(({ what }) => what === 'error')

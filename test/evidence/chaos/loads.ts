@@ -1,15 +1,20 @@
 import { readdirSync } from 'node:fs';
 import type { Desk, Workload } from '../workload/workload.js';
 
-/** What a workload may have on a real cluster besides. */
+/** The additional operations available to a workload on a real cluster. */
 export interface RealDesk extends Desk {
-  /** A point of the workload itself, to aim at. */
+  /** Passes a probe point of the workload, which a fault can target. */
   probe(name: string): void;
 }
 
 const folders = ['../workload', './loads'];
 
-/** The workload of this name: in a file of that name, or of what follows its first hyphen. @throws RangeError if there is none */
+/**
+ * Loads a workload by name. Its file is named after the workload, or after the part that follows the first
+ * hyphen.
+ *
+ * @throws RangeError if there is no such workload
+ */
 export async function workloadNamed(name: string): Promise<Workload> {
   for (const folder of folders) {
     const found = await find(folder, name);

@@ -50,7 +50,7 @@ function chosen(): RunOptions {
   };
 }
 
-/** What a run that failed has printed. */
+/** Parses the options that a failed run printed. */
 function repeated(text: string): RunOptions {
   const refuse = (cause?: unknown): never => {
     throw new TypeError(`${text} is no option, and no run to repeat in JSON`, { cause });

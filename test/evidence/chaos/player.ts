@@ -7,22 +7,22 @@ import type { Rig } from './rig/rig.js';
 
 const program = join(import.meta.dirname, 'client/main.js');
 
-/** Of several looks. */
+/** The resource usage of a process over several samples. */
 export interface Footprint {
-  /** The least. */
+  /** The minimum resident memory. */
   readonly megabytes: number;
-  /** The fewest that were open. */
+  /** The minimum number of open sockets. */
   readonly sockets: number;
   readonly mostSockets: number;
 }
 
-/** A client process of a run, as the run sees it. */
+/** The parent's handle to a client process. */
 export class Player {
   readonly name: string;
   readonly place: number;
   readonly options: ClientOptions;
   readonly launched: Launched;
-  /** Good ends of rounds, by desk. */
+  /** The number of successful rounds per desk. */
   readonly #rounds: number[];
   readonly #passed: string[] = [];
   readonly #reports = new Set<Report['report']>();
@@ -47,17 +47,17 @@ export class Player {
     return new Player(place, options, launched);
   }
 
-  /** Of the desk that has ended the fewest. */
+  /** The number of rounds that the slowest desk has completed. */
   get rounds(): number {
     return Math.min(...this.#rounds);
   }
 
-  /** What it wrote to stderr. */
+  /** The process's stderr output. */
   get errors(): string {
     return this.#errors;
   }
 
-  /** How often it has told that it passed a point it was to tell of. */
+  /** Returns how often a `tell` trigger has fired at this probe point. */
   passed(probe: string): number {
     return this.#passed.filter((each) => each === probe).length;
   }
@@ -66,7 +66,10 @@ export class Player {
     this.#order({ order: 'aim', aim });
   }
 
-  /** It does not stop or die at any point any more. Resolves when it knows; if it stops meanwhile it is resumed. */
+  /**
+   * Removes all `stop` and `kill` triggers, and waits for confirmation. Resumes the process if it pauses
+   * before that.
+   */
   async disarm(): Promise<void> {
     const before = this.#disarmed;
     this.#order({ order: 'disarm' });
@@ -76,13 +79,13 @@ export class Player {
     }
   }
 
-  /** Whether it stands still, by SIGSTOP. */
+  /** Whether the process is paused by SIGSTOP. */
   isStopped(): boolean {
     try {
       const stat = readFileSync(`/proc/${this.launched.pid}/stat`, 'utf8');
       return stat.split(') ')[1]?.startsWith('T') ?? false;
     } catch {
-      return false; // it has ended
+      return false; // the process has exited
     }
   }
 
@@ -90,7 +93,7 @@ export class Player {
     this.#order({ order: 'jump', aheadMs });
   }
 
-  /** What it takes at the least: looked at several times, each time when it has given back what it does not need. */
+  /** Measures the minimum resource usage over several samples, each taken after a garbage collection. */
   async footprint(): Promise<Footprint> {
     const samples: Pick<Footprint, 'megabytes' | 'sockets'>[] = [];
     for (let times = 0; times < 6; times++) {
@@ -115,7 +118,11 @@ export class Player {
     };
   }
 
-  /** Resolves when it stands still. @returns false if it does not within the time */
+  /**
+   * Waits until the process is paused.
+   *
+   * @returns false on timeout
+   */
   async stopped(limitMs: number): Promise<boolean> {
     const end = performance.now() + limitMs;
     while (!this.isStopped() && performance.now() < end) await delay(5);
@@ -126,17 +133,29 @@ export class Player {
     this.launched.cont();
   }
 
-  /** No further rounds; it gives back what it holds. @returns what was wrong with that */
+  /**
+   * Tells the process to stop starting rounds and to release its holds.
+   *
+   * @returns a description of the failure, if any
+   */
   rest(limitMs: number): Promise<string | undefined> {
     return this.#obeys('rest', 'rested', limitMs);
   }
 
-  /** What remains to be done by one of all when all rest. @returns what was wrong with that */
+  /**
+   * Runs the workload's final step, after all clients have stopped.
+   *
+   * @returns a description of the failure, if any
+   */
   finish(limitMs: number): Promise<string | undefined> {
     return this.#obeys('finish', 'finished', limitMs);
   }
 
-  /** It closes, and ends by itself. @returns what was wrong with that */
+  /**
+   * Tells the process to close its clients, and waits for it to exit on its own.
+   *
+   * @returns a description of the failure, if any
+   */
   async end(limitMs: number): Promise<string | undefined> {
     this.#order({ order: 'end' });
     const ended = await Promise.race([this.launched.ended, delay(limitMs, undefined, { ref: false })]);
@@ -179,7 +198,9 @@ export class Player {
   }
 }
 
-/** Empty if it was closed in the meantime. */
+/**
+ * Returns the target of a file descriptor link, or an empty string if the descriptor was closed concurrently.
+ */
 function linkOf(path: string): string {
   try {
     return readlinkSync(path);

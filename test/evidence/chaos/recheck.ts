@@ -1,4 +1,4 @@
-// node .evidence/test/evidence/chaos/recheck.js DIR...: judges again what runs have left.
+// Reruns the checkers on archived runs: node .evidence/test/evidence/chaos/recheck.js DIR...
 import { existsSync } from 'node:fs';
 import { argumentsOf, orUsage } from '../../project/arguments.js';
 import { Archive } from './archive.js';
@@ -11,7 +11,7 @@ orUsage(() => {
   const missing = positionals.find((directory) => !existsSync(directory));
   if (missing !== undefined) throw new TypeError(`there is no directory ${missing}`);
 });
-/** What the run itself has seen, and its evidence does not show. */
+/** The rules that only the live run can check, because the archived evidence does not cover them. */
 const ofTheRun: ReadonlySet<string> = new Set(['liveness', 'end', 'crash', 'member', 'I8']);
 
 for (const directory of positionals) {
@@ -25,6 +25,6 @@ for (const directory of positionals) {
   const found = new Set(violations.map(({ rule, what }) => `${rule}: ${what}`));
   const others = then.filter(({ rule, what }) => !found.has(`${rule}: ${what}`));
   for (const { rule, what } of others) console.log(`found by the run, and not now: ${rule}: ${what}`);
-  // The others a checker has found that is no longer the same.
+  // Any other violation that is not reproduced came from a checker that has since changed.
   if (violations.length > 0 || others.some(({ rule }) => ofTheRun.has(rule))) process.exitCode = 1;
 }

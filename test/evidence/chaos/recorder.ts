@@ -11,22 +11,22 @@ import { monotonicMs } from './client/paper.js';
 const endKey = 'recorder/end';
 
 /**
- * Writes down everything that happens in a store, from its first revision on. It reads from each member by itself, so
- * that neither a member that is away nor a compaction makes it miss anything: as long as one has told it.
+ * Records every change in etcd, starting at the first revision. It watches each member separately, so neither
+ * an unavailable member nor a compaction causes a gap, as long as one member delivered the change.
  */
 export class Recorder implements AsyncDisposable {
   readonly #feeds: readonly Conclave[];
   readonly #byRevision = new Map<number, readonly Change[]>();
-  /** What stands now, by key. */
+  /** The latest change to each existing key. */
   readonly #standing = new Map<string, Change>();
   readonly #stop = new AbortController();
   readonly #told = new EventEmitter();
   readonly #ended: Promise<unknown>;
   readonly #loopDelay = monitorEventLoopDelay({ resolution: 20 });
-  /** All up to this one is known. */
+  /** All revisions up to this one are recorded. */
   #upTo = 1;
 
-  /** @param endpoints those of the members, out of reach of every fault */
+  /** @param endpoints member endpoints that no network fault affects */
   constructor(endpoints: readonly string[]) {
     this.#told.setMaxListeners(0);
     this.#loopDelay.enable();
@@ -34,28 +34,36 @@ export class Recorder implements AsyncDisposable {
     this.#ended = Promise.all(this.#feeds.map((feed) => this.#read(feed)));
   }
 
-  /** Sorted by revision, as far as nothing is missing. */
+  /** The changes in revision order, up to the first gap. */
   get changes(): Change[] {
     return Array.from({ length: this.#upTo }, (_, i) => this.#byRevision.get(i + 1) ?? []).flat();
   }
 
-  /** The longest time for which this process did not run. A change may have been recorded that much later. */
+  /** The longest stall of this process. A change may have been recorded that much later. */
   get stallMs(): number {
     return Math.ceil(this.#loopDelay.max / 1e6);
   }
 
-  /** The keys that stand, as far as is known. */
+  /** The keys that exist as of the last recorded revision. */
   get standing(): readonly Change[] {
     return [...this.#standing.values()];
   }
 
-  /** Calls for each change, those of a revision in order, as it becomes known. @returns what ends that */
+  /**
+   * Calls the listener for each change as it is recorded, in order.
+   *
+   * @returns a function that unsubscribes
+   */
   onChange(listener: (change: Change) => void): () => void {
     this.#told.on('change', listener);
     return () => this.#told.off('change', listener);
   }
 
-  /** Resolves once all that has happened before is written down. @returns the last revision */
+  /**
+   * Waits until all earlier changes are recorded.
+   *
+   * @returns the last revision
+   */
   async catchUp(limitMs = 60_000): Promise<number> {
     const revision = await this.#write(limitMs);
     const end = performance.now() + limitMs;
@@ -72,7 +80,7 @@ export class Recorder implements AsyncDisposable {
     await this.#ended;
   }
 
-  /** By whichever member does it. */
+  /** Writes a marker key through any member that accepts it, and returns the revision. */
   async #write(limitMs: number): Promise<number> {
     const errors: unknown[] = [];
     const end = performance.now() + limitMs;

@@ -4,7 +4,7 @@ import { checkNemeses } from './run.js';
 
 const scenarios = new URL('scenarios/', import.meta.url);
 
-it('every fault that a scenario names is there', () => {
+it('every fault that a scenario refers to exists', () => {
   const lists = readdirSync(scenarios).flatMap((file) => {
     const text = readFileSync(new URL(file, scenarios), 'utf8');
     return [...text.matchAll(/(?:nemeses|throughout|const deaths|const crashes)[^[\n]*\[([^\]]*)\]/g)].map(
@@ -16,7 +16,7 @@ it('every fault that a scenario names is there', () => {
   expect(() => checkNemeses(names)).not.toThrow();
 });
 
-it('one that is not there is refused, with all that are', () => {
+it('rejects an unknown fault, and lists the known ones', () => {
   const check = (): void => checkNemeses(['the moon is full']);
   expect(check).toThrow(RangeError);
   expect(check).toThrow(/the moon is full[^]*the wall clock of a client jumps/);

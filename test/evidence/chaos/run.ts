@@ -12,21 +12,24 @@ import { Stage, type StageOptions } from './stage.js';
 import type { Evidence } from '../workload/workload.js';
 
 export interface RunOptions extends StageOptions {
-  /** By name; one after the other, drawn by the seed. None: no faults. */
+  /**
+   * The names of the faults, which are drawn by seed and injected one at a time. If empty, no faults are
+   * injected.
+   */
   readonly nemeses: readonly string[];
   /** Injects each of `nemeses` once, in order, before the random faults and their `seconds` start. @default false */
   readonly eachFirst?: boolean;
-  /** By name; they begin before the others and last until the end. @default [] */
+  /** The names of faults that start before the others and last for the whole run. @default [] */
   readonly throughout?: readonly string[];
-  /** How long faults are struck. */
+  /** How long to keep injecting faults. */
   readonly seconds: number;
-  /** How long a fault lasts, milliseconds. @default [300, 3500] */
+  /** The range of a fault's duration, in milliseconds. @default [300, 3500] */
   readonly lengthMs?: readonly [low: number, high: number];
-  /** How long it is quiet between two of them. @default [100, 1000] */
+  /** The range of the quiet time between two faults. @default [100, 1000] */
   readonly pauseMs?: readonly [low: number, high: number];
-  /** Ends the faults when so many were struck. @default no limit */
+  /** The maximum number of faults. @default no limit */
   readonly limit?: number;
-  /** Keeps the directory even if all was well. @default false */
+  /** Keeps the archive even if there were no violations. @default false */
   readonly keep?: boolean;
 }
 
@@ -34,15 +37,18 @@ export interface RunResult {
   readonly violations: readonly Violation[];
   readonly evidence: Evidence;
   readonly schedule: readonly Struck[];
-  /** From the last fault until everybody had ended a round. */
+  /** The time from the last fault until every client had completed a round. */
   readonly settledMs: number;
-  /** How many there were of the leader, from when all members served to the end. */
+  /** The number of etcd leader elections after the cluster first became healthy. */
   readonly elections: number;
-  /** What it has left, if that was kept. */
+  /** The archive directory, if it was kept. */
   readonly directory: string | undefined;
 }
 
-/** Plays a workload on a cluster of its own, among faults, and judges it. Prints where to look if something was wrong. */
+/**
+ * Runs a workload under faults on a new cluster, and checks the result. On failure, prints the archive's
+ * location and a command that repeats the run.
+ */
 export async function run(options: RunOptions): Promise<RunResult> {
   await using stage = await Stage.start(options);
   try {
@@ -65,7 +71,7 @@ export async function run(options: RunOptions): Promise<RunResult> {
 
 const maxMisses = 20;
 
-/** One fault after the other until the time is over; all are undone in the end. */
+/** Injects faults sequentially until the time has elapsed. All faults are undone before it returns. */
 export async function suffer(stage: Stage, options: RunOptions): Promise<Struck[]> {
   const random = new Random(options.seed).split(0);
   const possible = named(stage, options.nemeses);
@@ -82,12 +88,12 @@ export async function suffer(stage: Stage, options: RunOptions): Promise<Struck[
   const end = performance.now() + options.seconds * 1_000;
   const passed = async (ms: number): Promise<unknown> =>
     delay(Math.min(ms, Math.max(0, end - performance.now())));
-  // On a busy machine, clients may not reach the points that faults aim at in time.
+  // On a busy machine, clients may not reach the targeted probe points in time.
   const hasOnlyMissed = (): boolean =>
     possible.length > 0 && schedule.length < maxMisses && schedule.every(({ isMissed }) => isMissed);
   while ((performance.now() < end && schedule.length < limit) || hasOnlyMissed()) {
     await passed(random.between(...pauseMs));
-    // Drawn whether or not there is a fault, and whether or not it can begin: what comes later does not depend on it.
+    // Always draw these values, so that later draws do not depend on whether a fault was injected.
     const length = random.between(...lengthMs);
     const chance = random.split(schedule.length);
     if (possible.length === 0) await passed(length);
@@ -97,14 +103,14 @@ export async function suffer(stage: Stage, options: RunOptions): Promise<Struck[
   return schedule;
 }
 
-/** What judges of workloads know some faults by. */
+/** The names under which the workloads' checkers know some of the faults. */
 const kindsOf: Readonly<Record<string, readonly string[]>> = {
   'out of space': ['noSpace'],
   'the wall clock of a client jumps': ['jumpWall'],
   'the disk of the leader stalled': ['expire'],
 };
 
-/** Etcd 3.4 may answer with a state that is gone once a member was paused. Not so once a client was. */
+/** Whether a fault can cause stale reads. In etcd 3.4, pausing a member can, but pausing a client cannot. */
 export function maySoonReadStale(nemesis: string): boolean {
   return /^(a member|the leader) (stopped|frozen)|stalled/.test(nemesis);
 }
@@ -129,7 +135,11 @@ async function strike(
   }
 }
 
-/** @throws RangeError for a name that there is not: before a cluster is started for it */
+/**
+ * Validates fault names before a cluster is started.
+ *
+ * @throws RangeError for an unknown name
+ */
 export function checkNemeses(names: readonly string[]): void {
   const known = allNemeses.map(({ name }) => name);
   const unknown = names.find((name) => !known.includes(name) && !isAimed(name));
@@ -140,7 +150,7 @@ export function checkNemeses(names: readonly string[]): void {
   );
 }
 
-/** @throws RangeError for a name that there is not, or a fault that this rig cannot do */
+/** @throws RangeError for an unknown name, or a fault that this rig does not support */
 function named(stage: Stage, names: readonly string[]): Nemesis[] {
   checkNemeses(names);
   const known = [...allNemeses, ...aimedNemeses(stage)];

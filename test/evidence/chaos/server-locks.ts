@@ -13,7 +13,7 @@ import { guardMs, until } from './scenarios/until.js';
 
 type Kind = 'v3lock' | 'v3election';
 
-/** What the server itself offers as a lock, and as an election. */
+/** The lock and election services built into etcd. */
 const kinds = {
   v3lock: { kind: mutex, take: 'lock/lock', giveBack: 'lock/unlock' },
   v3election: { kind: election, take: 'election/campaign', giveBack: 'election/resign' },
@@ -25,9 +25,10 @@ const lagMs = 1_000;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 /**
- * One holds it; another waits, and its lease ends while it does: nobody renews it. Then the first one gives it back.
+ * One client holds the lock. A second client waits, and its lease expires because it is never renewed. The
+ * first client then releases the lock.
  *
- * @returns what the judge of a lock says of that, with what the waiter was told
+ * @returns the lock checker's violations, and the response that the waiter received
  */
 export async function phantomOf(kind: Kind): Promise<{ violations: Violation[]; told: string }> {
   await using rig = await Rig.start({ tier: 'loopback', members: 1, clients: 1 });
@@ -50,7 +51,7 @@ export async function phantomOf(kind: Kind): Promise<{ violations: Violation[]; 
   await until('the lease of the waiter expires', () =>
     recorder.changes.some(({ type, key }) => type === 'delete' && key.startsWith(`${name}/`)),
   );
-  await delay(1.5 * lagMs); // the judge excuses a grant that soon after the deletion
+  await delay(1.5 * lagMs); // the checker tolerates a grant within `lagMs` of the deletion
   await callGateway(endpoint, kinds[kind].giveBack, giveBackBody(kind, first));
   const told = await waiting;
   await recorder.catchUp();
@@ -60,7 +61,7 @@ export async function phantomOf(kind: Kind): Promise<{ violations: Violation[]; 
   return { violations: judgeTurns({ ...evidence, lagMs }), told };
 }
 
-/** The key, and its create revision: that was put before the answer. */
+/** Returns the granted key, and the create revision that it had before the response. */
 async function taken(answer: Promise<Record<string, unknown>>, recorder: Recorder): Promise<Facts> {
   const { key, leader } = (await answer) as { key?: string; leader?: { key: string } };
   const text = Buffer.from(key ?? leader?.key ?? '', 'base64').toString();

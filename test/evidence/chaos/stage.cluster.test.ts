@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { putByGateway } from './rig/gateway.js';
 import { Stage } from './stage.js';
 
-it('a run that throws keeps what there is, so that it can be judged again', async () => {
+it('a run that throws keeps its archive, so that it can be rechecked', async () => {
   const log = vi.spyOn(console, 'log').mockImplementation(() => {});
   const stage = await Stage.start({
     workload: 'register',

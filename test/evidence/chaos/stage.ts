@@ -17,31 +17,31 @@ export interface StageOptions {
   /** The name of a workload. */
   readonly workload: string;
   readonly tier: Tier;
-  /** How many processes. @default 3 */
+  /** The number of client processes. @default 3 */
   readonly clients?: number;
-  /** Clients in each of them, each with a connection of its own. @default 1 */
+  /** The number of clients per process, each with its own connection. @default 1 */
   readonly desks?: number;
-  /** Of all sessions. @default 3000 */
+  /** The TTL of all sessions. @default 3000 */
   readonly ttlMs?: number;
   readonly seed: number;
-  /** Further flags of etcd. */
+  /** Additional etcd flags. */
   readonly flags?: readonly string[];
-  /** Disks are written as in production. @default false */
+  /** Enables fsync, as in production. @default false */
   readonly fsync?: boolean;
   readonly members?: 1 | 3;
-  /** What the command of each member begins with: see `MemberClocks`. */
+  /** The command prefix for each member. See `MemberClocks`. */
   readonly enter?: readonly (readonly string[])[];
-  /** How fast the clock of the client at each place goes. @default 1 */
+  /** The clock rate of the client in each slot. @default 1 */
   readonly clockRates?: readonly number[];
-  /** Aims of each process, from its start on. */
+  /** Triggers that are armed in every process at startup. */
   readonly aims?: readonly Aim[];
 }
 
 export const namespace = 'conclave';
-/** Far more than anything takes: it only keeps a run from hanging. */
+/** Far longer than any expected wait. It only keeps a run from hanging. */
 const hangMs = 60_000;
 
-/** A real cluster, client processes that play a workload on it, and somebody who writes down what happens in the store. */
+/** A real cluster, client processes that run a workload on it, and a recorder of all changes in etcd. */
 export class Stage implements Scene, AsyncDisposable {
   readonly rig: Rig;
   readonly recorder: Recorder;
@@ -51,7 +51,7 @@ export class Stage implements Scene, AsyncDisposable {
   readonly #options: StageOptions;
   readonly #random: Random;
   readonly #paper: PaperFile;
-  /** All there ever were. */
+  /** All client processes, including those that have exited. */
   readonly #players: Player[] = [];
   readonly #crashes: Violation[] = [];
   #isEnding = false;
@@ -70,7 +70,7 @@ export class Stage implements Scene, AsyncDisposable {
     process.once('exit', this.#onExit);
   }
 
-  /** Resolves when all clients play. */
+  /** Resolves when all client processes have started. */
   static async start(options: StageOptions): Promise<Stage> {
     const workload = await workloadNamed(options.workload);
     const { tier, clients = 3, flags = [], fsync = false, members = 3, enter = [], seed } = options;
@@ -85,7 +85,7 @@ export class Stage implements Scene, AsyncDisposable {
     }
   }
 
-  /** Puts a client at a place whose client has ended, if it has. */
+  /** Starts a client in a slot, unless one is running there. */
   async revive(place: number): Promise<void> {
     if (this.rig.client(place)) return;
     const { workload, desks = 1, aims = [], clockRates = [] } = this.#options;
@@ -109,19 +109,19 @@ export class Stage implements Scene, AsyncDisposable {
     void player.launched.ended.then((end) => this.#bury(player, end));
   }
 
-  /** The latest at a place. */
+  /** Returns the most recent client of a slot. */
   player(place: number): Player {
     const player = this.#players.findLast((each) => each.place === place);
     if (!player) throw new RangeError(`nobody was ever at place ${place}`);
     return player;
   }
 
-  /** The latest at each place. */
+  /** The most recent client of each slot. */
   get players(): readonly Player[] {
     return Array.from({ length: this.rig.clients }, (_, place) => this.player(place));
   }
 
-  /** The place of whoever holds what was granted last. */
+  /** Returns the slot of the most recent holder. */
   holder(): number | undefined {
     const oldest = new Map<string, { readonly place: number; readonly createRevision: number }>();
     for (const { key, value, createRevision } of this.recorder.standing) {
@@ -134,7 +134,7 @@ export class Stage implements Scene, AsyncDisposable {
     return [...oldest.values()].sort((a, b) => b.createRevision - a.createRevision)[0]?.place;
   }
 
-  /** Whether a key in etcd names the client at this place as its holder. */
+  /** Whether a key in etcd names the client in this slot as its holder. */
   hasTicket(place: number): boolean {
     return this.recorder.standing.some(({ value, lease }) => lease !== '0' && placeOf(value) === place);
   }
@@ -147,7 +147,10 @@ export class Stage implements Scene, AsyncDisposable {
     await until('a client acquires its lock', () => grants() > before);
   }
 
-  /** Undoes every fault, and fills every place. Then all make headway: whoever does not is a violation. */
+  /**
+   * Undoes every fault and replaces every dead client. Reports a violation for each client that then makes no
+   * progress.
+   */
   async settle(): Promise<{ readonly violations: Violation[]; readonly tookMs: number }> {
     const { rig } = this;
     await rig.heal();
@@ -168,12 +171,12 @@ export class Stage implements Scene, AsyncDisposable {
     return { violations, tookMs: performance.now() - healedAt };
   }
 
-  /** Writes down what was done to the run. */
+  /** Records a fault or another event in the history. */
   tell(what: string, facts: Facts = {}): void {
     this.#paper.write({ kind: 'note', at: this.#paper.now(), client: nemesis, what, on: '', facts });
   }
 
-  /** All clients end by themselves, and leave nothing that their sessions had kept. */
+  /** Shuts down all clients, and checks that they exit on their own and leave no session keys behind. */
   async end(): Promise<Violation[]> {
     const { players } = this;
     this.#isEnding = true;
@@ -190,7 +193,7 @@ export class Stage implements Scene, AsyncDisposable {
     ];
   }
 
-  /** All that there is by now. */
+  /** Returns all evidence recorded so far. */
   async evidence(): Promise<Evidence> {
     await this.recorder.catchUp();
     const { changes, stallMs } = this.recorder;
@@ -198,7 +201,7 @@ export class Stage implements Scene, AsyncDisposable {
   }
 
   /**
-   * Keeps what the run has left if something was wrong, and says where; else removes it.
+   * Keeps the archive and prints its location if there are violations or `keep` is set. Otherwise removes it.
    *
    * @returns the directory if it was kept
    */
@@ -223,7 +226,7 @@ export class Stage implements Scene, AsyncDisposable {
     }
   }
 
-  /** What there is of a run that has thrown, or hung. */
+  /** Keeps the partial archive of a run that threw or hung. */
   #keepUnlessConcluded(): void {
     if (this.#isConcluded) return;
     this.#keep(this.recorder.changes, [{ rule: 'end', what: 'the run did not come to an end' }], []);
@@ -239,7 +242,7 @@ export class Stage implements Scene, AsyncDisposable {
     return archive.directory;
   }
 
-  /** Whoever was killed is written down; nobody else ends before he is told to. */
+  /** Records a killed client. Any other failure before the end of the run is a violation. */
   #bury({ name, errors }: Player, { code, signal }: Ending): void {
     if (this.#isEnding) return;
     if (signal === 'SIGKILL') this.tell('died', { process: name });
@@ -261,12 +264,12 @@ export class Stage implements Scene, AsyncDisposable {
   }
 }
 
-/** Whether it ends with a session: results and the like have leases of their own. */
+/** Whether a key is attached to a session. Job results and similar keys have their own leases. */
 function isOfSession(key: string, lease: string): boolean {
   return key.startsWith(`${namespace}/`) && lease !== '0' && !/\/queue\/[^/]+\/(result|id)\//.test(key);
 }
 
-/** Of the client that put a ticket. */
+/** Returns the slot of the client that created a ticket. */
 function placeOf(ticket: string): number | undefined {
   const [, place] = /"holder":\{"name":"c(\d+)\./.exec(ticket) ?? [];
   return place === undefined ? undefined : Number(place);

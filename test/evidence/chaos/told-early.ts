@@ -13,10 +13,14 @@ import { until } from './scenarios/until.js';
 import { namespace } from './stage.js';
 
 const lock = 'm0';
-/** For how long both say that they hold. */
+/** How long both clients claim to hold the lock. */
 const overlapMs = 300;
 
-/** One holds a lock, and the next in line says that it does, too, and writes. @returns what the judge of a lock says of that */
+/**
+ * Fakes an early grant: while one client holds a lock, the next waiter also claims to hold it, and writes.
+ *
+ * @returns the lock checker's violations
+ */
 export async function toldEarly(): Promise<readonly Violation[]> {
   await using rig = await Rig.start({ tier: 'loopback', members: 1, clients: 1 });
   await using recorder = new Recorder(rig.endpoints);

@@ -1,6 +1,9 @@
 import { type Runtime, systemRuntime } from '../../../../src/base/runtime.js';
 
-/** The clocks of a client: they go at a rate of their own, the wall clock jumps, and it is known how many timers run. */
+/**
+ * The clocks of a client. They run at a configurable rate, the wall clock can jump, and pending timers are
+ * counted.
+ */
 export class Clock {
   readonly #rate: number;
   readonly #startedAt = systemRuntime.now();
@@ -12,12 +15,12 @@ export class Clock {
     this.#rate = rate;
   }
 
-  /** That have neither fired nor been cancelled. */
+  /** The number of timers that have neither fired nor been canceled. */
   get timers(): number {
     return this.#timers;
   }
 
-  /** From now on the wall clock is so much ahead of what it would be; 0 undoes it. */
+  /** Sets the offset of the wall clock. Pass 0 to reset it. */
   jump(aheadMs: number): void {
     this.#aheadMs = aheadMs;
   }

@@ -1,4 +1,5 @@
-// A client process of a run: plays a workload until it is told to end, killed or stopped. See player.ts for who starts it.
+// A client process of a chaos run. It runs a workload until it is told to exit, is killed or is paused.
+// player.ts starts it.
 import { once, setMaxListeners } from 'node:events';
 import { workloadNamed } from '../loads.js';
 import { Clock } from './clock.js';
@@ -8,7 +9,10 @@ import { PaperFile } from './paper.js';
 import { Probes, standStill } from './probes.js';
 import { Seat } from './seat.js';
 
-/** The run's own doing: what waits then ends with this, and histories call it so. */
+/**
+ * The abort reason when the run stops its clients. Pending calls reject with it, and histories record it as
+ * `stopped`.
+ */
 class Stopped extends Error {
   override readonly name = 'stopped';
 }
@@ -29,7 +33,7 @@ const act = ({ act, probe }: Aim): void => {
   paper.write({ kind: 'note', at: paper.now(), client: options.name, what: act, on: probe, facts });
   if (act === 'kill') {
     process.kill(process.pid, 'SIGKILL');
-    for (;;); // nothing happens any more
+    for (;;); // block until the signal takes effect
   }
   for (const seat of seats) seat.forgetLost();
   const stoodStillMs = standStill();
@@ -80,7 +84,7 @@ process.on('message', (order: Order) => {
     case 'rest':
       return stopping.abort(new Stopped('the run ends'));
     case 'finish':
-      void seats[0]?.finish().then(() => say({ report: 'finished' })); // a rejection ends the process, and is seen
+      void seats[0]?.finish().then(() => say({ report: 'finished' })); // a rejection crashes the process, which the run detects
       return;
     case 'end':
       return ending.abort();
@@ -91,7 +95,7 @@ process.once('SIGTERM', () => {
   ending.abort();
 });
 process.once('disconnect', () => {
-  if (!ending.signal.aborted) process.exit(1); // nobody is left to play for
+  if (!ending.signal.aborted) process.exit(1); // the parent process is gone
 });
 
 say({ report: 'ready' });
@@ -100,5 +104,5 @@ say({ report: 'rested' });
 if (!ending.signal.aborted) await once(ending.signal, 'abort');
 await Promise.all(seats.map((seat) => seat.close()));
 say({ report: 'closed', timers: clock.timers });
-// From here on only what the library left behind could keep this process alive.
+// After this point, only a resource leaked by the library could keep the process alive.
 process.disconnect();

@@ -4,8 +4,8 @@ import { runInNewContext } from 'node:vm';
 setFlagsFromString('--expose-gc');
 const gc = runInNewContext('gc') as () => void;
 
-/** Gives back all memory that nothing refers to. */
+/** Frees all unreachable memory. */
 export function collectGarbage(): void {
   gc();
-  gc(); // what the finalizers of the first one have let go
+  gc(); // collects what the finalizers of the first pass released
 }

@@ -1,53 +1,56 @@
-/** What a client process is started with: JSON, its only argument. */
+/** The options of a client process, passed as JSON in its only argument. */
 export interface ClientOptions {
-  /** Of the process; that of its desks begins with it. */
+  /** The process name, which is also the prefix of its desks' names. */
   readonly name: string;
   readonly workload: string;
-  /** How many clients it is, each with a connection of its own. */
+  /** The number of clients (desks) in the process. Each has its own connection. */
   readonly desks: number;
   readonly endpoints: readonly string[];
   readonly namespace: string;
   readonly ttlMs: number;
   readonly dialTimeoutMs: number;
   readonly seed: number;
-  /** The file to which it writes what it knows. */
+  /** The file to which the process writes its history. */
   readonly history: string;
   readonly aims: readonly Aim[];
-  /** How fast its clock goes. */
+  /** The rate of the process's clock, relative to real time. */
   readonly clockRate: number;
 }
 
-/** A fault where it hurts: when the library passes a point of a protocol. */
+/** A trigger that fires when the library passes a probe point in a protocol. */
 export interface Aim {
-  /** The name of the point: see `Runtime.probe`, and `use.*` of workloads. */
+  /** The name of the probe point. See `Runtime.probe`, and the `use.*` points of the workloads. */
   readonly probe: string;
-  /** Which passing from now on: 1 is the next. */
+  /** The pass on which to fire, where 1 is the next pass. */
   readonly nth: number;
-  /** `stop` and `kill` are what a process does to itself, at once; `tell` lets the run know. */
+  /**
+   * With `stop` or `kill`, the process immediately pauses or kills itself. With `tell`, it notifies the
+   * parent.
+   */
   readonly act: 'stop' | 'kill' | 'tell';
 }
 
-/** What the run says to a client process. */
+/** A message from the parent to a client process. */
 export type Order =
   | { readonly order: 'aim'; readonly aim: Aim }
-  /** Forget where to stop or to die. */
+  /** Removes all `stop` and `kill` triggers. */
   | { readonly order: 'disarm' }
-  /** The wall clock is so much ahead from now on. */
+  /** Sets the offset of the wall clock. */
   | { readonly order: 'jump'; readonly aheadMs: number }
-  /** Give back all memory that is not needed. */
+  /** Runs the garbage collector. */
   | { readonly order: 'collect' }
-  /** Begin no further round; all that is held is given back. */
+  /** Stops starting new rounds and releases all holds. */
   | { readonly order: 'rest' }
-  /** Do what remains to be done by one of all when all rest. */
+  /** Runs the workload's final step. Sent to one client after all clients have stopped. */
   | { readonly order: 'finish' }
-  /** Close, and end. */
+  /** Closes the clients and exits. */
   | { readonly order: 'end' };
 
-/** What a client process says to the run. */
+/** A message from a client process to the parent. */
 export type Report =
   | { readonly report: 'ready' | 'disarmed' | 'rested' | 'finished' | 'collected' }
-  /** All is closed; so many timers still run. */
+  /** All clients are closed. `timers` is the number of timers still pending. */
   | { readonly report: 'closed'; readonly timers: number }
-  /** A desk has come to the good end of a round. */
+  /** A desk completed a round successfully. */
   | { readonly report: 'round'; readonly desk: number }
   | { readonly report: 'passed'; readonly probe: string };

@@ -5,7 +5,7 @@ import type { Paper } from '../../workload/scribe.js';
 /** Milliseconds of CLOCK_MONOTONIC, which all processes of a machine share. */
 export const monotonicMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 
-/** A file, a line for each entry, written before anything else happens: a process that is killed has written all it knew. */
+/** A history file with one line per entry. Writes are synchronous, so a killed process loses no entries. */
 export class PaperFile implements Paper {
   readonly now: () => number = monotonicMs;
   readonly #file: number;

@@ -5,7 +5,7 @@ interface Pending {
   left: number;
 }
 
-/** Does what was aimed at the points that this process passes. */
+/** Fires the armed triggers as this process passes their probe points. */
 export class Probes {
   readonly #act: (aim: Aim) => void;
   #pending: Pending[] = [];
@@ -18,12 +18,12 @@ export class Probes {
     this.#pending.push({ aim, left: aim.nth });
   }
 
-  /** Nothing is done any more but told. */
+  /** Removes all triggers except those that only report. */
   disarm(): void {
     this.#pending = this.#pending.filter(({ aim }) => aim.act === 'tell');
   }
 
-  /** For `Runtime.probe`. */
+  /** The callback for `Runtime.probe`. */
   readonly pass = (probe: string): void => {
     const here = this.#pending.filter(({ aim }) => aim.probe === probe);
     for (const each of here) each.left--;
@@ -34,11 +34,11 @@ export class Probes {
   };
 }
 
-/** SIGSTOP for this process; returns how long it stood still, once somebody has resumed it. */
+/** Pauses this process with SIGSTOP. Returns the length of the pause after the process is resumed. */
 export function standStill(): number {
   const stoppedAt = performance.now();
   process.kill(process.pid, 'SIGSTOP');
-  // The signal may take effect a moment later: not after this.
+  // The signal may be delivered with a short delay, so spin until it has taken effect.
   while (performance.now() < stoppedAt + 20);
   return performance.now() - stoppedAt;
 }

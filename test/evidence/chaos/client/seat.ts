@@ -16,17 +16,17 @@ export interface SeatParts {
   readonly stopping: AbortSignal;
   readonly runtime: Runtime;
   readonly probe: (name: string) => void;
-  /** Called at the good end of a round. */
+  /** Called after each successful round. */
   readonly onRound: () => void;
 }
 
-/** One client: a connection of its own, and the rounds that it plays. */
+/** One client, which has its own connection and runs the rounds of a workload. */
 export class Seat {
   readonly #parts: SeatParts;
   readonly #scribe: Scribe;
   readonly #random: Random;
   readonly #conclave: Conclave;
-  /** What was granted, and not known to be over when last looked at. */
+  /** The granted holds that were still valid at the last check. */
   #claims: { readonly on: string; readonly hold: Hold }[] = [];
 
   constructor(parts: SeatParts) {
@@ -36,7 +36,7 @@ export class Seat {
     this.#parts = parts;
     this.#scribe = new Scribe(name, paper);
     this.#random = new Random(options.seed).split(index);
-    // Not `connect`, which gives up: a client may be started while nobody answers.
+    // Avoid `connect`, which times out: a client may start while etcd is unreachable.
     const transport = new EtcdTransport({ endpoints, runtime, dialTimeoutMs });
     this.#conclave = Conclave.over(transport, {
       runtime,
@@ -48,7 +48,7 @@ export class Seat {
     });
   }
 
-  /** Round after round, until it is to stop. */
+  /** Runs rounds until the `stopping` signal aborts. */
   async play(): Promise<void> {
     const { workload, stopping, onRound } = this.#parts;
     const desk = this.#desk(stopping);
@@ -64,7 +64,7 @@ export class Seat {
     }
   }
 
-  /** What remains to be done by one of all when they have ended. */
+  /** Runs the workload's final step. One client calls this after all clients have stopped. */
   async finish(): Promise<void> {
     const { signal } = new AbortController();
     await this.#parts.workload.finish?.(this.#desk(signal));
@@ -74,12 +74,14 @@ export class Seat {
     return this.#conclave.close();
   }
 
-  /** Only a loss that comes while the process stands still says something about the first look afterwards. */
+  /**
+   * Drops holds that are already lost. Only a loss during the pause is relevant to the first check after it.
+   */
   forgetLost(): void {
     this.#claims = this.#claims.filter(({ hold }) => !hold.signal.aborted);
   }
 
-  /** The very first thing after the process stood still: does it know what it has lost? */
+  /** Records whether each hold detects its loss. Must be the first thing that runs after a pause. */
   look(stoodStillMs: number): void {
     for (const { on, hold } of this.#claims) {
       const wasTold = hold.signal.aborted;

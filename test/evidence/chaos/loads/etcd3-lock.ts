@@ -12,7 +12,9 @@ export const lockKey: string = `${folder}m`;
 export const guardedRegister = 'app/etcd3';
 const ttlSeconds = 2;
 
-/** A register under the lock of npm `etcd3`, as its documentation shows it: nothing is compared. */
+/**
+ * A register protected by the lock of npm `etcd3`, used as that package documents it: writes are not fenced.
+ */
 export const etcd3Lock: Workload = {
   name: 'etcd3-lock',
   async turn(desk) {
@@ -35,7 +37,7 @@ async function round(desk: Desk, client: Etcd3): Promise<void> {
   try {
     await lock.acquire();
   } catch (error) {
-    if (error instanceof EtcdLockFailedError) return desk.pause(100); // somebody has it
+    if (error instanceof EtcdLockFailedError) return desk.pause(100); // another client holds the lock
     throw error;
   }
   const token = Number((await client.getAll().prefix(lockKey).exec()).kvs[0]?.create_revision);

@@ -2,17 +2,19 @@ import { Jobs } from '../../workload/jobs.js';
 import { judgeJobs } from '../../workload/jobs-judge.js';
 import type { Desk, Workload } from '../../workload/workload.js';
 
-/** The first places put jobs, the others do them. */
+/** The number of client slots that enqueue jobs. They come first; the remaining slots are workers. */
 export const producers = 4;
 export const queueName = 'q';
 
 const options = { keepMs: 60_000, maxCrashes: 100 };
 const jobs = new Jobs(queueName, options);
 const batch = 25;
-/** So many wait at the most, about: when all come to an end one client does what is left. */
+/**
+ * The approximate maximum number of waiting jobs. A single client has to drain them at the end of the run.
+ */
 const backlog = 100;
 
-/** Some clients only put jobs, the others do one after the other. */
+/** Some clients only enqueue jobs, and the others process them sequentially. */
 export const manyJobs: Workload = {
   name: 'many-jobs',
   turn: (desk) => (isProducer(desk) ? produce(desk) : work(desk)),

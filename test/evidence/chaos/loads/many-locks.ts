@@ -5,7 +5,7 @@ import type { RealDesk } from '../loads.js';
 export const manyLocks = 50;
 export const nameOf = (index: number): string => `lock-${index}`;
 
-/** Takes 50 locks, and gives back none: they are held until the client closes. */
+/** Acquires 50 locks and holds them until the client closes. */
 export const holdMany: Workload = {
   name: 'many-locks',
   async turn(desk) {

@@ -1,5 +1,5 @@
 import { permitsOf } from '../../workload/semaphore.js';
 import type { Workload } from '../../workload/workload.js';
 
-/** Five permits, of whatever many; and one more semaphore, of two. */
+/** Two semaphores, with five and two permits, for any number of clients. */
 export const permitsOfFive: Workload = { name: 'permits-of-five', ...permitsOf({ s: 5, t: 2 }) };

@@ -26,23 +26,23 @@ import { Witness } from '../../history/witness.js';
 import type { Desk, Evidence, Workload } from '../../workload/workload.js';
 import type { RealDesk } from '../loads.js';
 
-/** Two clients at each of them: when one stands still the other one takes over. */
+/** Two clients compete for each lock, so that one can take over when the other is paused. */
 export const clientsPerLock = 2;
 
-/** What one lock protects. Outside of the namespace. */
+/** Returns the key that a lock protects. It is outside the namespace. */
 export const registerOf = (lock: string): string => `app/${lock}`;
 
-/** The lock that the clients of a place compete for. */
+/** Returns the lock that the clients in a slot compete for. */
 export const lockOf = (place: number): string => `m${Math.floor(place / clientsPerLock)}`;
 
 /**
- * Numbers counted up under a mutex by clients that do not ask whether they still hold it: whoever was stopped writes when
- * it goes on, and only the fence in the transaction can refuse. There are points to aim at: `use.begin`, `use.write`
- * before a write, `use.sent` when it is on its way.
+ * Clients increment a counter under a mutex without checking that they still hold it. A paused client
+ * therefore writes when it resumes, and only the fence in the transaction can reject the write. The probe
+ * points are `use.begin`, `use.write` (before a write) and `use.sent` (while the write is in flight).
  */
 export const register: Workload = { name: 'register', turn: (desk) => turn(desk, 'fenced'), judge };
 
-/** The same without the fence: what goes wrong then has to be found. */
+/** The same workload without the fence. The checkers must detect the resulting stale writes. */
 export const unfencedRegister: Workload = {
   name: 'unfenced-register',
   turn: (desk) => turn(desk, 'unfenced'),
@@ -87,7 +87,7 @@ async function useTwice(desk: RealDesk, use: Use): Promise<void> {
   }
 }
 
-/** What the store says is the point: `gave up` if it has said nothing. */
+/** Retries `work` until etcd accepts or rejects it. Returns `gave up` if no attempt gets a response. */
 async function untilAnswered(work: () => Promise<void>): Promise<'done' | 'refused' | 'gave up'> {
   for (let tries = 0; tries < 20; tries++) {
     try {
@@ -113,7 +113,8 @@ async function increment(desk: RealDesk, { lock, hold, held, fence }: Use): Prom
   const before = pair ? Number(parseFacts(toText(pair.value))['n']) : 0;
   const value = JSON.stringify({ token: held.token, client: desk.name, n: before + 1 });
   desk.probe('use.write');
-  // The fence lets a late copy of one's own through: only what was read tells it from the first.
+  // The fence accepts a delayed duplicate of the holder's own write. Only the revision that was read can
+  // detect it.
   const isAsRead = fence.length > 0 ? [compare.modRevision(key, '=', pair?.modRevision ?? 0n)] : [];
   const write = async (): Promise<number> => {
     const writing = store.txn({ if: fence, then: [txn({ if: isAsRead, then: [put(key, value)] })] });

@@ -6,7 +6,7 @@ import type { Nemesis } from './nemesis.js';
 import { anyMember, leader, type Target } from './targets.js';
 
 const stallMs = 12_000;
-/** Nobody's: whoever judges what a run has left must leave it out. */
+/** A key that belongs to no client. Checks for leftover keys must ignore it. */
 export const nemesisKey = 'nemesis/write-in-flight';
 
 function diskSlow(target: Target): Nemesis {
@@ -18,9 +18,9 @@ function diskSlow(target: Target): Nemesis {
 }
 
 /**
- * For 12 seconds the leader waits for its disk. Others elect another leader meanwhile and leases are renewed there; when
- * the disk goes on, the old one revokes all that it has not seen renewed, before it learns that it leads no more. What
- * undoes it waits for that.
+ * Blocks the leader on its disk for 12 seconds. The other members elect a new leader, which renews the
+ * leases. When the disk recovers, the old leader revokes every lease whose renewal it missed, before it
+ * learns that it was replaced. The undo function waits for the stall to end.
  */
 const leaderDiskStalled: Nemesis = {
   name: 'the disk of the leader stalled',
@@ -41,7 +41,7 @@ const leaderDiskStalled: Nemesis = {
   },
 };
 
-/** A disk stalls nobody who does not write: writes to a member until one of them is not answered. */
+/** Writes to a member until a write times out, because a stalled disk only blocks a member that writes. */
 export async function untilWriteIsStuck(rig: Rig, member: number): Promise<void> {
   for (let tries = 0; tries < 20; tries++) {
     try {

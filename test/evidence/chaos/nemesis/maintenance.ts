@@ -6,21 +6,21 @@ import type { Rig } from '../rig/rig.js';
 import type { Nemesis, Scene } from './nemesis.js';
 import { anyMember, leader } from './targets.js';
 
-/** What storms write down, and how often. */
+/** The note that each storm records, and the interval at which it repeats. */
 export const compacted = { note: 'history was compacted', intervalMs: 200 };
 export const defragmented = { note: 'a member was defragmented', intervalMs: 5_000 };
 
-/** Forgets all but the present. */
+/** Compacts all history up to the current revision. */
 const compaction: Nemesis = {
   name: 'history compacted',
   needs: [],
   begin: async ({ rig }) => {
     await compact(rig);
-    return async () => {}; // what is forgotten stays so
+    return async () => {}; // a compaction cannot be undone
   },
 };
 
-/** The member answers nothing meanwhile. */
+/** Defragments a member, which serves no requests until it is done. */
 const defragmentation: Nemesis = {
   name: 'a member defragmented',
   needs: [],
@@ -31,7 +31,11 @@ const defragmentation: Nemesis = {
   },
 };
 
-/** Does it over and over, and writes down each time that it has. @param act false if there was nothing to do */
+/**
+ * Creates a fault that repeats an action and records a note after each success.
+ *
+ * @param act returns false if there was nothing to do
+ */
 function storm(
   name: string,
   { note, intervalMs }: typeof compacted,
@@ -42,7 +46,7 @@ function storm(
     const { signal } = end;
     const raging = (async () => {
       while (!signal.aborted) {
-        // Another fault may keep it from that for a while.
+        // Another fault may make the action fail temporarily.
         if (await act(scene, random).catch(() => false)) scene.tell?.(note);
         await delay(intervalMs, undefined, { signal }).catch(() => {});
       }
@@ -57,15 +61,15 @@ function storm(
 
 const compactions = storm('history compacted all the time', compacted, ({ rig }) => compact(rig));
 
-/** One of them at a time. */
+/** Defragments one member at a time. */
 const defragmentations = storm('members defragmented all the time', defragmented, async (scene, random) => {
   await defragmentation.begin(scene, random);
   return true;
 });
 
 /**
- * The alarm that a member raises whose quota is full: from then on the cluster takes no puts and no grants. Raised by
- * hand, so that no cluster needs a small quota, and nothing is left that would raise it again.
+ * Raises the `NOSPACE` alarm, after which the cluster rejects puts and lease grants. The alarm is raised
+ * directly, so the cluster needs no small quota, and no leftover data can raise it again.
  */
 const outOfSpace: Nemesis = {
   name: 'out of space',
@@ -89,7 +93,7 @@ const leaderStarved: Nemesis = {
   begin: async (scene, random) => scene.rig.limitCpu(await leader.aim(scene, random), 1),
 };
 
-/** @returns false if nothing has been written since the last time */
+/** @returns false if nothing was written since the last compaction */
 function compact(rig: Rig): Promise<boolean> {
   return anyAnswer(rig, async (endpoint) => {
     const revision = await revisionByGateway(endpoint);
@@ -103,7 +107,7 @@ function compact(rig: Rig): Promise<boolean> {
   });
 }
 
-/** Of the first member that answers. */
+/** Tries each member in turn and returns the first successful response. */
 async function anyAnswer<T>(rig: Rig, ask: (endpoint: string) => Promise<T>): Promise<T> {
   const errors: unknown[] = [];
   for (const endpoint of rig.endpoints) {

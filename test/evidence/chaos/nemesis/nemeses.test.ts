@@ -6,7 +6,7 @@ import type { Rig } from '../rig/rig.js';
 import { drawNemesis, nemeses, nemesisNamed, possibleNemeses } from './nemeses.js';
 import { holder, leader } from './targets.js';
 
-/** A rig of which only this is known. */
+/** Returns a stub rig with the given properties. */
 function rigWith(known: Partial<Rig>): Rig {
   return { members: 3, clients: 3, client: () => undefined, ...known } as unknown as Rig;
 }
@@ -14,13 +14,13 @@ function rigWith(known: Partial<Rig>): Rig {
 const poorRig = rigWith({ lacks: (need) => (need === 'loopback' ? undefined : `needs ${need}`) });
 
 describe('the nemeses', () => {
-  it('have names of their own', () => {
+  it('have unique names', () => {
     expect(new Set(nemeses.map(({ name }) => name)).size).toBe(nemeses.length);
     for (const each of nemeses) expect(nemesisNamed(each.name)).toBe(each);
     expect(() => nemesisNamed('none')).toThrow(RangeError);
   });
 
-  it('are drawn by the seed, among those that can begin', () => {
+  it('are drawn deterministically by seed, from those that the rig supports', () => {
     const draw = (seed: number): string[] => {
       const random = new Random(seed);
       return Array.from({ length: 200 }, () => drawNemesis(poorRig, random).name);
@@ -48,7 +48,7 @@ describe('a target', () => {
     expect(new Set(aimed)).toEqual(new Set([0, 1, 2]));
   });
 
-  it('is the client that holds, or any that runs if that one does not', async () => {
+  it('is the holder, or any running client if the holder is not running', async () => {
     expect(await holder.aim({ rig: running, holder: () => 2 }, new Random(1))).toBe(2);
     const aimed = await Promise.all(
       Array.from({ length: 50 }, (_, seed) =>
@@ -60,7 +60,7 @@ describe('a target', () => {
 });
 
 describe('links', () => {
-  it('are those between two sides, and none from a node to itself', () => {
+  it('connect two sides, but never a node to itself', () => {
     expect(from([member(0)], [member(0), client(1)])).toEqual([{ from: 'm0', to: 'c1' }]);
     expect(between([member(0)], [client(1)])).toEqual([
       { from: 'm0', to: 'c1' },

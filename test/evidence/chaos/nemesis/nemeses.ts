@@ -7,7 +7,7 @@ import { networkNemeses } from './network.js';
 import { processNemeses } from './processes.js';
 import { pick } from './targets.js';
 
-/** Every fault there is. */
+/** All faults except the targeted ones in aimed.ts. */
 export const nemeses: readonly Nemesis[] = [
   ...networkNemeses,
   ...processNemeses,
@@ -15,19 +15,19 @@ export const nemeses: readonly Nemesis[] = [
   ...maintenanceNemeses,
 ];
 
-/** @throws RangeError if there is none of this name */
+/** @throws RangeError if no fault has this name */
 export function nemesisNamed(name: string): Nemesis {
   const found = nemeses.find((each) => each.name === name);
   if (!found) throw new RangeError(`there is no nemesis '${name}'`);
   return found;
 }
 
-/** Those that can begin with this rig. */
+/** Returns the faults that this rig supports. */
 export function possibleNemeses(rig: Rig): readonly Nemesis[] {
   return nemeses.filter((each) => lackOf(each, rig) === undefined);
 }
 
-/** One of those that can begin with this rig, or of the given ones. */
+/** Picks a random fault from `among` that this rig supports. */
 export function drawNemesis(rig: Rig, random: Random, among: readonly Nemesis[] = nemeses): Nemesis {
   return pick(
     random,

@@ -2,38 +2,44 @@ import type { Random } from '../../../../src/testing/random.js';
 import type { Undo } from '../rig/links.js';
 import type { Need, Rig } from '../rig/rig.js';
 
-/** What faults are aimed at. */
+/** The environment into which faults are injected. */
 export interface Scene {
   readonly rig: Rig;
-  /** The place of the client that holds what the run is about, if there is one and it is known. */
+  /** Returns the slot of the client that holds the contended resource, if one is known. */
   holder?(): number | undefined | Promise<number | undefined>;
-  /** Writes down what was done, for those faults that go on doing something. */
+  /** Records an action of a fault that repeats. */
   tell?(what: string): void;
-  /** Puts a client in the place of one that was killed. @default the place stays empty */
+  /**
+   * Starts a replacement for a killed client.
+   *
+   * @default the slot stays empty
+   */
   revive?(client: number): Promise<void>;
 }
 
-/** A fault that begins and is undone. Several may be there at a time. */
+/** A fault that can be injected and undone. Several faults may be active concurrently. */
 export interface Nemesis {
-  /** Unique. */
+  /** A unique name. */
   readonly name: string;
-  /** Without these it cannot begin: see `Rig.lacks`. */
+  /** The prerequisites of the fault. See `Rig.lacks`. */
   readonly needs: readonly Need[];
   /**
-   * Resolves when the fault is there, with what undoes it; that resolves when it has. If it rejects, nothing is left of it.
+   * Injects the fault. Resolves with an undo function once the fault is active; that function resolves once
+   * the fault is gone. A rejection leaves nothing to undo.
    *
-   * @throws MissedError if it was not there in time
-   * @param random all that is drawn: the same seed aims at the same, as far as the run is in the same state
+   * @throws MissedError if the fault did not trigger in time
+   * @param random the only source of randomness, so the same seed picks the same target if the run is in the
+   *   same state
    */
   begin(scene: Scene, random: Random): Promise<Undo>;
 }
 
-/** Whoever it was aimed at has not come by: nothing was done, and nothing is armed any more. */
+/** The target did not reach the probe point. No fault was injected, and no trigger remains armed. */
 export class MissedError extends Error {
   override readonly name = 'MissedError';
 }
 
-/** Why it cannot begin with this rig, or undefined. */
+/** Returns why this rig does not support the fault, or undefined if it does. */
 export function lackOf(nemesis: Nemesis, rig: Rig): string | undefined {
   return nemesis.needs.map((need) => rig.lacks(need)).find((reason) => reason !== undefined);
 }

@@ -15,7 +15,7 @@ function cutting(name: string, needs: readonly Need[], choose: Choice): Nemesis 
   return { name, needs, begin };
 }
 
-/** Each chooses some clients, to be with one member, cut off from the majority. */
+/** Partitions one member, together with the clients that `choose` returns, from the majority. */
 function minority(
   name: string,
   target: Target,
@@ -68,7 +68,7 @@ function unplugging(target: Target, node: (index: number) => Node): Nemesis {
   };
 }
 
-/** Between everybody. */
+/** Degrades the links between all nodes. */
 function degrading(name: string, draw: (random: Random) => Quality): Nemesis {
   return {
     name,

@@ -83,7 +83,7 @@ function clientAt({ rig }: Scene, place: number): Launched {
   return client;
 }
 
-/** What is undone twice must not end what came after it. */
+/** Makes an undo function idempotent, so that a second call cannot kill a process that was started later. */
 function once(undo: Undo): Undo {
   let undone: Promise<void> | undefined;
   return () => (undone ??= undo());

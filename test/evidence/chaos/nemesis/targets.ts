@@ -1,7 +1,7 @@
 import type { Random } from '../../../../src/testing/random.js';
 import type { Scene } from './nemesis.js';
 
-/** Aims: at a member or at the place of a client. Rejects if there is none. */
+/** Selects a member or a client slot for a fault. `aim` rejects if there is no candidate. */
 export interface Target {
   readonly name: string;
   aim(scene: Scene, random: Random): Promise<number>;
@@ -12,13 +12,13 @@ export const anyMember: Target = {
   aim: async ({ rig }, random) => pick(random, range(rig.members)),
 };
 
-/** Any member, if nobody knows of a leader. */
+/** The leader, or any member if no leader is known. */
 export const leader: Target = {
   name: 'the leader',
   aim: async (scene, random) => (await scene.rig.leader()) ?? anyMember.aim(scene, random),
 };
 
-/** One that runs. */
+/** Any running client. */
 export const anyClient: Target = {
   name: 'a client',
   aim: async ({ rig }, random) => {
@@ -28,7 +28,7 @@ export const anyClient: Target = {
   },
 };
 
-/** Any client, if nobody is known to hold. */
+/** The holder, or any client if no holder is known. */
 export const holder: Target = {
   name: 'the holder',
   aim: async (scene, random) => {
@@ -46,5 +46,5 @@ export function pick<T>(random: Random, list: readonly T[]): T {
 
 export const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 
-/** All but one. */
+/** Returns all indexes below `count` except `index`. */
 export const othersThan = (count: number, index: number): number[] => range(count).filter((i) => i !== index);

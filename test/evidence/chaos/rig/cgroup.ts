@@ -8,20 +8,23 @@ import type { Undo } from './links.js';
 
 type Controller = 'freezer' | 'cpu';
 
-/** Where groups of processes are made, for one purpose. */
+/** The cgroup hierarchy of a controller. */
 interface Hierarchy {
   readonly version: 1 | 2;
   readonly mount: string;
 }
 
-/** A file of a group, and what to write there. */
+/** A cgroup control file, and the values that turn the setting on and off. */
 interface Setting {
   readonly file: string;
   readonly on: string;
   readonly off: string;
 }
 
-/** Stops a process where it is, all threads at once; unlike SIGSTOP nobody is told, and SIGCONT changes nothing. */
+/**
+ * Freezes all threads of a process together. Unlike SIGSTOP, this notifies no other process, and SIGCONT has
+ * no effect.
+ */
 export async function freeze(pid: number): Promise<Undo> {
   const hierarchy = mustHave('freezer');
   const settings: Record<1 | 2, Setting> = {
@@ -31,7 +34,7 @@ export async function freeze(pid: number): Promise<Undo> {
   return confine(pid, hierarchy, [settings[hierarchy.version]], untilFrozen);
 }
 
-/** @param percent of one core */
+/** @param percent the limit, as a percentage of one core */
 export async function limitCpu(pid: number, percent: number): Promise<Undo> {
   const hierarchy = mustHave('cpu');
   const quotaUs = String(percent * 1_000);
@@ -45,7 +48,7 @@ export async function limitCpu(pid: number, percent: number): Promise<Undo> {
   return confine(pid, hierarchy, settings[hierarchy.version]);
 }
 
-/** Why it is impossible here, or undefined. */
+/** Returns why the controller cannot be used on this machine, or undefined if it can. */
 export function cgroupLacks(controller: Controller): string | undefined {
   const hierarchy = hierarchyOf(controller);
   if (hierarchy === undefined) return `needs root of a machine with the cgroup controller ${controller}`;
@@ -91,7 +94,10 @@ async function confine(
   }
 }
 
-/** What `undo` does, for when this process is gone; its processes end soon, by guards of their own. */
+/**
+ * The equivalent of `undo` for the guard to run after this process has died. The group's processes have their
+ * own guards, which kill them shortly afterward.
+ */
 const release = `
   group=$1; home=$2; shift 2
   while [ $# -gt 0 ]; do echo "$2" > "$group/$1"; shift 2; done
@@ -99,7 +105,7 @@ const release = `
   sleep 1; rmdir "$group"`;
 
 function makeGroup({ version, mount }: Hierarchy, group: string, controller: Controller): void {
-  // The freezer of version 2 is always there.
+  // In cgroup v2, the freezer is always enabled.
   if (version === 2 && controller === 'cpu')
     writeFileSync(join(mount, 'cgroup.subtree_control'), `+${controller}`);
   mkdirSync(group);
@@ -120,12 +126,12 @@ function moveAll(group: string, home: string): void {
     try {
       writeFileSync(join(home, 'cgroup.procs'), pid);
     } catch {
-      // It ends at this moment.
+      // The process is exiting.
     }
   }
 }
 
-/** A process that ends stays in its group for a moment. */
+/** Removes a group, with retries because an exiting process briefly stays in its group. */
 async function remove(group: string): Promise<void> {
   for (let tries = 0; ; tries++) {
     try {
@@ -138,7 +144,7 @@ async function remove(group: string): Promise<void> {
   }
 }
 
-/** What dead runs have left whose guards have died with them. */
+/** Removes the groups of earlier runs that died together with their guards. */
 function sweep({ mount }: Hierarchy, settings: readonly Setting[]): void {
   for (const name of readdirSync(mount).filter(isLeftover)) {
     const group = join(mount, name);
@@ -147,7 +153,7 @@ function sweep({ mount }: Hierarchy, settings: readonly Setting[]): void {
       moveAll(group, mount);
       rmdirSync(group);
     } catch {
-      // Somebody else has; or its last process is about to end, and the next run finds it.
+      // Another run removed it, or its last process is still exiting and the next run will remove it.
     }
   }
 }
@@ -158,7 +164,10 @@ function mustHave(controller: Controller): Hierarchy {
   return hierarchy;
 }
 
-/** A controller is in a hierarchy of version 1, or else in the one of version 2, or nowhere. */
+/**
+ * Finds the controller's v1 hierarchy, and falls back to the v2 hierarchy. Returns undefined if neither has
+ * it.
+ */
 function hierarchyOf(controller: Controller): Hierarchy | undefined {
   const mounts = readFileSync('/proc/mounts', 'utf8')
     .split('\n')
@@ -175,7 +184,7 @@ function hierarchyOf(controller: Controller): Hierarchy | undefined {
   return isThere ? { version: 2, mount: two } : undefined;
 }
 
-/** The group in which a process is. */
+/** Returns the current cgroup of a process. */
 function homeOf(pid: number, { version, mount }: Hierarchy): string {
   const groups = readFileSync(`/proc/${pid}/cgroup`, 'utf8').split('\n');
   const own = groups

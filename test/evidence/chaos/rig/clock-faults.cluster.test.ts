@@ -8,7 +8,7 @@ import { lacks } from './tools.js';
 
 beforeEach(skipIf(lacks('gcc')));
 
-it('a lease of ten minutes expires when the clock of its member is put ahead by ten minutes', async () => {
+it("a ten-minute lease expires when the member's clock jumps ahead by ten minutes", async () => {
   using clocks = new MemberClocks(1);
   await using cluster = await Cluster.start({ enter: clocks.enter });
   const [endpoint = ''] = cluster.endpoints;

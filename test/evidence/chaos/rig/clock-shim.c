@@ -1,9 +1,9 @@
 /*
  * clock-shim CONTROL PROGRAM ARGS...
  *
- * Runs a program whose clocks go as a file says: "RATE AHEAD_MS", read again now and then. Programs ask the vDSO for the
- * time, without a system call: it is hidden from the program when it starts, and its system calls are answered here.
- * When this process is killed the program is, too; it passes SIGTERM on.
+ * Runs a program with clocks controlled by a file that contains "RATE AHEAD_MS" and is re-read periodically. Programs
+ * normally read the time from the vDSO, so the shim hides the vDSO at startup and intercepts the resulting system calls.
+ * Killing the shim also kills the program. SIGTERM is forwarded.
  */
 #define _GNU_SOURCE
 #include <elf.h>
@@ -27,7 +27,7 @@
 
 static const char *control;
 static pid_t program;
-/* Since when the clocks go at this rate, by the real ones, and what they showed then. */
+/* The current settings, the real time at which they were read, and the time that the clocks showed then. */
 static double rate = 1, ahead_ms = 0, real_since, shown_since;
 static double read_at = -1;
 
@@ -37,7 +37,7 @@ static double now_ms(void) {
   return t.tv_sec * 1e3 + t.tv_nsec / 1e6;
 }
 
-/* How much the program's clocks are ahead of the real ones. */
+/* Returns how far the program's clocks are ahead of the real ones. */
 static double lead_ms(void) {
   double real = now_ms();
   if (read_at < 0) real_since = shown_since = real;
@@ -67,12 +67,12 @@ static void answer(pid_t thread) {
   long words[2] = { ns / 1000000000LL, ns % 1000000000LL };
   for (int i = 0; i < 2; i++)
     if (ptrace(PTRACE_POKEDATA, thread, regs.rsi + 8 * i, words[i]) < 0) return;
-  regs.orig_rax = -1; /* no system call */
+  regs.orig_rax = -1; /* skip the system call */
   regs.rax = 0;
   ptrace(PTRACE_SETREGS, thread, 0, &regs);
 }
 
-/* Go looks for the vDSO in the auxiliary vector, which lies behind the environment on the first stack. */
+/* Go finds the vDSO through the auxiliary vector, which follows the environment on the initial stack. */
 static void hide_vdso(pid_t thread) {
   struct user_regs_struct regs;
   ptrace(PTRACE_GETREGS, thread, 0, &regs);

@@ -17,7 +17,7 @@ const lacking = lacks('strace');
 /** Shorter than the stall of 12 s, so the stalled leader considers the lease expired. */
 const ttlSeconds = 8;
 
-describe('a cluster that writes to its disks', () => {
+describe('a cluster with fsync enabled', () => {
   let rig: Rig;
   beforeAll(async () => {
     if (lacking === undefined) rig = await Rig.start({ tier: 'loopback', clients: 0, fsync: true });
@@ -35,7 +35,7 @@ describe('a cluster that writes to its disks', () => {
     return performance.now() - start;
   }
 
-  it('is slow while the disk of the leader is, and keeps its leader', async () => {
+  it("serves writes slowly while the leader's disk is slow, and keeps its leader", async () => {
     const leader = await until('there is a leader', () => rig.leader());
     const before = await putMs();
     const undo = await begin('the disk of the leader slow');
@@ -48,7 +48,7 @@ describe('a cluster that writes to its disks', () => {
     expect(Math.min(...slow)).toBeGreaterThanOrEqual(200);
   });
 
-  it('revokes leases that are renewed without a gap, when the disk of a leader has stalled', async () => {
+  it("revokes a continuously renewed lease after the leader's disk has stalled", async () => {
     const stalled = await until('there is a leader', () => rig.leader());
     const others = rig.endpoints.filter((_, member) => member !== stalled);
     const lease = await callGateway(others[0]!, 'lease/grant', { TTL: ttlSeconds });
@@ -80,7 +80,7 @@ describe('a cluster that writes to its disks', () => {
         `${Math.round(performance.now() - (await undone))} ms after the disk went on`,
     );
     expect(await rig.leader()).not.toBe(stalled);
-    // It outlived its first TTL, so the renewals took effect.
+    // The lease outlived its first TTL, so the renewals took effect.
     expect(renewedAt - grantedAt).toBeGreaterThan(ttlSeconds * 1_000);
     expect(isAlive).toBe(false);
     expect(left['kvs']).toBeUndefined();
@@ -89,7 +89,9 @@ describe('a cluster that writes to its disks', () => {
   });
 });
 
-/** The TTL that a lease has again; 0 if there is none, nothing if nobody knows at the moment. */
+/**
+ * Renews a lease. Returns its new TTL, 0 if the lease does not exist, or undefined if etcd returned an error.
+ */
 async function renew(endpoint: string, ID: string): Promise<number | undefined> {
   const { result, error } = (await callGateway(endpoint, 'lease/keepalive', { ID }, 1_000)) as {
     result?: { TTL?: string };

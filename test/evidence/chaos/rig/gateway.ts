@@ -1,8 +1,8 @@
 import { request } from 'node:http';
 
 /**
- * A call of etcd's JSON gateway: enough for what faults do to a cluster, without the library that they are to test, and
- * without a process for each call. Bytes go and come in base64, numbers of 64 bits as text.
+ * Calls etcd's JSON gateway. Faults use it to avoid both the library under test and the cost of a process per
+ * call. Bytes are encoded as base64, and 64-bit integers as strings.
  */
 export function callGateway(
   endpoint: string,
@@ -37,7 +37,7 @@ export function putByGateway(
   return callGateway(endpoint, 'kv/put', { key: base64(key), value: base64(value) }, timeoutMs);
 }
 
-/** The store's revision, by a linearizable read. */
+/** Returns the current revision, using a linearizable read. */
 export async function revisionByGateway(endpoint: string): Promise<number> {
   const { header } = await callGateway(endpoint, 'kv/range', { key: 'AA==', count_only: true });
   return Number((header as { revision?: string }).revision ?? 0);
@@ -45,12 +45,12 @@ export async function revisionByGateway(endpoint: string): Promise<number> {
 
 export interface MemberStatus {
   readonly id: string;
-  /** '0' if it knows none. */
+  /** The leader's id, or '0' if the member knows of no leader. */
   readonly leader: string;
   readonly term: number;
 }
 
-/** What one member thinks, whatever the others do. */
+/** Returns one member's local view of the cluster. */
 export async function statusByGateway(endpoint: string, timeoutMs = 500): Promise<MemberStatus> {
   const answer = await callGateway(endpoint, 'maintenance/status', {}, timeoutMs);
   const {

@@ -13,17 +13,20 @@ export interface GroundOptions {
   readonly seed: number;
 }
 
-/** A cluster, places for clients, and the network between them. */
+/** A cluster, slots for client processes, and the network between them. */
 export interface Ground extends AsyncDisposable {
   readonly cluster: Cluster;
   readonly links: Links;
-  /** Where the program at a place finds the members. */
+  /** Returns the member endpoints for the client in a slot. */
   endpointsFor(client: number): readonly string[];
-  /** What a command begins with to be run at a place. It becomes the process of the command. */
+  /**
+   * Returns the command prefix that runs a program in a slot. The prefix execs the program, so the pid is the
+   * same.
+   */
   enter(client: number): readonly string[];
 }
 
-/** A proxy between each client and each member; everything else is as ever. */
+/** Starts an ordinary cluster with a proxy between each client and each member. */
 export async function onLoopback(options: GroundOptions): Promise<Ground> {
   const cluster = await Cluster.start(options.cluster);
   const links = await ProxyLinks.start(cluster.endpoints, options.clients);
@@ -36,7 +39,10 @@ export async function onLoopback(options: GroundOptions): Promise<Ground> {
   };
 }
 
-/** A namespace for each member and each client. This process reaches the members from one that no fault concerns. */
+/**
+ * Puts each member and each client in its own network namespace. This process reaches the members through
+ * another namespace, which faults do not affect.
+ */
 export async function inNamespaces(options: GroundOptions): Promise<Ground> {
   const members = Array.from({ length: options.members }, (_, i) => member(i));
   const clients = Array.from({ length: options.clients }, (_, i) => client(i));
@@ -68,7 +74,7 @@ export async function inNamespaces(options: GroundOptions): Promise<Ground> {
   }
 }
 
-/** One after the other, all of them even if one fails. */
+/** Disposes of all resources sequentially, even if one of them throws. */
 export async function disposeAll(resources: readonly AsyncDisposable[]): Promise<void> {
   const errors: unknown[] = [];
   for (const each of resources) {

@@ -5,9 +5,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Guard } from './guard.js';
 
 export interface LaunchOptions {
-  /** @default nothing to its input, its output to ours */
+  /** @default no stdin; stdout and stderr are inherited */
   readonly stdio?: StdioOptions;
-  /** Added to those of this process. */
+  /** Variables to add to the environment of this process. */
   readonly env?: Readonly<Record<string, string>>;
 }
 
@@ -16,12 +16,12 @@ export interface Ending {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** A Node program in a process of its own, which ends at the latest with this one. */
+/** A Node program in a child process that cannot outlive this process. */
 export class Launched implements AsyncDisposable {
-  /** For its pipes and messages. */
+  /** The child process, for access to its pipes and IPC messages. */
   readonly process: ChildProcess;
   readonly pid: number;
-  /** Resolves when it has ended and its pipes are empty. */
+  /** Resolves when the process has exited and its pipes are drained. */
   readonly ended: Promise<Ending>;
   readonly #guard: Guard;
   #isRunning = true;
@@ -39,7 +39,7 @@ export class Launched implements AsyncDisposable {
     });
   }
 
-  /** @param enter what a command begins with to be run where the program is to live */
+  /** @param enter a command prefix that runs the program in its target environment */
   static async start(
     enter: readonly string[],
     program: string,
@@ -65,7 +65,7 @@ export class Launched implements AsyncDisposable {
     this.process.kill(name);
   }
 
-  /** SIGSTOP. Resolves when it stands still, or has ended. */
+  /** Sends SIGSTOP. Resolves when the process is paused or has exited. */
   async stop(): Promise<void> {
     this.signal('SIGSTOP');
     while (this.#isRunning && !isStopped(this.pid)) await delay(5);
@@ -91,6 +91,6 @@ function isStopped(pid: number): boolean {
   try {
     return readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.startsWith('T') ?? true;
   } catch {
-    return true; // it has just ended
+    return true; // the process just exited
   }
 }

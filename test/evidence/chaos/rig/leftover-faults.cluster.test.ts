@@ -24,7 +24,7 @@ import { lacks, type Tool } from './tools.js';
 const tools: readonly Tool[] = ['netns', 'freezer', 'cpu quota', 'strace'];
 const lacking = tools.map(lacks).find((reason) => reason !== undefined);
 
-describe('a run with everything that a rig can have', () => {
+describe('a run that uses every feature of the rig', () => {
   let compiled: string;
   beforeAll(() => {
     compiled = compile('test/evidence/chaos/rig', 'test/support/rig');
@@ -32,7 +32,7 @@ describe('a run with everything that a rig can have', () => {
   beforeEach(skipIf(lacking));
   afterAll(() => rmSync(compiled, { recursive: true, force: true }));
 
-  it.each(['disposes of its rig', 'is killed'])('leaves nothing when it %s', async (end) => {
+  it.each(['disposes of its rig', 'is killed'])('leaves nothing behind when it %s', async (end) => {
     const mark = `CONCLAVE_TEST_RUN=${process.pid}-${performance.now()}`;
     const run = start(compiled, mark);
     try {
@@ -63,7 +63,7 @@ function start(compiled: string, mark: string): ChildProcess {
   });
 }
 
-/** Namespaces and cgroups with the name of a run, and the processes that it or its children have started. */
+/** Lists the namespaces and cgroups named after a run, and the run's descendant processes. */
 function leftovers(pid: number, mark: string): { names: string[]; processes: string[] } {
   const mounts = readFileSync('/proc/mounts', 'utf8').split('\n');
   const groups = mounts.filter((line) => / cgroup2? /.test(line)).map((line) => line.split(' ')[1] ?? '');
@@ -82,7 +82,7 @@ function isMarked(pid: string, mark: string): boolean {
   try {
     return readFileSync(`/proc/${pid}/environ`, 'utf8').split('\0').includes(mark);
   } catch {
-    return false; // it has just ended
+    return false; // the process just exited
   }
 }
 
@@ -94,7 +94,7 @@ function commandOf(pid: string): string {
   }
 }
 
-/** These folders as JavaScript, in a folder of the package, as a run outside vitest has them. */
+/** Compiles these folders to JavaScript inside the package, as for a run outside vitest. */
 function compile(...folders: readonly string[]): string {
   mkdirSync(join(root, '.cache'), { recursive: true });
   const target = mkdtempSync(join(root, '.cache/rig-'));

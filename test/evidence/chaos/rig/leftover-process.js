@@ -1,5 +1,5 @@
-// A run in a process of its own, for the test that it leaves nothing: has everything at once that a rig can have. Started
-// with the path of the compiled rig; says what to look for, and disposes of the rig when it is told so.
+// The child process of the cleanup test. It takes the path of the compiled rig and uses every feature of the
+// rig concurrently. It then reports a data directory to the parent, and disposes of the rig on request.
 const [, , compiled, script] = process.argv;
 const { Rig } = await import(`${compiled}/test/evidence/chaos/rig/rig.js`);
 const { between } = await import(`${compiled}/test/evidence/chaos/rig/node.js`);

@@ -1,12 +1,15 @@
 let made = 0;
 
-/** A name for something the kernel keeps: tells whose it is, so that what a dead run has left can be told. */
+/**
+ * Returns a name for a kernel resource. The name contains the owner's pid, so leftovers of dead runs can be
+ * identified.
+ */
 export function ownName(): string {
   made += 1;
   return `conclave-${process.pid}-${made}`;
 }
 
-/** Whether something with this name was left by a process that is no more. */
+/** Whether the resource with this name belongs to a process that has exited. */
 export function isLeftover(name: string): boolean {
   const pid = /^conclave-(\d+)-\d+/.exec(name)?.[1];
   return pid !== undefined && !isAlive(Number(pid));

@@ -1,21 +1,21 @@
 import type { Link, Node } from './node.js';
 
-/** Ends what began. Idempotent. */
+/** Undoes a fault. Idempotent. */
 export type Undo = () => Promise<void>;
 
-/** How bad a link is. */
+/** The degradation of a link. */
 export interface Quality {
   /** @default 0 */
   readonly delayMs?: number;
-  /** The delay differs by up to so much, either way; packets overtake each other. @default 0 */
+  /** The maximum deviation from the delay, in either direction. Jitter reorders packets. @default 0 */
   readonly jitterMs?: number;
-  /** The share of packets that is lost. @default 0 */
+  /** The fraction of packets that are dropped. @default 0 */
   readonly loss?: number;
-  /** The share of packets that comes twice. @default 0 */
+  /** The fraction of packets that are duplicated. @default 0 */
   readonly duplicates?: number;
 }
 
-/** Of packets. */
+/** Packet counters. */
 export interface Counts {
   readonly forwarded: number;
   readonly dropped: number;
@@ -29,14 +29,14 @@ export type Impairment =
   | { readonly kind: 'unplugged'; readonly node: Node };
 
 /**
- * The network between members and clients. Impairments add up, and each is undone by itself. A promise resolves when the
- * change has taken effect.
+ * The network between members and clients. Impairments accumulate, and each can be undone independently. The
+ * methods resolve when the change has taken effect.
  */
 export abstract class Links implements AsyncDisposable {
   readonly #active = new Set<Impairment>();
   #changes: Promise<unknown> = Promise.resolve();
 
-  /** What is sent over these links is lost, without a sign to either side. Connections stay open. */
+  /** Silently drops everything sent over these links. Connections stay open. */
   cut(links: readonly Link[]): Promise<Undo> {
     return this.#impose({ kind: 'cut', links });
   }
@@ -46,27 +46,27 @@ export abstract class Links implements AsyncDisposable {
   }
 
   /**
-   * Requests arrive and are done; what is answered over these links (member to client) is lost, and the connection is
-   * reset a while later. Only where a proxy stands between the two.
+   * Drops the responses on these links (member to client), and resets the connection after a delay. Requests
+   * still arrive and take effect. Requires a proxy between client and member.
    */
   loseResponses(links: readonly Link[], resetAfterMs: number): Promise<Undo> {
     return this.#impose({ kind: 'responses lost', links, resetAfterMs });
   }
 
-  /** Takes the link of a node down: the network knows, the node loses its carrier. */
+  /** Takes a node's link down. Unlike a cut, this is detectable: the node loses its carrier. */
   unplug(node: Node): Promise<Undo> {
     return this.#impose({ kind: 'unplugged', node });
   }
 
-  /** What became of the packets on links that were late or double, the last time that there were any. */
+  /** The packet counters of the most recent period in which links delayed or duplicated packets. */
   abstract readonly counts: Counts | undefined;
 
-  /** Undoes everything. */
+  /** Undoes all impairments. */
   heal(): Promise<void> {
     return this.#change(() => this.#active.clear());
   }
 
-  /** Brings the network into the state that these make, from whatever it is in. Never called twice at a time. */
+  /** Reconfigures the network so that exactly these impairments are active. Never called concurrently. */
   protected abstract apply(active: readonly Impairment[]): Promise<void>;
 
   abstract [Symbol.asyncDispose](): Promise<void>;

@@ -36,7 +36,7 @@ describe('a cluster and clients on loopback', () => {
     expect(answers).toEqual(['answered', 'answered', 'answered']);
   }
 
-  it('has a client that hears nobody while another one hears everybody', async () => {
+  it('cuts one client off from all members without affecting another client', async () => {
     const undo = await begin('the holder cut off from all members');
     expect(await probes[0]!.askAll()).toEqual(['silence', 'silence', 'silence']);
     await expectAllAnswer(1);
@@ -44,7 +44,7 @@ describe('a cluster and clients on loopback', () => {
     await expectAllAnswer(0);
   });
 
-  it('has a client whose requests are done and not answered, or neither', async () => {
+  it('drops only the responses to a client, or only its requests', async () => {
     const written = (): Promise<string> => rig.cluster.etcdctl('get', '--prefix', '--keys-only', 'deaf/');
     const deaf = await rig.links.cut(from([member(0)], [client(0)]));
     expect(await probes[0]!.ask(0, { put: 'deaf/1' })).toBe('silence');
@@ -58,7 +58,7 @@ describe('a cluster and clients on loopback', () => {
     await expectAllAnswer(0);
   });
 
-  it('resets connections whose responses it lost', async () => {
+  it('resets a connection after dropping its responses', async () => {
     const undo = await rig.links.loseResponses(from([member(0)], [client(0)]), 50);
     expect(await probes[0]!.ask(0, { ...slowly, put: 'lost' })).toBe('cut');
     expect(await rig.cluster.etcdctl('get', 'lost', '--keys-only')).toBe('lost\n\n');
@@ -66,7 +66,7 @@ describe('a cluster and clients on loopback', () => {
     await expectAllAnswer(0);
   });
 
-  it('cannot disturb members among themselves, says so, and is not left half disturbed', async () => {
+  it('rejects a cut between members, and keeps working afterward', async () => {
     await expect(rig.links.cut(between([member(0)], [member(1)]))).rejects.toThrow(/netns/);
     const undo = await rig.links.cut(between([member(0)], [client(1)]));
     await expect.poll(() => probes[1]!.askAll()).toEqual(['silence', 'answered', 'answered']);
@@ -75,7 +75,7 @@ describe('a cluster and clients on loopback', () => {
   });
 
   it.each(['the leader killed', 'the leader stopped', 'the leader frozen'])(
-    'has another leader, and the old one is back in the end: %s',
+    'elects a new leader, and the old one rejoins afterward: %s',
     async (name) => {
       skipWithout(name.endsWith('frozen') ? 'freezer' : undefined);
       const first = await until('there is a leader', () => rig.leader());
@@ -93,7 +93,7 @@ describe('a cluster and clients on loopback', () => {
     },
   );
 
-  it('keeps what was written when all members are killed', async () => {
+  it('keeps its data when all members are killed', async () => {
     await rig.cluster.etcdctl('put', 'kept', 'value');
     const undo = await begin('all members killed');
     expect(await probes[0]!.askAll()).not.toContain('answered');
@@ -101,19 +101,16 @@ describe('a cluster and clients on loopback', () => {
     expect(await rig.cluster.etcdctl('get', 'kept', '--print-value-only')).toBe('value\n');
   });
 
-  it.each(['the holder stopped', 'the holder frozen'])(
-    'has a client that stands still, and goes on: %s',
-    async (name) => {
-      skipWithout(name.endsWith('frozen') ? 'freezer' : undefined);
-      const undo = await begin(name);
-      expect(await probes[0]!.isBeating()).toBe(false);
-      await expect.poll(() => probes[1]!.isBeating()).toBe(true);
-      await undo();
-      await vi.waitFor(async () => expect(await probes[0]!.isBeating()).toBe(true), patience);
-    },
-  );
+  it.each(['the holder stopped', 'the holder frozen'])('pauses and resumes a client: %s', async (name) => {
+    skipWithout(name.endsWith('frozen') ? 'freezer' : undefined);
+    const undo = await begin(name);
+    expect(await probes[0]!.isBeating()).toBe(false);
+    await expect.poll(() => probes[1]!.isBeating()).toBe(true);
+    await undo();
+    await vi.waitFor(async () => expect(await probes[0]!.isBeating()).toBe(true), patience);
+  });
 
-  it('has a client that is killed while it is frozen, once it is thawed', async () => {
+  it('completes the kill of a frozen client once the client is thawed', async () => {
     skipWithout('freezer');
     const undo = await rig.freezeClient(0);
     const killed = rig.client(0)!.kill();
@@ -123,7 +120,7 @@ describe('a cluster and clients on loopback', () => {
     await expectAllAnswer(0);
   });
 
-  it('has another client in the place of the one that was killed', async () => {
+  it('replaces a killed client', async () => {
     const { pid } = rig.client(0)!;
     const undo = await begin('the holder killed');
     expect(rig.client(0)).toBeUndefined();
@@ -132,7 +129,7 @@ describe('a cluster and clients on loopback', () => {
     await expectAllAnswer(0);
   });
 
-  it('forgets its history, once or all the time', async () => {
+  it('compacts the history once or continuously', async () => {
     const isForgotten = async (revision: number): Promise<void> => {
       const asked = callGateway(rig.endpoints[0]!, 'kv/range', { key: 'AA==', revision });
       await expect(asked).rejects.toThrow('compacted');
@@ -160,7 +157,7 @@ describe('a cluster and clients on loopback', () => {
     await expectAllAnswer(0);
   });
 
-  it('takes no puts while it is out of space, and takes them again', async () => {
+  it('rejects puts while over quota, and accepts them again afterward', async () => {
     const put = (): Promise<string> => rig.cluster.etcdctl('put', 'k', 'v');
     const undo = await begin('out of space');
     await expect(put()).rejects.toThrow('database space exceeded');
@@ -169,7 +166,7 @@ describe('a cluster and clients on loopback', () => {
     expect(await put()).toBe('OK\n');
   });
 
-  it('has a leader that gets hardly anything done', async () => {
+  it('slows down writes when the leader is starved of CPU', async () => {
     skipWithout('cpu quota');
     const undo = await begin('the leader without a processor');
     const times: number[] = [];

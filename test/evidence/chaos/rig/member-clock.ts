@@ -4,21 +4,21 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { asset } from './assets.js';
 
-/** How the clocks of a member go. */
+/** The rate and offset of a member's clocks. */
 export interface ClockOptions {
   /** @default 1 */
   readonly rate?: number;
-  /** Of where they would be without any jump. @default 0 */
+  /** The offset from the time that the clocks would show without any jump. @default 0 */
   readonly aheadMs?: number;
 }
 
-/** The clocks of members, the monotonic ones too: each can be set while its member runs. Needs gcc. */
+/** Controls the clocks of running members, including their monotonic clocks. Requires gcc. */
 export class MemberClocks implements Disposable {
-  /** What the command of each member begins with. */
+  /** The command prefix for each member. */
   readonly enter: readonly (readonly string[])[];
   readonly #directory: string;
 
-  /** @throws Error if it cannot be compiled */
+  /** @throws Error if the clock shim fails to compile */
   constructor(members: number) {
     this.#directory = mkdtempSync(join(tmpdir(), 'conclave-clock-'));
     const program = join(this.#directory, 'clock-shim');
@@ -35,7 +35,9 @@ export class MemberClocks implements Disposable {
     });
   }
 
-  /** From the next moment on. Timers of a clock that is put back fire so much later. */
+  /**
+   * Changes a member's clocks almost immediately. Setting a clock back delays its timers by the same amount.
+   */
   set(member: number, { rate = 1, aheadMs = 0 }: ClockOptions = {}): void {
     const file = this.#fileOf(member);
     writeFileSync(`${file}.new`, `${rate} ${aheadMs}\n`);

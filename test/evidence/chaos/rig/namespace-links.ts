@@ -5,9 +5,9 @@ import type { Link, Node } from './node.js';
 import { type ShapedLink, Shaper } from './shaper.js';
 
 /**
- * The network of the netns tier. What is lost is dropped by rules of the bridge, which are replaced as a whole; what is
- * late, or comes twice, goes around the bridge, through a process of its own that runs only then. Who has which address
- * always gets through: it would make a cut in one direction one in both.
+ * The network of the netns tier. Bridge rules, which are replaced atomically, drop packets. Delayed or
+ * duplicated packets bypass the bridge through a shaper process that runs only while it is needed. ARP always
+ * passes, because dropping it would turn a one-way cut into a two-way cut.
  */
 export class NamespaceLinks extends Links {
   readonly #namespaces: Namespaces;
@@ -60,12 +60,12 @@ export class NamespaceLinks extends Links {
 
 interface Plan {
   readonly cut: readonly Link[];
-  /** Only that. */
+  /** The links whose only impairment is packet loss. */
   readonly lossy: readonly ShapedLink[];
   readonly shaped: readonly ShapedLink[];
 }
 
-/** A link that is cut is nothing else; of several qualities a link has the sum. */
+/** Combines the impairments of each link. A cut overrides all others, and degradations add up. */
 function plan(active: readonly Impairment[]): Plan {
   const cut = new Map<string, Link>();
   const degraded = new Map<string, ShapedLink>();
@@ -86,7 +86,7 @@ function plan(active: readonly Impairment[]): Plan {
   };
 }
 
-/** One transaction: the table with these rules in the place of the one before. */
+/** Returns an nftables script that replaces the table with these rules in one transaction. */
 function rules(cut: readonly Link[], lossy: readonly ShapedLink[], shaped: readonly ShapedLink[]): string {
   const dropped = [...cut, ...shaped.map(({ link }) => link)].map(
     ({ from, to }) => `"p-${from}" . "p-${to}"`,

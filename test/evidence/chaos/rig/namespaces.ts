@@ -8,10 +8,10 @@ import type { Node } from './node.js';
 const folder = '/run/netns';
 
 /**
- * Network namespaces, one for each node and one for the switch between them, which is a bridge. The namespace of the
- * machine gets no interface, address, rule or route. Needs root.
+ * One network namespace per node, and one for the switch (a bridge) that connects them. No interface,
+ * address, rule or route is added to the machine's own namespace. Requires root.
  *
- * In the switch the port of a node is named `p-NODE`; the hardware addresses of the nodes count from 1.
+ * A node's switch port is named `p-NODE`. The nodes' MAC addresses are numbered from 1.
  */
 export class Namespaces implements AsyncDisposable {
   readonly nodes: readonly Node[];
@@ -24,7 +24,7 @@ export class Namespaces implements AsyncDisposable {
     this.#guard = new Guard(remove, this.#all());
   }
 
-  /** Sweeps what dead runs have left, too. */
+  /** Creates the namespaces, after removing those that dead runs left behind. */
   static async create(nodes: readonly Node[]): Promise<Namespaces> {
     if (nodes.length > 250) throw new RangeError('the addresses do not suffice');
     await sweep();
@@ -42,12 +42,15 @@ export class Namespaces implements AsyncDisposable {
     return `10.0.0.${this.nodes.indexOf(node) + 1}`;
   }
 
-  /** What a command begins with to be run there. It becomes the process of the command. */
+  /**
+   * Returns the command prefix that runs a program in a namespace. The prefix execs the program, so the pid
+   * is the same.
+   */
   enter(node: Node | 'switch'): readonly string[] {
     return ['nsenter', `--net=${folder}/${this.#named(node)}`, '--'];
   }
 
-  /** The names of all of them. Processes that still run in one keep it alive, out of reach. */
+  /** Deletes the names of all namespaces. A namespace with running processes survives, but is unreachable. */
   async [Symbol.asyncDispose](): Promise<void> {
     await removeAll(this.#all());
     this.#guard[Symbol.dispose]();
@@ -87,7 +90,7 @@ async function removeAll(names: readonly string[]): Promise<void> {
   if (batch.length > 0) await command(['ip', '-force', '-batch', '-'], lines(batch));
 }
 
-/** Several runs may start at once, and sweep the same. */
+/** Removes leftover namespaces. Ignores errors, because concurrent runs may remove the same ones. */
 async function sweep(): Promise<void> {
   await removeAll(namesInUse().filter(isLeftover)).catch(() => {});
 }
@@ -96,7 +99,7 @@ function namesInUse(): string[] {
   try {
     return readdirSync(folder);
   } catch {
-    return []; // nobody has ever made one
+    return []; // no namespace has been created on this machine yet
   }
 }
 

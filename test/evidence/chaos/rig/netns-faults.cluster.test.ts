@@ -37,7 +37,9 @@ describe('a cluster and clients in network namespaces', () => {
   const begin = (name: string, holder = 0): Promise<Undo> =>
     nemesisNamed(name).begin({ rig, holder: () => holder }, new Random(1));
 
-  /** How late the packets came that were sent from one place to another: as many as are awaited, and a moment more. */
+  /**
+   * Sends packets between two clients, and returns their delays shortly after `awaited` packets have arrived.
+   */
   async function arrivals(
     sender: number,
     receiver: number,
@@ -51,7 +53,7 @@ describe('a cluster and clients in network namespaces', () => {
     return arrived();
   }
 
-  it('loses what goes one way, and nothing of what goes the other way', async () => {
+  it('drops packets in one direction only', async () => {
     const undo = await rig.links.cut(from([client(0)], [client(1)]));
     expect(await arrivals(0, 1, 50, 0)).toHaveLength(0);
     expect(await arrivals(1, 0, 50)).toHaveLength(50);
@@ -60,7 +62,7 @@ describe('a cluster and clients in network namespaces', () => {
     expect(await arrivals(0, 1, 50)).toHaveLength(50);
   });
 
-  it('loses its share of packets', async () => {
+  it('drops the configured fraction of packets', async () => {
     const undo = await rig.links.degrade(from([client(0)], [client(1)]), { loss: 0.5 });
     const { length } = await arrivals(0, 1, 400, 121);
     expect(length).toBeLessThan(280);
@@ -68,7 +70,7 @@ describe('a cluster and clients in network namespaces', () => {
     expect(await arrivals(0, 1, 50)).toHaveLength(50);
   });
 
-  it('delivers late, twice, and not at all, on one link and in one direction', async () => {
+  it('delays, duplicates and drops packets in one direction of one link', async () => {
     const quality = { delayMs: 60, jitterMs: 20, loss: 0.2, duplicates: 0.4 };
     const undo = await rig.links.degrade(from([client(0)], [client(1)]), quality);
     const late = await probes[0]!.send(probes[1]!, 400);
@@ -87,7 +89,7 @@ describe('a cluster and clients in network namespaces', () => {
     expect(await arrivals(0, 1, 50)).toHaveLength(50);
   });
 
-  it('sums up impairments, and undoes each by itself', async () => {
+  it('combines impairments, and undoes each independently', async () => {
     const undoPart = await rig.links.cut(from([client(0)], [client(1)]));
     const undoAll = await rig.links.cut(between([client(0)], [client(1), client(2)]));
     await undoAll();
@@ -98,7 +100,7 @@ describe('a cluster and clients in network namespaces', () => {
     expect(await arrivals(0, 1, 20)).toHaveLength(20);
   });
 
-  it('carries large requests over links that are late', async () => {
+  it('carries large requests over delayed links', async () => {
     const undo = await rig.links.degrade(between([member(0)], [member(1), member(2)]), {
       delayMs: 40,
       jitterMs: 10,
@@ -112,7 +114,7 @@ describe('a cluster and clients in network namespaces', () => {
     expect(await rig.cluster.etcdctl('get', 'large', '--print-value-only')).toBe(`${value}\n`);
   });
 
-  it('has another leader while the leader is cut off from its peers', async () => {
+  it('elects a new leader while the leader is cut off from its peers', async () => {
     const first = await until('there is a leader', () => rig.leader());
     const undo = await begin('the leader cut off from its peers');
     const second = await vi.waitFor(async () => {
@@ -127,7 +129,7 @@ describe('a cluster and clients in network namespaces', () => {
     await rig.cluster.healthy();
   });
 
-  it('has a member unplugged that nobody hears, and that comes back', async () => {
+  it('makes an unplugged member unreachable until it is plugged in again', async () => {
     const undo = await begin('the leader unplugged');
     const silent = async (): Promise<number> =>
       (await probes[0]!.askAll()).filter((each) => each === 'silence').length;
@@ -137,7 +139,7 @@ describe('a cluster and clients in network namespaces', () => {
     await vi.waitFor(async () => expect(await silent()).toBe(0), patience);
   });
 
-  it('has one client on the side of the minority, and the others on that of the majority', async () => {
+  it('puts one client on the minority side of a partition, and the others on the majority side', async () => {
     const undo = await begin('a member alone with the holder', 1);
     await vi.waitFor(async () => {
       const heard = await Promise.all(probes.map((probe) => probe.askAll()));
@@ -155,11 +157,11 @@ describe('a cluster and clients in network namespaces', () => {
     await rig.cluster.healthy();
   });
 
-  it('is as it was before, once a fault is undone, whichever it was', { timeout: 5 * guardMs }, async () => {
+  it('recovers from every fault once it is undone', { timeout: 5 * guardMs }, async () => {
     const revive = async (place: number): Promise<void> => {
       probes[place] = await Probe.start(rig, place);
     };
-    // The one that takes 12 s has a test of its own.
+    // The disk stall takes 12 s and has its own test.
     const quick = possibleNemeses(rig).filter(({ name }) => name !== 'the disk of the leader stalled');
     expect(quick.length).toBeGreaterThan(30);
     for (const [seed, nemesis] of quick.entries()) {

@@ -1,10 +1,11 @@
-// A client in a process of its own, for tests of the rig: says that it lives, asks members, sends packets and counts those
-// that come. Speaks to its parent by messages: `{ id, ask }` gets `{ id, answer }`; packets and beats come by themselves.
+// A client process for testing the rig. It sends heartbeats, queries members, sends packets and reports the
+// packets that it receives. It talks to its parent over IPC: a request `{ id, ask }` gets the response
+// `{ id, answer }`, while packets and heartbeats are reported unprompted.
 import { createSocket } from 'node:dgram';
 import { request } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 
-const now = () => Number(process.hrtime.bigint() / 1_000n) / 1_000; // of one clock for all processes
+const now = () => Number(process.hrtime.bigint() / 1_000n) / 1_000; // a clock that all processes share
 const packets = createSocket({ type: 'udp4', recvBufferSize: 2 ** 20 });
 packets.bind(Number(process.argv[2]));
 packets.on('message', (text) => {
@@ -19,7 +20,7 @@ process.on('message', async (/** @type {{ id: number, ask: any }} */ { id, ask }
 process.on('disconnect', () => process.exit());
 
 /**
- * Packets to another one like this. Resolves when all are sent.
+ * Sends packets to another probe process. Resolves when all are sent.
  * @param {{ to: string, batch: string, count: number }} ask
  */
 async function send({ to, batch, count }) {
@@ -30,7 +31,7 @@ async function send({ to, batch, count }) {
 }
 
 /**
- * A put, or a read that any member answers by itself.
+ * Sends a put, or a serializable read, which any member can serve locally.
  * @param {{ endpoint: string, timeoutMs: number, put?: string }} ask
  */
 function read({ endpoint, timeoutMs, put }) {

@@ -19,10 +19,10 @@ interface Told {
   readonly beat?: number;
 }
 
-/** A client that shows what a fault does: see probe-process.js. */
+/** A client that observes the effect of a fault. See probe-process.js. */
 export class Probe {
   readonly launched: Launched;
-  /** Packets that have come. */
+  /** The packets received so far. */
   readonly packets: Packet[] = [];
   readonly #rig: Rig;
   readonly #place: number;
@@ -41,7 +41,7 @@ export class Probe {
     });
   }
 
-  /** Resolves when it lives. */
+  /** Starts the process, and resolves on its first heartbeat. */
   static async start(rig: Rig, place: number): Promise<Probe> {
     const port = rig.tier === 'netns' ? '9000' : '0';
     const stdio = ['ignore', 'inherit', 'inherit', 'ipc'] as const;
@@ -51,32 +51,39 @@ export class Probe {
     return probe;
   }
 
-  /** What a member says to a read that it answers by itself, or to a put. The default timeout is for expected silence. */
+  /**
+   * Sends a serializable read or a put to a member. The default timeout is meant for cases that expect no
+   * response.
+   */
   ask(member: number, { timeoutMs = 500, put }: { timeoutMs?: number; put?: string } = {}): Promise<Answer> {
     const endpoint = this.#rig.endpointsFor(this.#place)[member];
     return this.#call({ endpoint, timeoutMs, put }) as Promise<Answer>;
   }
 
-  /** What each member says. */
+  /** Sends a read to every member. */
   askAll(): Promise<Answer[]> {
     return Promise.all(this.#rig.endpointsFor(this.#place).map((_, member) => this.ask(member)));
   }
 
-  /** Sends packets, one each millisecond. Needs the netns tier. @returns what lists the delays of those that have arrived */
+  /**
+   * Sends one packet per millisecond. Requires the netns tier.
+   *
+   * @returns a function that lists the delays of the packets that have arrived
+   */
   async send(to: Probe, count: number): Promise<() => number[]> {
     const batch = `${this.#place}/${this.#lastId}`;
     await this.#call({ to: to.#address, batch, count });
     return () => to.packets.filter((each) => each.batch === batch).map(({ lateMs }) => lateMs);
   }
 
-  /** Whether it says that it lives within a tenth of a second. */
+  /** Whether the process sends a heartbeat within 100 ms. */
   async isBeating(): Promise<boolean> {
-    const start = Number(process.hrtime.bigint() / 1_000n) / 1_000; // its clock: what it said before may come late
+    const start = Number(process.hrtime.bigint() / 1_000n) / 1_000; // the probe's clock, because an older heartbeat may arrive late
     await delay(100);
     return this.#beatAt > start;
   }
 
-  /** Members first, then clients: see Namespaces. */
+  /** The probe's IP address. Members are numbered first, then clients; see `Namespaces`. */
   get #address(): string {
     return `10.0.0.${this.#rig.members + this.#place + 1}`;
   }

@@ -2,10 +2,13 @@ import { Proxy, type ProxyMode } from '../../../support/rig/proxy.js';
 import { type Impairment, Links } from './links.js';
 import { client, type Link, member } from './node.js';
 
-/** The network of the loopback tier: a proxy between each client and each member. Members reach each other unhindered. */
+/**
+ * The network of the loopback tier, with a proxy between each client and each member. Members connect to each
+ * other directly.
+ */
 export class ProxyLinks extends Links {
   override readonly counts: undefined;
-  /** By client, then by member. */
+  /** Indexed by client, then by member. */
   readonly #proxies: readonly (readonly Proxy[])[];
 
   private constructor(proxies: readonly (readonly Proxy[])[]) {
@@ -38,7 +41,7 @@ export class ProxyLinks extends Links {
   }
 }
 
-/** What a proxy has to do: the worst of what was asked for. */
+/** Returns the proxy mode for the most severe impairment of a connection. */
 function modeOf(active: readonly Impairment[], up: Link, down: Link): ProxyMode {
   const cuts = active.filter(({ kind }) => kind === 'cut');
   const [isCutUp, isCutDown] = [up, down].map((link) => cuts.some((each) => covers(each, link)));

@@ -1,5 +1,5 @@
-// Passes connections on from one network namespace to another: its parent hands it servers that listen where the parent
-// lives, and it connects from where it runs itself. Ends with its parent.
+// Relays connections between network namespaces. The parent hands over servers that listen in the parent's
+// namespace, and this process connects to the targets from its own. It exits with its parent.
 import { connect } from 'node:net';
 
 /** @typedef {import('node:net').Socket} Socket */

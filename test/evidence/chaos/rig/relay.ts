@@ -4,9 +4,9 @@ import { type AddressInfo, createServer } from 'node:net';
 
 import { asset } from './assets.js';
 
-/** Lets this process reach addresses of another network namespace, at loopback ports of its own. */
+/** Exposes addresses in another network namespace on loopback ports of this process. */
 export class Relay implements AsyncDisposable {
-  /** Where to connect to for each target, in their order. */
+  /** The local port of each target, in order. */
   readonly ports: readonly number[];
   readonly #process: ChildProcess;
 
@@ -15,7 +15,7 @@ export class Relay implements AsyncDisposable {
     this.ports = ports;
   }
 
-  /** @param enter what a command begins with to be run there */
+  /** @param enter the command prefix that enters the namespace */
   static async start(
     enter: readonly string[],
     targets: readonly { readonly host: string; readonly port: number }[],
@@ -40,7 +40,10 @@ export class Relay implements AsyncDisposable {
   }
 }
 
-/** A socket stays where it was made: the server listens here, and is served there. */
+/**
+ * Passes a listening server to the relay. A socket stays in its original namespace, so it remains reachable
+ * from here.
+ */
 async function handOver(child: ChildProcess, target: object): Promise<number> {
   const server = createServer();
   server.listen(0, '127.0.0.1');
@@ -54,6 +57,6 @@ async function handOver(child: ChildProcess, target: object): Promise<number> {
   ]);
   child.send(target, server, { keepOpen: false });
   await answer;
-  server.close(); // the relay has its own
+  server.close(); // the relay has its own handle
   return port;
 }

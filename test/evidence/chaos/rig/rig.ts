@@ -9,43 +9,45 @@ import { SlowDisk } from './slow-disk.js';
 import { lacks, type Tool } from './tools.js';
 
 /**
- * - `loopback`: no root; a proxy stands between each client and each member, members reach each other unhindered
- * - `netns`: each member and each client has a network namespace, and every link between two of them can be disturbed
+ * - `loopback`: needs no root. A proxy sits between each client and each member, and members connect to each
+ *   other directly.
+ * - `netns`: each member and each client has a network namespace, and any link between two of them can be
+ *   impaired.
  */
 export type Tier = 'loopback' | 'netns';
 
-/** What a fault needs: of the machine, or of the rig. */
+/** A capability of the machine or the rig that a fault requires. */
 export type Need = Tool | 'loopback' | 'fsync' | 'three members';
 
 export interface RigOptions {
   readonly tier: Tier;
   /** @default 3 */
   readonly members?: 1 | 3;
-  /** How many places there are for client processes. @default 3 */
+  /** The number of slots for client processes. @default 3 */
   readonly clients?: number;
-  /** Further flags of etcd. */
+  /** Additional etcd flags. */
   readonly flags?: readonly string[];
-  /** Disks are written as in production; faults of disks need it. @default false */
+  /** Enables fsync, as in production. Disk faults require it. @default false */
   readonly fsync?: boolean;
-  /** What the command of each member begins with, on the loopback tier: see `MemberClocks`. */
+  /** The command prefix for each member, on the loopback tier. See `MemberClocks`. */
   readonly enter?: readonly (readonly string[])[];
   /** @default the installed one */
   readonly version?: NonNullable<ClusterOptions['version']>;
-  /** Of the chance with which packets are late or come twice. @default 1 */
+  /** The seed for random packet delays and duplicates. @default 1 */
   readonly seed?: number;
 }
 
 /**
- * A real cluster and places for client processes, on either tier. Members and places are numbered from 0. When it is
- * disposed of, nothing is left: no process, namespace, cgroup or file.
+ * A real cluster plus slots for client processes, on either tier. Members and slots (`place` in the code) are
+ * numbered from 0. Disposal removes all processes, namespaces, cgroups and files.
  */
 export class Rig implements AsyncDisposable {
   readonly tier: Tier;
-  /** How many. */
+  /** The number of members. */
   readonly members: number;
-  /** How many places. */
+  /** The number of client slots. */
   readonly clients: number;
-  /** To kill, stop and restart members; no fault of the network concerns what it does. */
+  /** Kills, pauses and restarts members. Network faults do not affect its operations. */
   readonly cluster: Cluster;
   readonly links: Links;
   readonly #hasFsync: boolean;
@@ -65,7 +67,7 @@ export class Rig implements AsyncDisposable {
     this.#ids = ids;
   }
 
-  /** Resolves when every member serves. */
+  /** Starts the rig, and resolves when every member is serving. */
   static async start(options: RigOptions): Promise<Rig> {
     const {
       tier,
@@ -99,22 +101,22 @@ export class Rig implements AsyncDisposable {
     }
   }
 
-  /** Why such a rig cannot be started on this machine: a reason to skip. */
+  /** Returns a reason to skip if this machine does not support the tier. */
   static lacks(tier: Tier): string | undefined {
     return tier === 'netns' ? lacks('netns') : undefined;
   }
 
-  /** Where this process finds the members, whatever happens to the network. */
+  /** The member endpoints for this process. Network faults do not affect them. */
   get endpoints(): readonly string[] {
     return this.cluster.endpoints;
   }
 
-  /** Where the program at a place finds the members. */
+  /** Returns the member endpoints for the client in a slot. */
   endpointsFor(client: number): readonly string[] {
     return this.#ground.endpointsFor(client);
   }
 
-  /** Why this rig cannot do it, or undefined. */
+  /** Returns why this rig lacks a capability, or undefined if it has it. */
   lacks(need: Need): string | undefined {
     switch (need) {
       case 'loopback':
@@ -133,7 +135,7 @@ export class Rig implements AsyncDisposable {
     }
   }
 
-  /** Starts a Node program at a place, in the place of the one before, which must have ended. */
+  /** Starts a Node program in a slot. The slot's previous process must have exited. */
   async launch(
     client: number,
     program: string,
@@ -147,16 +149,17 @@ export class Rig implements AsyncDisposable {
     return launched;
   }
 
-  /** The process at a place, unless it has ended. */
+  /** Returns the process in a slot, if it is running. */
   client(client: number): Launched | undefined {
     const launched = this.#launched.get(client);
     return launched?.isRunning === true ? launched : undefined;
   }
 
   /**
-   * The member that leads, as the answering member of the highest term says: others may take themselves for it.
+   * Returns the leader according to the responding member with the highest term. Members with a lower term
+   * may still consider themselves the leader.
    *
-   * @returns nothing if no member that responds knows one
+   * @returns undefined if no responding member knows of a leader
    */
   async leader(): Promise<number | undefined> {
     const known = (await this.#statuses())
@@ -166,7 +169,9 @@ export class Rig implements AsyncDisposable {
     return index < 0 ? undefined : index;
   }
 
-  /** The highest one that a member knows: each election begins another. 0 if no member responds. */
+  /**
+   * Returns the highest Raft term among the members, or 0 if none responds. Each election starts a new term.
+   */
   async term(): Promise<number> {
     return Math.max(0, ...(await this.#statuses()).map(({ term }) => term));
   }
@@ -181,25 +186,30 @@ export class Rig implements AsyncDisposable {
     return this.#owe(await freeze(launched.pid));
   }
 
-  /** @param percent of one core */
+  /** @param percent the limit, as a percentage of one core */
   async limitCpu(member: number, percent: number): Promise<Undo> {
     return this.#owe(await limitCpu(this.#pidOf(member), percent));
   }
 
-  /** Every write to the disk of a member takes so much longer. */
+  /** Delays every disk write of a member by `delayMs`. */
   async slowDisk(member: number, delayMs: number): Promise<Undo> {
     const disk = await SlowDisk.slow(this.#pidOf(member), delayMs);
     return this.#owe(() => disk[Symbol.asyncDispose]());
   }
 
-  /** The next write to the log of a member takes so much longer; it is `over` by itself, or when it is disposed of. */
+  /**
+   * Delays a member's next WAL write by `delayMs`. The stall ends on its own (see `SlowDisk.over`) or on
+   * disposal.
+   */
   async stallDisk(member: number, delayMs: number): Promise<SlowDisk> {
     const disk = await SlowDisk.stall(this.#pidOf(member), delayMs, this.cluster.directory(member));
     this.#owe(() => disk[Symbol.asyncDispose]());
     return disk;
   }
 
-  /** Undoes what was begun here, in reverse; faults of the network, too. Members that were killed stay so. */
+  /**
+   * Undoes the rig's faults in reverse order, including network faults. It does not restart killed members.
+   */
   async heal(): Promise<void> {
     const undone = [...this.#undone].reverse();
     await disposeAll([
@@ -216,7 +226,10 @@ export class Rig implements AsyncDisposable {
     ]);
   }
 
-  /** Waits half a second for all members, because one may be paused; on a busy machine, longer for the first one. */
+  /**
+   * Collects the members' statuses. Waits only 500 ms, because a member may be paused. If none responds in
+   * that time, as can happen on a busy machine, it waits longer for the first response.
+   */
   async #statuses(): Promise<MemberStatus[]> {
     const asked = await Promise.allSettled(this.endpoints.map((each) => statusByGateway(each)));
     const statuses = asked.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));

@@ -1,14 +1,14 @@
-"""Forwards the frames of some links of a switch, late, not at all, or twice. Run in the namespace of the switch.
+"""Delays, drops and duplicates the frames of selected links of a switch. Run it in the switch's namespace.
 
     python3 shaper.py SEED PORT...
 
-Each line on stdin is the whole state: [[from, to, delay ms, jitter ms, share lost, share doubled], ...], where ports
-count from 0 and the frames to the i-th port have a destination address that ends in i + 1. It answers each with a line of
-counts. At the end of stdin it sends what it still holds, says the counts again, and ends. Frames of other links, and those that tell who has
-which address, are none of its business.
+Each line on stdin replaces all rules: [[from, to, delay ms, jitter ms, loss rate, duplication rate], ...]. Ports are
+numbered from 0, and frames for port i have a destination address that ends in i + 1. The shaper responds to each line
+with a line of counters. When stdin closes, it flushes the delayed frames, prints the counters again and exits. It
+ignores ARP frames and the frames of other links.
 
-Frames are read with the header in which the kernel says what remains to be done (checksum, segmentation), and sent with
-the same one: so the nodes may leave that work to the hardware they do not have.
+Frames are read with the virtio-net header, in which the kernel records pending work (checksum, segmentation), and are
+sent with the same header. The nodes can therefore keep offloading enabled.
 """
 
 import heapq
@@ -52,7 +52,7 @@ class Shaper:
     def set_rules(self, rules):
         self.rules = {(source, target): quality for source, target, *quality in rules}
         for link in self.rules:
-            # Of its own for each link: what happens on one does not move the faults of another.
+            # One generator per link, so that traffic on one link does not shift the faults of another.
             self.chance.setdefault(link, random.Random(f"{self.seed}:{link}"))
 
     def receive(self, source):
@@ -60,7 +60,7 @@ class Shaper:
             try:
                 frame = self.ports[source].recv(LONGEST)
             except (BlockingIOError, OSError):
-                return  # nothing more; or the link is down
+                return  # no more frames, or the link is down
             if frame[VNET_HDR_LENGTH + 12 : VNET_HDR_LENGTH + 14] == ETH_P_ARP:
                 continue
             target = frame[VNET_HDR_LENGTH + 5] - 1

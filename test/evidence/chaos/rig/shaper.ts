@@ -13,15 +13,15 @@ export interface ShapedLink {
 }
 
 /**
- * Delays, loses and doubles packets of single links (shaper.py): not every kernel has `netem`. The bridge must drop what
- * goes this way. It ends with this process.
+ * Delays, drops and duplicates packets on individual links with shaper.py, because not every kernel has
+ * `netem`. The bridge must drop the packets of these links. The shaper exits with this process.
  */
 export class Shaper implements AsyncDisposable {
   readonly #process: ChildProcess;
   readonly #lines: Interface;
   readonly #namespaces: Namespaces;
   #errors = '';
-  /** Of the packets since it has begun, as of its last word. */
+  /** The packet counters since the start, as of the shaper's last report. */
   counts: Counts = { forwarded: 0, dropped: 0, duplicated: 0 };
 
   private constructor(namespaces: Namespaces, seed: number) {
@@ -37,7 +37,7 @@ export class Shaper implements AsyncDisposable {
     ];
     const [program = '', ...args] = words;
     this.#process = spawn(program, args, { stdio: 'pipe' });
-    this.#process.stdin?.on('error', () => {}); // it has ended: whoever waits for its answer hears that
+    this.#process.stdin?.on('error', () => {}); // the shaper exited, which `shape` reports
     this.#process.stderr?.setEncoding('utf8').on('data', (text: string) => (this.#errors += text));
     this.#lines = createInterface({ input: this.#process.stdout! });
     this.#lines.on('line', (line) => (this.counts = JSON.parse(line) as Counts));
@@ -49,7 +49,7 @@ export class Shaper implements AsyncDisposable {
     return shaper;
   }
 
-  /** Resolves when these links, and no others, are as bad as this. */
+  /** Applies these impairments and clears all others. Resolves when they are active. */
   async shape(links: readonly ShapedLink[]): Promise<void> {
     const rules = links.map(({ link, quality }) => {
       const { delayMs = 0, jitterMs = 0, loss = 0, duplicates = 0 } = quality;
@@ -59,13 +59,13 @@ export class Shaper implements AsyncDisposable {
     const ended = once(this.#process, 'close').then(() => {
       throw new Error(`the shaper has ended\n${this.#errors}`);
     });
-    ended.catch(() => {}); // it ends some day
+    ended.catch(() => {}); // it always exits eventually
     const answered = once(this.#lines, 'line');
     this.#process.stdin?.write(`${JSON.stringify(rules)}\n`);
     await Promise.race([answered, ended]);
   }
 
-  /** Sends what is still on its way. */
+  /** Flushes the delayed packets and stops the shaper. */
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#process.exitCode !== null || this.#process.signalCode !== null) return;
     const gone = once(this.#process, 'close');

@@ -1,6 +1,6 @@
 import type { TestContext } from 'vitest';
 
-/** For `beforeEach`: skips the test, and says why, if this machine cannot do it. */
+/** Returns a `beforeEach` hook that skips the test with the given reason, if there is one. */
 export function skipIf(reason: string | undefined): (context: TestContext) => void {
   return (context) => {
     if (reason !== undefined) context.skip(reason);

@@ -4,8 +4,8 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
- * Makes the disk of an etcd slow: it is held up when it asks for its writes to be kept. It must do that at all: see
- * `RigOptions.fsync`. Needs root and strace. If this process is killed it lasts until etcd ends.
+ * Simulates a slow disk by delaying etcd's fdatasync calls. Requires root, strace and a member with fsync
+ * enabled (see `RigOptions.fsync`). If this process is killed, the delay persists until etcd exits.
  */
 export class SlowDisk implements AsyncDisposable {
   readonly #process: ChildProcess;
@@ -24,16 +24,17 @@ export class SlowDisk implements AsyncDisposable {
     });
   }
 
-  /** Every fdatasync takes so much longer. */
+  /** Delays every fdatasync by `delayMs`. */
   static slow(pid: number, delayMs: number): Promise<SlowDisk> {
     return SlowDisk.#attach(pid, `delay_enter=${delayMs * 1_000}`, []);
   }
 
   /**
-   * The next fdatasync of its log takes so much longer: until then a leader neither writes nor beats, and nothing tells
-   * it that there is another. Of each thread, that is, but at the end of the first one all are let go: see `over`.
+   * Delays the next fdatasync of the WAL by `delayMs`. During the stall, a leader neither writes nor sends
+   * heartbeats, and does not learn of a new leader. The delay applies to each thread, but all threads are
+   * released when the first delay ends; see `over`.
    *
-   * @param directory where etcd keeps its data
+   * @param directory the etcd data directory
    */
   static async stall(pid: number, delayMs: number, directory: string): Promise<SlowDisk> {
     const log = join(directory, 'member/wal');
@@ -55,17 +56,17 @@ export class SlowDisk implements AsyncDisposable {
     const failed = disk.#ended.then(() => {
       throw new Error(`strace does not take the process ${pid}\n${disk.#output}`);
     });
-    failed.catch(() => {}); // it ends some day
+    failed.catch(() => {}); // it always exits eventually
     await Promise.race([attached(), failed]);
     return disk;
   }
 
-  /** Resolves when a stall has ended by itself, or etcd has. */
+  /** Resolves when the stall has elapsed or etcd has exited. */
   get over(): Promise<void> {
     return this.#ended;
   }
 
-  /** At once: what is held up goes on. */
+  /** Removes the delay immediately. Blocked calls continue. */
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#process.exitCode === null && this.#process.signalCode === null) this.#process.kill('SIGINT');
     await this.#ended;

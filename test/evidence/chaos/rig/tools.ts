@@ -3,12 +3,12 @@ import { spawnSync } from 'node:child_process';
 import { cgroupLacks } from './cgroup.js';
 import { MemberClocks } from './member-clock.js';
 
-/** What the machine has to allow. */
+/** A capability that the machine must provide. */
 export type Tool = 'netns' | 'strace' | 'freezer' | 'cpu quota' | 'gcc';
 
 const found = new Map<Tool, string | undefined>();
 
-/** Why this machine cannot do it: a reason to skip; undefined if it can. */
+/** Returns a reason to skip if this machine lacks the capability, or undefined if it has it. */
 export function lacks(tool: Tool): string | undefined {
   if (!found.has(tool)) found.set(tool, probe(tool));
   return found.get(tool);
@@ -33,7 +33,7 @@ function notRoot(): string | undefined {
   return process.getuid?.() === 0 ? undefined : 'needs root';
 }
 
-/** Where system calls are as the clock shim knows them. */
+/** The clock shim only knows the system call convention of Linux on x64. */
 function notX64(): string | undefined {
   return process.platform === 'linux' && process.arch === 'x64' ? undefined : 'needs Linux on x64';
 }
@@ -45,7 +45,7 @@ function missing(...programs: readonly string[]): string | undefined {
   return absent.length === 0 ? undefined : `needs ${absent.join(', ')}: see scripts/ensure-chaos-tools.js`;
 }
 
-/** Root of a container may not be allowed what root of a machine is. */
+/** Checks that networks can be created. Root in a container may lack the privileges. */
 function networksRefused(): string | undefined {
   const script = `
     ip link add br0 type bridge && ip link add p0 type veth peer name p1 &&
@@ -54,7 +54,9 @@ function networksRefused(): string | undefined {
   return status === 0 ? undefined : `needs root that may make networks: ${firstLine(stderr)}`;
 }
 
-/** Not every compiler has the headers, and not every container lets a process be traced. */
+/**
+ * Checks that the clock shim works. The compiler may lack the headers, and a container may forbid tracing.
+ */
 function clocksRefused(): string | undefined {
   if (spawnSync('gcc', ['--version']).status !== 0) return 'needs gcc';
   try {

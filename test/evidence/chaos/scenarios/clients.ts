@@ -4,11 +4,11 @@ import { Conclave, type ConclaveOptions } from '../../../../src/index.js';
 import { RecordingTransport } from '../../../support/rig/recording-transport.js';
 import { namespace } from '../stage.js';
 
-/** A client in this process, whose traffic and progress can be looked at. */
+/** An in-process client whose requests and probe points can be observed. */
 export class Watched implements AsyncDisposable {
   readonly conclave: Conclave;
   readonly transport: RecordingTransport;
-  /** Called at each named point of a protocol. */
+  /** Called at each probe point. */
   onProbe: (name: string) => void = () => {};
 
   constructor(endpoints: readonly string[], options: Omit<ConclaveOptions, 'runtime'> = {}) {

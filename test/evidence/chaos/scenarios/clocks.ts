@@ -19,10 +19,10 @@ import { until } from './until.js';
 export const clocks: Scenario = {
   number: 14,
   title:
-    'Clocks at half and twice the rate, and that jump by 30 s: all is fenced; by a fifth at most: nobody needs the fence',
+    'Client clocks at half or double speed, or jumping by 30 s: stale writes are fenced; with a skew of up to 20%, holders detect their loss in time',
   tier: 'L',
   needs: [],
-  /** Seconds. */
+  /** The duration in seconds. */
   repetitions: { full: 120, tenth: 12 },
   async run(stand, seconds) {
     const options = { workload: 'register', clients: 6, ttlMs: 3_000, seconds: seconds / 3 };
@@ -44,7 +44,7 @@ export const clocks: Scenario = {
   },
 };
 
-/** What the clock of a leader does: the rate, and how far it jumps. */
+/** The faults of the leader's clock: a rate and a jump. */
 const oddities = [
   { rate: 2, jumpMs: 0 },
   { rate: 0.5, jumpMs: 0 },
@@ -57,15 +57,15 @@ const oddityMs = 4_000;
 export const leaderClock: Scenario = {
   number: 14,
   title:
-    'The clock of whoever leads at half and twice the rate, and jumping by 30 s: leases end too soon or too late, and all is fenced',
+    "The etcd leader's clock at half or double speed, or jumping by 30 s: leases expire early or late, and stale writes are fenced",
   tier: 'L',
   needs: ['gcc'],
-  /** Seconds. */
+  /** The duration in seconds. */
   repetitions: { full: 40, tenth: 10 },
   run: misleadLeader,
 };
 
-/** Holders stopped, while the clock of whoever leads goes wrong. */
+/** Pauses and partitions holders while the etcd leader's clock is skewed. */
 async function misleadLeader(stand: Stand, seconds: number): Promise<void> {
   const { seed } = stand;
   const random = new Random(seed).split(3);
@@ -85,7 +85,7 @@ async function misleadLeader(stand: Stand, seconds: number): Promise<void> {
         ahead[member] = aheadMs;
         clocks.set(member, { rate, aheadMs });
         await delay(oddityMs, undefined, { signal: stop.signal }).catch(() => {});
-        // Not back: timers would wait for it.
+        // Keep the offset, because setting the clock back would delay etcd's timers.
         clocks.set(member, { aheadMs });
         done.push(jumpMs === 0 ? `rate ${rate}` : `${jumpMs / 1_000} s`);
       } else await delay(100);
@@ -110,7 +110,11 @@ async function misleadLeader(stand: Stand, seconds: number): Promise<void> {
 const ofAll = (looks: readonly boolean[]): string =>
   `${looks.filter((isHeld) => isHeld).length} of ${looks.length}`;
 
-/** Holders whose clocks go at a rate, cut off. @returns whether each said that it holds when its ticket went */
+/**
+ * Partitions holders whose clocks run at the given rate.
+ *
+ * @returns the result of each holder's `isHeld()` when its ticket was deleted
+ */
 async function looksAtEnd(rate: number): Promise<boolean[]> {
   const places = range(5);
   await using rig = await Rig.start({ tier: 'loopback', clients: places.length });

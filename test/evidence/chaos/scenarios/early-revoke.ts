@@ -13,13 +13,14 @@ const stallMs = 12_000;
 const clients = 5;
 
 /**
- * The leader's disk stalls for 12 seconds with a write under way. Another leads meanwhile, and renews what it is asked to;
- * when the disk goes on, the old one revokes every lease before it learns that it leads no more. No client can know.
+ * The leader's disk stalls for 12 seconds with a write in flight. A new leader is elected and renews the
+ * leases. When the disk recovers, the old leader revokes every lease before it learns that it was replaced.
+ * Clients cannot predict this.
  */
 // guarantees.md: etcd-leader-change
 export const earlyRevoke: Scenario = {
   number: 11,
-  title: 'Leases that a stalled leader revokes although they were renewed: holders are told, and fenced',
+  title: 'A stalled leader revokes leases that were renewed: holders are notified and fenced',
   tier: 'P',
   needs: ['strace'],
   repetitions: { full: 3, tenth: 1 },
@@ -32,7 +33,10 @@ export const earlyRevoke: Scenario = {
   },
 };
 
-/** @returns when the loss of each lease that was revoked early was told, after somebody else saw it */
+/**
+ * @returns for each revoked lease, the delay between the recorder seeing the loss and the holder being
+ *   notified
+ */
 async function stallOnce(stand: Stand): Promise<number[]> {
   await using rig = await Rig.start({ tier: 'loopback', clients: 1, fsync: true });
   await using recorder = new Recorder(rig.endpoints);
@@ -45,7 +49,7 @@ async function stallOnce(stand: Stand): Promise<number[]> {
     await untilWriteIsStuck(rig, leader);
     const stories = holds.map((hold, i) => lossOf(stand, { recorder, watched: watched[i], hold }));
     await disk.over;
-    // What the old leader revokes, it revokes before it has heard of the new one.
+    // The old leader revokes leases only until it learns of the new leader.
     const remaining = (): number =>
       recorder.standing.filter(({ key }) => holds.some((hold) => hold.key === key)).length;
     await until('a lease is revoked', () => remaining() < clients).catch(() => {});
@@ -62,7 +66,12 @@ interface Story {
   readonly hold: Hold;
 }
 
-/** Watches a hold from now on. @returns what tells how late its loss was told; undefined if it was not lost */
+/**
+ * Starts observing a hold.
+ *
+ * @returns a function that resolves with the delay of the loss notification, or undefined if the hold was not
+ *   lost
+ */
 function lossOf(stand: Stand, { recorder, watched, hold }: Story): () => Promise<number | undefined> {
   const fence = hold.guard();
   let goneAt: number | undefined;

@@ -3,14 +3,14 @@ import { type Life, livesOf } from '../../history/lives.js';
 import { notesOf } from '../../history/record.js';
 import { type Evidence, nemesis } from '../../workload/workload.js';
 
-/** What a client that was killed has left in the store, to the end of its lease. */
+/** A ticket that a killed client left in etcd until its lease expired. */
 export interface Estate {
   readonly process: string;
   readonly diedAt: number;
   readonly ticket: Life;
 }
 
-/** The tickets that stood below a folder of the namespace when those whose they were died. */
+/** Returns the tickets under a key prefix of the namespace that existed when their owners were killed. */
 export function estatesIn({ entries, changes, namespace }: Evidence, folder: string): Estate[] {
   const tickets = livesOf(changes).filter(
     ({ key, lease }) => key.startsWith(`${namespace}/${folder}`) && lease !== '0',
@@ -22,7 +22,7 @@ export function estatesIn({ entries, changes, namespace }: Evidence, folder: str
   );
 }
 
-/** Of client processes. */
+/** Lists the client processes that were killed. */
 export function deathsIn(
   entries: Evidence['entries'],
 ): { readonly process: string; readonly diedAt: number }[] {
@@ -31,13 +31,13 @@ export function deathsIn(
     .map(({ facts, at }) => ({ process: textOf(facts, 'process'), diedAt: at }));
 }
 
-/** How long it stood after the death, by lease. */
+/** Returns how long each lease outlived its process. */
 export function agesOf(estates: readonly Estate[]): number[] {
   const byLease = new Map(estates.map(({ ticket, diedAt }) => [ticket.lease, ticket.deletedAt - diedAt]));
   return [...byLease.values()];
 }
 
-/** The process, whichever desk of it. */
+/** Returns the name of the process that owns a ticket, without the desk number. */
 function ownerOf({ forms }: Life): string | undefined {
   return /"holder":\{"name":"(c\d+\.\d+)/.exec(forms[0]?.value ?? '')?.[1];
 }

@@ -8,12 +8,15 @@ import { until } from './until.js';
 /** Leaves room for a stall of a few seconds on top of the failover. */
 const ttlMs = 10_000;
 
-/** The network swallows all between a client and the member that carries its streams; no connection is closed. */
+/**
+ * The network drops all traffic between a client and the member that serves its streams, but closes no
+ * connection.
+ */
 // guarantees.md: network-partition
 export const halfOpen: Scenario = {
   number: 28,
   title:
-    'A connection that dies without a sign is noticed, and another member takes over before the lease ends',
+    'A half-open connection is detected, and the client fails over to another member before its lease expires',
   tier: 'P',
   needs: [],
   repetitions: { full: 20, tenth: 2 },
@@ -32,7 +35,7 @@ export const halfOpen: Scenario = {
           events.push(...notice.events.map(({ kv }) => kv.modRevision.toString()));
       }
     })();
-    watching.catch(() => {}); // it ends with its Conclave
+    watching.catch(() => {}); // the watch ends when its client closes
     const detections: Record<'keep-alive' | 'watch', number[]> = { 'keep-alive': [], watch: [] };
     for (let time = 0; time < repetitions; time++) {
       const kind = time % 2 === 0 ? 'keep-alive' : 'watch';

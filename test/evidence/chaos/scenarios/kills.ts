@@ -41,7 +41,7 @@ async function killAndJudge(stand: Stand, repetitions: number): Promise<void> {
 }
 
 const title =
-  'Members and clients killed among lock traffic: no overlap, nothing acknowledged lost, all served';
+  'Members and clients are killed under lock traffic: holds never overlap, no confirmed write is lost, and all clients make progress';
 
 // guarantees.md: one-holder
 // guarantees.md: guarded-writes

@@ -20,7 +20,7 @@ import { slowMember } from './slow-member.js';
 import { splitBrain } from './split-brain.js';
 import { firstLooks, staleWrites } from './stopped-holders.js';
 
-/** In the order of their numbers. */
+/** All scenarios, ordered by number. */
 export const scenarios: readonly Scenario[] = [
   kills,
   manyKills,

@@ -20,7 +20,8 @@ import { deathsOfMembers, expectJudged, expectStruck, lossesIn, playUnderFaults 
 // guarantees.md: etcd-leader-change
 export const allKilled: Scenario = {
   number: 17,
-  title: 'All members killed at once, and started again: nothing wrong, all served',
+  title:
+    'All members are killed together and restarted: no invariant is violated, and all clients make progress',
   tier: 'L',
   needs: [],
   repetitions: { full: 4, tenth: 1 },
@@ -37,10 +38,11 @@ export const allKilled: Scenario = {
 // guarantees.md: worker-outage
 export const compactions: Scenario = {
   number: 18,
-  title: 'History compacted each 200 ms, members defragmented: no wake-up is missed, nobody hangs',
+  title:
+    'History is compacted every 200 ms and members are defragmented: no wake-up is missed, and no client hangs',
   tier: 'L',
   needs: [],
-  /** Seconds. */
+  /** The duration in seconds. */
   repetitions: { full: 300, tenth: 12 },
   async run(stand, seconds) {
     for (const workload of ['mutex', 'queue', 'double-barrier', 'election']) {
@@ -58,7 +60,10 @@ export const compactions: Scenario = {
   },
 };
 
-/** At least a tenth of what was tried: a slow machine does it more seldom. */
+/**
+ * Expects at least a tenth of the scheduled compactions and defragmentations, since a slow machine completes
+ * fewer.
+ */
 function expectMaintenance(stand: Stand, { name, seconds, evidence }: Maintained): void {
   for (const { note, intervalMs } of [compacted, defragmented]) {
     const times = notesOf(evidence.entries).filter(({ what }) => what === note).length;
@@ -78,7 +83,7 @@ interface Maintained {
 export const rollingRestart: Scenario = {
   number: 20,
   title:
-    'Members restarted one by one, and replaced, while 8 sessions hold locks: none is lost, no call fails',
+    'Members are restarted and replaced one by one while 8 sessions hold locks: no session is lost, and no call fails',
   tier: 'L',
   needs: [],
   repetitions: { full: 5, tenth: 1 },
@@ -122,10 +127,10 @@ export const rollingRestart: Scenario = {
   },
 };
 
-/** How long there is no leader, about. */
+/** The approximate duration of a leader election. */
 const electionMs = 1_500;
 
-/** Does something now and then until the signal aborts. */
+/** Calls `work` periodically until the signal aborts. */
 async function sample(signal: AbortSignal, intervalMs: number, work: () => Promise<void>): Promise<void> {
   for (;;) {
     await delay(intervalMs, undefined, { signal }).catch(() => {});
@@ -138,10 +143,10 @@ async function sample(signal: AbortSignal, intervalMs: number, work: () => Promi
 export const leaderless: Scenario = {
   number: 21,
   title:
-    'The leader killed every 5 seconds: whoever renews loses nothing, and the leases of the dead end after all',
+    'The leader is killed every 5 seconds: live clients lose no holds, and the leases of dead clients still expire',
   tier: 'L',
   needs: [],
-  /** How often. */
+  /** The number of leader kills. */
   repetitions: { full: 60, tenth: 4 },
   async run(stand, repetitions) {
     const { seed } = stand;
@@ -180,7 +185,7 @@ export const leaderless: Scenario = {
     const termAt = (time: number): number => terms.findLast(({ at }) => at <= time)?.term ?? 0;
     const estates = estatesIn(evidence, 'lock/');
     const excesses = estates.map(({ diedAt, ticket: { deletedAt } }) => {
-      // What is being elected when it ends counts as well.
+      // Also allow for an election that is in progress when the lease expires.
       const elections = Math.max(0, termAt(deletedAt) - termAt(diedAt));
       return deletedAt - diedAt - (elections + 1) * ttlMs - elections * electionMs;
     });
@@ -203,10 +208,11 @@ export const leaderless: Scenario = {
 // guarantees.md: one-holder
 export const soak: Scenario = {
   number: 29,
-  title: 'A long run among faults: neither memory nor connections grow, and all ends in order',
+  title:
+    'A soak test under faults: neither memory nor the number of connections grows, and all clients shut down cleanly',
   tier: 'L',
   needs: [],
-  /** Minutes. */
+  /** The duration in minutes. */
   repetitions: { full: 40, tenth: 1 },
   async run(stand, minutes) {
     const { seed } = stand;
@@ -229,11 +235,11 @@ export const soak: Scenario = {
       const megabytes = after.map((each, i) => Math.round(each.megabytes - (before[i]?.megabytes ?? 0)));
       return { megabytes, sockets: after.map((each, i) => each.sockets - (before[i]?.mostSockets ?? 0)) };
     };
-    // In the first minutes it still grows: code is compiled, buffers find their size.
+    // Memory still grows during the first minutes, while code is compiled and buffers reach their final size.
     const mostMegabytes = minutes >= 20 ? 20 : 40;
     const isFine = ({ megabytes, sockets }: Awaited<ReturnType<typeof growth>>): boolean =>
       Math.max(...megabytes) < mostMegabytes && Math.max(...sockets) <= 2 * desks;
-    // Connections that were broken may still be about to end.
+    // Broken connections may not be closed yet.
     let grown = await growth();
     for (let times = 0; times < 10 && !isFine(grown); times++) grown = await growth();
     stand.figure('memory grown by, MB', grown.megabytes.join(', '));

@@ -14,10 +14,10 @@ const losses = [0.1, 0.3, 0.5];
 export const lossyNetwork: Scenario = {
   number: 16,
   title:
-    'Packets late by 40 ms, doubled, and up to half of them lost, everywhere: nothing wrong; locks are taken with a tenth lost, and all goes on once it is mended',
+    'All links delay packets by 40 ms, duplicate them and drop up to 50%: no invariant is violated, locks are acquired at 10% loss, and all clients recover',
   tier: 'P',
   needs: ['netns'],
-  /** Seconds of each loss. */
+  /** The duration of each loss rate, in seconds. */
   repetitions: { full: 15, tenth: 5 },
   async run(stand, repetitions) {
     const { seed } = stand;

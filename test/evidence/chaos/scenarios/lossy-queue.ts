@@ -23,10 +23,10 @@ const bodies = `${namespace}/queue/${queueName}/job/`;
 export const lossyQueue: Scenario = {
   number: 23,
   title:
-    'A queue, one answer in twenty to those who put jobs and are done with them lost: each is put once and done once',
+    'A queue loses 5% of the responses to enqueues and acks: each job is enqueued once and processed once',
   tier: 'P',
   needs: [],
-  /** Jobs. */
+  /** The number of jobs. */
   repetitions: { full: 2_000, tenth: 200 },
   async run(stand, repetitions) {
     await using rig = await Rig.start({ tier: 'loopback', clients: 1 });
@@ -78,7 +78,7 @@ export const lossyQueue: Scenario = {
       jobs.every(({ deleteRevision }) => deleteRevision < Infinity),
       'a job was not done',
     );
-    // No worker has died.
+    // No worker crashed, so no job may be redelivered.
     stand.expect(handled.length === repetitions, `${handled.length} deliveries of ${repetitions} jobs`);
     stand.expect(errors.length === 0, `an ack was not settled: ${String(errors[0])}`);
     const wrong = produced.reduce((sum, each) => sum + each.wrong, 0);
@@ -87,7 +87,7 @@ export const lossyQueue: Scenario = {
   },
 };
 
-/** Each by an id: it is asked for again until the answer is known, and once more. */
+/** Enqueues each job with an id, retries until a response arrives, and then enqueues the job once more. */
 async function produce(
   conclave: Conclave,
   producer: number,
@@ -104,7 +104,7 @@ async function produce(
   return { again, wrong };
 }
 
-/** Enqueueing puts a body, acknowledging removes it. */
+/** Classifies a transaction: an enqueue writes a job body, and an ack deletes it. */
 function kindOf(request: TxnOp): string | undefined {
   const kinds = new Set(
     opsIn(request)

@@ -7,27 +7,27 @@ import { Watched } from './clients.js';
 import type { Scenario, Stand } from './scenario.js';
 import { until } from './until.js';
 
-/** Longer than any wait here: nothing is cleaned up by an expiry. */
+/** Longer than any wait in this scenario, so lease expiry never cleans anything up. */
 const sessionTtlMs = 120_000;
 
-/** One call whose answer is lost. */
+/** A call whose response is lost. */
 interface Case {
   readonly name: string;
-  /** The request whose answer is lost: the first one of the call. @default 'txn' */
+  /** The method whose first response is lost. @default 'txn' */
   readonly method?: Method;
-  /** What it passes just before it sends that. @default the first one that it sends */
+  /** The probe point just before the targeted request. @default the first request is targeted */
   readonly sends?: string;
-  /** Does it once, and says what is wrong with what came of it. */
+  /** Makes the call once, and returns a description of the problem, if any. */
   run(stage: Setting): Promise<string | undefined>;
 }
 
 interface Setting {
-  /** Its answers are lost. */
+  /** The client whose responses are lost. */
   readonly far: Conclave;
   readonly near: Conclave;
-  /** Unique. */
+  /** A unique resource name. */
   readonly name: string;
-  /** Runs a call; what comes from when its request is sent is lost, with its connection. */
+  /** Runs a call. Once its request is sent, responses are dropped and the connection is reset. */
   readonly losing: <T>(work: () => Promise<T>) => Promise<T>;
 }
 
@@ -140,7 +140,7 @@ const cases: readonly Case[] = [
 export const lostAnswers: Scenario = {
   number: 13,
   title:
-    'The answer to a call is lost, and its connection: done once, never taken for somebody else’s, nothing stuck',
+    "A response is lost and its connection is reset: the call takes effect once, is never mistaken for another client's, and nothing hangs",
   tier: 'P',
   needs: [],
   repetitions: { full: 20, tenth: 2 },
@@ -152,7 +152,7 @@ export const lostAnswers: Scenario = {
     await using far = new Watched([proxy.endpoint], { sessionTtlMs });
     await far.conclave.mutex('first').run(() => {}); // opens the session
     for (const each of cases) await runCase(stand, each, { repetitions, proxy, near, far });
-    // What nobody holds any more goes, if only in the background, and before any lease ends.
+    // Released keys must be deleted before any lease expires, possibly in the background.
     for (const kind of ['lock', 'election', 'double-barrier']) {
       const isGone = async (): Promise<boolean> => (await keysBelow(near, `${kind}/`)) === 0;
       const isClean = await until(`nothing of ${kind} is left`, isGone).catch(() => false);
@@ -178,12 +178,12 @@ async function runCase(stand: Stand, each: Case, { repetitions, proxy, near, far
       name: `${each.name.replaceAll(' ', '-')}-${time}`,
       async losing(work) {
         await until('it is quiet', () => proxy.connections > 0 && far.transport.unanswered === 0);
-        await far.conclave.store.get('nothing'); // from here on the connection stands
+        await far.conclave.store.get('nothing'); // establishes the connection
         const startedAt = performance.now();
         const { swallowedBytes } = proxy;
         const isLost = loseOnce(proxy, far, each);
         const done = work();
-        // Its own, or another one that it is lost with.
+        // The dropped response may belong to this call or to another request on the same connection.
         await until('an answer is lost', () => proxy.swallowedBytes > swallowedBytes);
         await proxy.set('pass');
         const result = await done;
@@ -199,7 +199,11 @@ async function runCase(stand: Stand, each: Case, { repetitions, proxy, near, far
   stand.expect(2 * lost >= repetitions, `${each.name}: only ${lost} of ${repetitions} answers were lost`);
 }
 
-/** Answers are lost from when the request is sent. @returns whether its own was: nobody knows what has become of it */
+/**
+ * Starts dropping responses when the targeted request is sent.
+ *
+ * @returns a function that reports whether that request failed with an unknown outcome
+ */
 function loseOnce(proxy: Proxy, far: Watched, { method = 'txn', sends }: Case): () => boolean {
   const { transport } = far;
   let isNext = sends === undefined;

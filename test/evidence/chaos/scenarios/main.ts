@@ -25,5 +25,5 @@ const options = orUsage((): ScenariosOptions => {
   };
 });
 const results = await runScenarios(options);
-// Whatever hangs does not keep it alive.
+// Exit explicitly, so that a hung scenario cannot keep the process alive.
 process.exit(results.some(({ passed }) => !passed) ? 1 : 0);

@@ -13,10 +13,11 @@ const ttlMs = 9_000;
 // guarantees.md: etcd-quota
 export const outOfSpace: Scenario = {
   number: 19,
-  title: 'Out of space: holders give back, leases are renewed, waiters wait, and all goes on afterwards',
+  title:
+    'etcd is over quota: holders release, leases are renewed, existing waiters are served, and clients recover afterward',
   tier: 'P',
   needs: [],
-  /** Seconds that it lasts, at least. */
+  /** The minimum duration of the alarm, in seconds. */
   repetitions: { full: 20, tenth: 4 },
   async run(stand, repetitions) {
     await using rig = await Rig.start({ tier: 'loopback', clients: 1 });

@@ -7,7 +7,7 @@ import { namespace } from '../stage.js';
 import type { Scenario } from './scenario.js';
 import { type Ending, ending, guardMs, until } from './until.js';
 
-/** Half of them want a lock, half of them to lead. */
+/** Even sessions wait for a lock, and odd sessions campaign in an election. */
 function wait(session: SessionConclave, index: number): Promise<unknown> {
   return index % 2 === 0
     ? session.mutex('m').acquire({ timeoutMs: guardMs })
@@ -18,7 +18,7 @@ function wait(session: SessionConclave, index: number): Promise<unknown> {
 export const phantom: Scenario = {
   number: 12,
   title:
-    'A waiter whose lease ends while it waits is told so, while the older one still holds; none is granted',
+    "A waiter's lease ends while another client still holds: the waiter is notified, and is never granted the hold",
   tier: 'P',
   needs: [],
   repetitions: { full: 100, tenth: 10 },
@@ -27,9 +27,9 @@ export const phantom: Scenario = {
     await using near = await connect({ endpoints: rig.endpoints, namespace, sessionTtlMs: 60_000 });
     await using hold = await near.mutex('m').acquire();
     await using leadership = await near.election('e').campaign('holder');
-    /** Its leases run out: it is cut off. */
+    /** This client is partitioned, so its leases expire. */
     const cut = await connect({ endpoints: rig.endpointsFor(0), namespace, sessionTtlMs: 2_000 });
-    /** Its leases are revoked by an administrator. */
+    /** An administrator revokes this client's leases. */
     const revoked = await connect({ endpoints: rig.endpointsFor(1), namespace });
     const cuts = Math.ceil(repetitions / 2);
     const sessions = await Promise.all(

@@ -12,7 +12,7 @@ import type { Scenario, Stand } from './scenario.js';
 import { deaths, deathsOfMembers, expectStruck, playUnderFaults } from './under-faults.js';
 import { ending, guardMs } from './until.js';
 
-/** Who stands in line for so much longer is not about to leave it. */
+/** A candidate that stays queued for this much longer was not about to withdraw. */
 const settledMs = 500;
 
 const pace = { lengthMs: [100, 2_500], pauseMs: [0, 800] } as const;
@@ -21,10 +21,10 @@ const pace = { lengthMs: [100, 2_500], pauseMs: [0, 800] } as const;
 export const permits: Scenario = {
   number: 24,
   title:
-    'A semaphore of five, 20 clients that are killed and stopped: never more permits than there are, none kept by the dead',
+    '20 clients share a semaphore of five and are killed and paused: the limit is never exceeded, and dead clients keep no permits',
   tier: 'P',
   needs: [],
-  /** Seconds. */
+  /** The duration in seconds. */
   repetitions: { full: 60, tenth: 8 },
   async run(stand, seconds) {
     const ttlMs = 2_000;
@@ -44,7 +44,7 @@ export const permits: Scenario = {
 // guarantees.md: downgrade-upgrade
 export const readersAndWriters: Scenario = {
   number: 25,
-  title: 'Readers and a writer never overlap; among readers that never cease a writer is served',
+  title: 'Readers and a writer never overlap, and continuous readers do not starve a writer',
   tier: 'P',
   needs: [],
   repetitions: { full: 20, tenth: 4 },
@@ -82,17 +82,18 @@ async function serveWriters(stand: Stand, repetitions: number): Promise<void> {
 // guarantees.md: observers-complete
 export const elections: Scenario = {
   number: 26,
-  title: 'Five candidates, leaders killed: one leads at a time, terms grow, and all who look on see the same',
+  title:
+    'Five candidates whose leaders are killed: there is one leader at a time, terms increase, and all observers agree',
   tier: 'P',
   needs: [],
-  /** Seconds. */
+  /** The duration in seconds. */
   repetitions: { full: 60, tenth: 8 },
   async run(stand, seconds) {
     const { evidence } = await playUnderFaults(stand, {
       ...{ workload: 'election', clients: 5, ttlMs: 2_000, seconds, ...pace },
       nemeses: [
         'the holder killed',
-        'the holder killed', // twice as often: not each time do others stand in line
+        'the holder killed', // listed twice, because other candidates are not always waiting
         'the holder stopped',
         'a client killed at hold.granted',
         'the leader killed',
@@ -106,7 +107,7 @@ export const elections: Scenario = {
   },
 };
 
-/** An observer that was cut off finds its revision compacted, and must catch up with the current leader. */
+/** A partitioned observer finds its revision compacted, and must catch up with the current leader. */
 async function observeAcrossCompaction(stand: Stand): Promise<void> {
   const { violations, schedule } = await run({
     ...{ workload: 'election', tier: 'loopback', members: 1, clients: 2, ttlMs: 2_000, seed: stand.seed },
@@ -123,7 +124,11 @@ const campaignsIn = (evidence: Evidence): Operation[] =>
 const ticketsIn = ({ changes }: Evidence): Life[] =>
   livesRightBelow(livesOf(changes), `${namespace}/election/e/`);
 
-/** Of those who stood next in line when the one before resigned. @returns how many */
+/**
+ * Reports the failover times after resignations for which a successor was waiting.
+ *
+ * @returns the number of such failovers
+ */
 function reportResignations(stand: Stand, evidence: Evidence): number {
   const tickets = ticketsIn(evidence);
   const campaigns = campaignsIn(evidence);
@@ -145,9 +150,10 @@ function reportResignations(stand: Stand, evidence: Evidence): number {
 }
 
 /**
- * Of leaders that were killed while others stood in line: how long it took, and how much of that after their lease.
+ * Reports the failover times after leaders were killed while a successor was waiting, both in total and from
+ * the expiry of the lease.
  *
- * @returns how many
+ * @returns the number of such failovers
  */
 function reportSuccessions(stand: Stand, evidence: Evidence): number {
   const tickets = ticketsIn(evidence);

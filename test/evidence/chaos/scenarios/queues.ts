@@ -11,22 +11,26 @@ import type { Scenario, Stand } from './scenario.js';
 import { deaths, deathsOfMembers, lossesIn, playUnderFaults } from './under-faults.js';
 
 const consumers = 6;
-/** One consumer dies each so many jobs, and a member with each fifth of them. */
+/** One consumer is killed per this many jobs. Every fifth time, a member is killed as well. */
 const jobsPerDeath = 200;
-/** Or after so long: on a slow machine all deaths come in about five minutes, and the last jobs after them. */
+/**
+ * The maximum wait between kills. On a slow machine, all kills happen in about five minutes, and the last
+ * jobs follow.
+ */
 const deathPauseMs = 2_300;
 const lastJobsMs = 600_000;
-/** Clients of a process: it has as many jobs in its hands. */
+/** The number of clients per process, which is also the number of jobs that it can run concurrently. */
 const desks = 2;
 
 // guarantees.md: no-job-lost
 // guarantees.md: worker-crash
 export const queueUnderFaults: Scenario = {
   number: 22,
-  title: 'A queue whose clients and members are killed: nothing acknowledged is lost, nothing is done twice',
+  title:
+    "A queue's clients and etcd members are killed: no confirmed job is lost, and no job is completed twice",
   tier: 'L',
   needs: [],
-  /** Jobs. */
+  /** The number of jobs. */
   repetitions: { full: 20_000, tenth: 2_000 },
   async run(stand, repetitions) {
     await killConsumers(stand, repetitions);

@@ -10,16 +10,16 @@ import { deathsOfMembers, playUnderFaults } from './under-faults.js';
 import { until } from './until.js';
 
 const parties = 8;
-/** One of them dies at the end of so many rounds. */
+/** One party is killed after this many rounds. */
 const roundsPerDeath = 5;
 
 // guarantees.md: barrier-agreement
 export const rounds: Scenario = {
   number: 27,
-  title: `Rounds of a double barrier of ${parties}, of whom one is killed each ${roundsPerDeath}th round: nobody passes early, and the next round is clean`,
+  title: `A double barrier of ${parties} parties, one of which is killed every ${roundsPerDeath} rounds: no party passes early, and the next round is clean`,
   tier: 'P',
   needs: [],
-  /** Rounds. */
+  /** The number of rounds. */
   repetitions: { full: 100, tenth: 5 },
   async run(stand, repetitions) {
     await killAmongEight(stand, repetitions);
@@ -58,7 +58,7 @@ async function killAmongEight(stand: Stand, repetitions: number): Promise<void> 
     await stage.rig.client(place)?.kill();
     await stage.revive(place);
     const atDeath = tripped();
-    // The first may have been filled before; of the second one all must be alive.
+    // The first round may have filled before the kill. All parties of the second round must be alive.
     await until('two more rounds after a death', () => tripped() >= atDeath + 2);
   }
   stand.add([...(await stage.settle()).violations, ...(await stage.end())]);

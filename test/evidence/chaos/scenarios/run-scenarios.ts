@@ -5,33 +5,36 @@ import { scenarios } from './list.js';
 import { type Scenario, Stand } from './scenario.js';
 
 export interface ScenariosOptions {
-  /** P: those of every change. L: those of the long run, which are not P. */
+  /** P selects the scenarios that run for every change. L selects those that run only in the long run. */
   readonly tier: Scenario['tier'];
   readonly size: keyof Scenario['repetitions'];
-  /** Their numbers. @default all of the tier */
+  /** The numbers of the scenarios to run. @default all scenarios of the tier */
   readonly only?: readonly number[];
-  /** @default chance */
+  /** @default derived from the current time */
   readonly seed?: number;
 }
 
-/** Far more than any scenario takes, the soak of 40 minutes too: they only keep what hangs from holding up all others. */
+/**
+ * Timeouts that keep a hung scenario from blocking the others. They far exceed every scenario, including the
+ * 40-minute soak test.
+ */
 const limitMinutes = { P: { tenth: 10, full: 30 }, L: { tenth: 15, full: 90 } } as const;
 
-/** What came of a scenario. */
+/** The result of a scenario. */
 export interface ScenarioResult {
-  /** With its number. */
+  /** The scenario's number and title. */
   readonly name: string;
-  /** True if it was skipped. */
+  /** Also true if the scenario was skipped. */
   readonly passed: boolean;
   readonly repetitions: number;
   readonly figures: Readonly<Record<string, number | string>>;
   readonly violations: readonly Violation[];
   readonly seconds: number;
-  /** Why. */
+  /** The reason for skipping the scenario. */
   readonly skipped?: string;
 }
 
-/** One after the other. Prints what came of each. */
+/** Runs the scenarios sequentially, and prints each result. */
 export async function runScenarios(options: ScenariosOptions): Promise<ScenarioResult[]> {
   const { tier, size, only, seed = Date.now() % 1_000_000 } = options;
   const chosen = scenarios.filter((each) => each.tier === tier && (only?.includes(each.number) ?? true));
@@ -72,7 +75,7 @@ async function runScenario(
   return { name, passed: violations.length === 0, repetitions, figures, violations, seconds };
 }
 
-/** What hangs goes on hanging, until this process ends. */
+/** Rejects on timeout. The work is not canceled, so it keeps hanging until this process exits. */
 async function endsWithin(minutes: number, work: Promise<void>): Promise<void> {
   const limit = delay(60_000 * minutes, 'late' as const, { ref: false });
   if ((await Promise.race([work, limit])) === 'late')

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { percentile, Stand } from './scenario.js';
 
-it('a percentile is the smallest that such a share does not exceed', () => {
+it('a percentile is the smallest sample that the given fraction of samples does not exceed', () => {
   const times = Array.from({ length: 200 }, (_, i) => 200 - i);
   expect([0.5, 0.99, 1].map((share) => percentile(times, share))).toEqual([100, 198, 200]);
   expect(percentile([3, 1, 2], 0.5)).toBe(2);
@@ -9,7 +9,7 @@ it('a percentile is the smallest that such a share does not exceed', () => {
   expect(percentile([], 0.5)).toBeNaN();
 });
 
-it('of fewer than a hundred times no p99 is told', () => {
+it('omits p99 for fewer than 100 samples', () => {
   const stand = new Stand('scenario', 1);
   stand.spread('few', [1, 2, 9]);
   stand.spread('none', []);

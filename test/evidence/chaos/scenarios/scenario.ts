@@ -1,20 +1,20 @@
 import type { Violation } from '../../history/record.js';
 import type { Tool } from '../rig/tools.js';
 
-/** Something that the library must stand on a real cluster, as data. */
+/** A fault scenario that the library must withstand on a real cluster. */
 export interface Scenario {
-  /** As in the list of what has to be shown. */
+  /** The number that identifies the scenario in reports and on the command line. */
   readonly number: number;
   readonly title: string;
-  /** P: shown before each change is taken, in a tenth of the repetitions; L: in the long run only. */
+  /** P runs for every change, with a tenth of the repetitions. L runs only in the long run. */
   readonly tier: 'P' | 'L';
-  /** What the machine has to allow. */
+  /** The capabilities that the machine must provide. */
   readonly needs: readonly Tool[];
   readonly repetitions: { readonly full: number; readonly tenth: number };
   run(stand: Stand, repetitions: number): Promise<void>;
 }
 
-/** Where a scenario says what it has found. */
+/** Collects the figures and violations of a scenario. */
 export class Stand {
   readonly seed: number;
   readonly figures: Record<string, number | string> = {};
@@ -30,10 +30,10 @@ export class Stand {
     this.figures[name] = typeof value === 'number' ? Math.round(value * 10) / 10 : value;
   }
 
-  /** Of times, in milliseconds. */
+  /** Records the distribution of durations, given in milliseconds. */
   spread(name: string, times: readonly number[]): void {
     const at = (share: number): string => `${Math.round(percentile(times, share))} ms`;
-    // Of fewer than a hundred it is the longest.
+    // With fewer than 100 samples, p99 equals the maximum.
     const p99 = times.length < 100 ? '' : `p99 ${at(0.99)}, `;
     this.figures[name] = times.length === 0 ? 'none' : `p50 ${at(0.5)}, ${p99}max ${at(1)} (${times.length})`;
   }
@@ -47,7 +47,7 @@ export class Stand {
   }
 }
 
-/** The smallest of them that such a share of all does not exceed; NaN of none. */
+/** Returns the nearest-rank percentile, or NaN if there are no samples. */
 export function percentile(times: readonly number[], share: number): number {
   const sorted = [...times].sort((a, b) => a - b);
   return sorted[Math.max(1, Math.ceil(share * sorted.length)) - 1] ?? NaN;

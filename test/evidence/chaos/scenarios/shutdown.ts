@@ -11,7 +11,7 @@ const ttlMs = 120_000;
 // guarantees.md: process-crash
 export const shutdown: Scenario = {
   number: 30,
-  title: `SIGTERM with ${manyLocks} locks held: all are given back, and the process ends by itself`,
+  title: `SIGTERM with ${manyLocks} locks held: all are released, and the process exits on its own`,
   tier: 'P',
   needs: [],
   repetitions: { full: 5, tenth: 1 },

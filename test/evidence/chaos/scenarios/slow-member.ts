@@ -12,10 +12,10 @@ const ttlMs = 5_000;
 // guarantees.md: etcd-leader-change
 export const slowMember: Scenario = {
   number: 31,
-  title: 'A leader whose disk is slow, then one almost without a processor: no lease is lost',
+  title: 'The leader has a slow disk, then is starved of CPU: no lease is lost',
   tier: 'P',
   needs: ['strace', 'cpu quota'],
-  /** Seconds of each. */
+  /** The duration of each fault, in seconds. */
   repetitions: { full: 30, tenth: 5 },
   async run(stand, repetitions) {
     const { seed } = stand;
@@ -39,7 +39,8 @@ export const slowMember: Scenario = {
     stand.add(judge(stage.workload, evidence));
     expectJudged(stand, 'register', evidence);
     for (const [name, from, to] of spans) report(stand, name, grantsWithin(evidence.entries, from, to));
-    // To the end: what could not be renewed is lost a TTL later, when the member may be well again.
+    // Count losses over the whole run. A lease expires one TTL after its last renewal, when the member may
+    // have recovered.
     const lost = lossesIn(evidence.entries).length;
     // A stall of the whole machine explains a loss: the clients cannot renew either.
     const { stallMs } = stage.recorder;

@@ -12,15 +12,15 @@ import { expectJudged } from './under-faults.js';
 import { until } from './until.js';
 
 const ttlMs = 3_000;
-/** At least; an election may take longer. */
+/** The minimum duration of a partition. An election may extend it. */
 const partitionMs = 8_000;
-/** So many more partitions at most, if none has hit somebody who held. */
+/** The maximum number of extra partitions if none has isolated an active holder. */
 const moreTries = 3;
 
 interface Partition {
   readonly from: number;
   readonly to: number;
-  /** Whoever held when it was about to begin. */
+  /** The holder just before the partition started. */
   readonly holder: string;
 }
 
@@ -28,7 +28,7 @@ interface Partition {
 export const splitBrain: Scenario = {
   number: 15,
   title:
-    'The holder with one member on the smaller side of a partition: the larger side has the lock in time, and it knew before',
+    'The holder and one member are on the minority side of a partition: the majority side acquires the lock in time, and the holder is notified first',
   tier: 'P',
   needs: ['netns'],
   repetitions: { full: 10, tenth: 1 },
@@ -45,7 +45,7 @@ export const splitBrain: Scenario = {
       if (time >= repetitions && (await isShown())) break;
       const place = await until('somebody holds', () => stage.holder());
       const player = stage.player(place);
-      // It would else have given back before the partition is there.
+      // Wait for a write. Otherwise the holder would release the lock before the partition takes effect.
       player.aim({ probe: 'use.write', nth: 1, act: 'tell' });
       const passed = player.passed('use.write');
       await until('the holder writes', () => player.passed('use.write') > passed);
@@ -96,7 +96,10 @@ export const splitBrain: Scenario = {
 const grantsIn = ({ entries }: Evidence): Operation[] =>
   operationsOf(entries).filter(({ call, outcome }) => call === 'acquire' && outcome === 'ok');
 
-/** The key of the ticket with which it held; undefined if it had given back just before, or as the last it did then. */
+/**
+ * Returns the holder's ticket key, or undefined if it released the lock just before the partition or as it
+ * started.
+ */
 function heldWhenCutOff(evidence: Evidence, { from, holder }: Partition): string | undefined {
   const own = grantsIn(evidence).findLast(({ client, returnedAt }) => client === holder && returnedAt < from);
   const ticket = livesOf(evidence.changes).find(({ key }) => key === own?.output['key']);

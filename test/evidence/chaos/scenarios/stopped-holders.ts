@@ -10,21 +10,21 @@ import { expectJudged } from './under-faults.js';
 import { until } from './until.js';
 
 const ttlMs = 2_000;
-/** Where a holder stops, a lock for each. */
+/** The probe points at which holders are paused. Each uses its own lock. */
 const points = ['hold.granted', 'use.begin', 'use.write', 'use.sent', 'hold.release', 'keep-alive.send'];
 
-/** What was seen of holders that stood still past their TTL while the next one held. */
+/** The results of pausing holders beyond their TTL while the next waiter took over. */
 export interface Stops {
   readonly evidence: Evidence;
-  /** Writes of those whose ticket was gone. */
+  /** The number of writes that etcd accepted from clients whose ticket was gone. */
   readonly accepted: number;
   readonly refused: number;
-  /** Writes that had no answer, however often they were tried. */
+  /** The number of writes that got no response despite retries. */
   readonly gaveUp: number;
   readonly violations: readonly Violation[];
 }
 
-/** Scenarios 9 and 10 look at the same run. */
+/** Scenarios 9 and 10 evaluate the same run. */
 const runs = new Map<string, Promise<Stops>>();
 
 function stopsOf({ seed }: Stand, repetitions: number): Promise<Stops> {
@@ -53,7 +53,7 @@ export async function stopHolders({ workload, points, repetitions, seed }: StopO
   const ended = await stage.end();
   const evidence = await stage.evidence();
   const violations = [...ended, ...judge(stage.workload, evidence)];
-  stage.conclude(evidence, workload === 'register' ? violations : []); // of a control they are as they must be
+  stage.conclude(evidence, workload === 'register' ? violations : []); // a control is expected to have violations
   const notes = notesOf(evidence.entries);
   const count = (end: string): number => notes.filter(({ what }) => what === end).length;
   return {
@@ -65,7 +65,7 @@ export async function stopHolders({ workload, points, repetitions, seed }: StopO
   };
 }
 
-/** How many were made under a ticket that was gone. */
+/** Counts the writes made under a ticket that had already been deleted. */
 function staleWritesIn({ changes }: Evidence): number {
   const lives = new Map(livesOf(changes).map((life) => [life.createRevision, life]));
   return changes.filter(({ key, type, value, revision }) => {
@@ -75,7 +75,7 @@ function staleWritesIn({ changes }: Evidence): number {
   }).length;
 }
 
-/** Stops it at the point while it holds, until another one has written under the lock; resumes it. */
+/** Pauses a holder at the probe point until another client has written under the lock, then resumes it. */
 async function stopHolder(stage: Stage, player: Player, probe: string): Promise<void> {
   const lock = lockOf(player.place);
   for (;;) {
@@ -90,14 +90,14 @@ async function stopHolder(stage: Stage, player: Player, probe: string): Promise<
   }
 }
 
-/** Resolves once it has ended a round. */
+/** Resumes a client, and waits until it completes a round. */
 async function resume(player: Player): Promise<void> {
   const { rounds } = player;
   player.resume();
   await until(`${player.name} goes on`, () => player.rounds > rounds);
 }
 
-/** Of the ticket with which it holds the lock. */
+/** Returns the client's fencing token, if it holds the lock. */
 function tokenOf({ recorder }: Stage, { name }: Player, lock: string): number | undefined {
   const line = `${namespace}/lock/${lock}/`;
   const tickets = recorder.standing.filter(({ key }) => key.startsWith(line));
@@ -115,7 +115,7 @@ const tokenIn = (value: string): number => (JSON.parse(value) as { token: number
 // guarantees.md: process-pause
 export const staleWrites: Scenario = {
   number: 9,
-  title: `A holder stopped past its TTL at each of ${points.length} points: the store refuses its writes`,
+  title: `A holder is paused beyond its TTL at each of ${points.length} probe points: etcd rejects its writes`,
   tier: 'P',
   needs: [],
   repetitions: { full: 15, tenth: 1 },
@@ -125,7 +125,8 @@ export const staleWrites: Scenario = {
     stand.figure('stale writes', `${accepted} accepted, ${refused} refused, ${gaveUp} without an answer`);
     expectJudged(stand, 'register', evidence);
     stand.expect(accepted === 0, `${accepted} stale writes were accepted`);
-    // Whoever has sent its write before, or is about to give back, or was never told that it holds, has nothing to write.
+    // A client has nothing to write if it already sent its write, is about to release, or was never notified
+    // of the grant.
     stand.expect(refused >= 2 * repetitions, 'those that were stopped have not tried to write');
     stand.add(violations);
   },
@@ -134,7 +135,8 @@ export const staleWrites: Scenario = {
 // guarantees.md: process-pause
 export const firstLooks: Scenario = {
   number: 10,
-  title: 'On SIGCONT a hold is invalid at the first look, before any event, and its loss is told at once',
+  title:
+    'After SIGCONT, a hold is invalid on the first check, before any event is handled, and its loss is signaled immediately',
   tier: 'P',
   needs: [],
   repetitions: { full: 15, tenth: 1 },
@@ -148,7 +150,7 @@ export const firstLooks: Scenario = {
     stand.expect(blind.length === 0, `still held at the first look: ${JSON.stringify(blind)}`);
     const late = looks.filter(({ facts }) => facts['wasTold'] === true);
     stand.expect(late.length === 0, `something came before the first look: ${JSON.stringify(late)}`);
-    // A hold that is being given back is not lost.
+    // A hold that is being released does not count as lost.
     const releases = operationsOf(entries).filter(({ call }) => call === 'release');
     const wasLost = ({ facts, at }: Note): boolean =>
       !releases.some(({ input, invokedAt }) => input['key'] === facts['key'] && invokedAt < at);
@@ -164,7 +166,7 @@ export const firstLooks: Scenario = {
   },
 };
 
-/** Infinity if the loss of that hold was not reported. */
+/** Returns the time at which the hold's loss was reported, or Infinity if it never was. */
 function lostAt(notes: readonly Note[], look: Note): number {
   const isLoss = ({ what, facts }: Note): boolean =>
     what === 'lost' && facts['token'] === look.facts['token'];

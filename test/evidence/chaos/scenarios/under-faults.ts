@@ -5,7 +5,7 @@ import { run, type RunOptions, type RunResult } from '../run.js';
 import type { Evidence } from '../../workload/workload.js';
 import type { Stand } from './scenario.js';
 
-/** Faults of processes: aimed, and at random. */
+/** Faults that kill or pause the holder or a random client. */
 export const deaths: readonly string[] = [
   'a client killed',
   'the holder killed',
@@ -26,7 +26,7 @@ export const crashesAndPauses: readonly string[] = [
   'a member stopped',
 ];
 
-/** Plays a workload among faults; says what was wrong, and how much was done. */
+/** Runs a workload under faults, and reports its violations and operation counts. */
 export async function playUnderFaults(
   stand: Stand,
   options: Omit<RunOptions, 'seed' | 'tier'> & Partial<Pick<RunOptions, 'tier'>>,
@@ -46,7 +46,11 @@ export async function playUnderFaults(
   return result;
 }
 
-/** Where no fault was, or one could not be, nothing was shown. @param what was done meanwhile */
+/**
+ * Fails if no fault was injected or an injection failed, because such a run proves nothing.
+ *
+ * @param what a label for the workload
+ */
 export function expectStruck(stand: Stand, what: string, schedule: readonly Struck[]): void {
   const failed = schedule.filter(({ error }) => error !== undefined);
   stand.expect(failed.length === 0, `${what}: faults that could not be: ${JSON.stringify(failed)}`);
@@ -55,14 +59,14 @@ export function expectStruck(stand: Stand, what: string, schedule: readonly Stru
   stand.expect(struck > 0, `${what}: no fault was struck`);
 }
 
-/** Where I1 could look at no hold, it has shown nothing. */
+/** Fails if I1 checked none of many holds, because such a run proves nothing. */
 export function expectJudged(stand: Stand, what: string, evidence: Evidence): void {
   const holds = holdsJudged(evidence);
   stand.figure(`${what}: holds judged by I1`, `${holds.judged} of ${holds.told}`);
   stand.expect(!isBlind(holds), `${what}: I1 could look at none of ${holds.told} holds`);
 }
 
-/** Those that tell that a hold was lost. */
+/** Returns the notes that report a lost hold. */
 export function lossesIn(entries: readonly Entry[]): Note[] {
   return notesOf(entries).filter(({ what }) => what === 'lost');
 }

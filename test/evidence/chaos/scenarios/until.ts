@@ -1,9 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** Ten times what anything here takes: it only keeps a scenario from hanging. */
+/** Ten times the longest expected wait. It only keeps a scenario from hanging. */
 export const guardMs = 60_000;
 
-/** Waits until `attempt` returns something. @throws if it does not within the time */
+/**
+ * Polls until `attempt` returns a value other than undefined or false.
+ *
+ * @throws on timeout
+ */
 export async function until<T>(
   what: string,
   attempt: () => T | undefined | false | Promise<T | undefined | false>,
@@ -18,7 +22,7 @@ export async function until<T>(
   }
 }
 
-/** How a promise ended, and when. */
+/** The outcome of a promise, and the time at which it settled. */
 export interface Ending<T> {
   readonly value?: T;
   readonly error?: unknown;
@@ -32,7 +36,7 @@ export function ending<T>(promise: Promise<T>): Promise<Ending<T>> {
   );
 }
 
-/** When the signal aborts. */
+/** Resolves with the time at which the signal aborts. */
 export function abortedAt(signal: AbortSignal): Promise<number> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve(performance.now());

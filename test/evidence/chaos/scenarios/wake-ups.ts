@@ -5,12 +5,12 @@ import { storedJobs } from '../../workload/stored-jobs.js';
 import type { Evidence } from '../../workload/workload.js';
 import { percentile, type Stand } from './scenario.js';
 
-/** Nobody waits for longer than this for what is there, when nothing is wrong. */
+/** The limit for the p99 wake-up latency in a run without faults. */
 const wakeUpMs = 2_000;
-/** One of a hundred may be so late, on a busy machine. Whoever misses a wake-up is far later. */
+/** The limit for the slowest 1% of wake-ups, on a busy machine. A missed wake-up takes far longer. */
 const lateMs = 5_000;
 
-/** I9, of a run in which nothing was wrong with clients, members and the network. */
+/** Checks invariant I9 for a run without client, member or network faults. */
 export function judgeWakeUps(stand: Stand, workload: string, evidence: Evidence): void {
   const operations = operationsOf(evidence.entries);
   const times = [
@@ -25,19 +25,22 @@ export function judgeWakeUps(stand: Stand, workload: string, evidence: Evidence)
   stand.expect(percentile(times, 1) < lateMs, `${workload}: a wake-up was missed`);
 }
 
-/** From the end of whoever stood before it in line, or its own coming, until a holder or leader was told. */
+/**
+ * Returns the delay of each grant, measured from the deletion of the preceding ticket or the creation of its
+ * own.
+ */
 function turnsIn({ changes }: Evidence, operations: readonly Operation[]): number[] {
   const lives = livesOf(changes);
   const grants = operations.filter(
     ({ call, outcome }) => outcome === 'ok' && (call === 'acquire' || call === 'campaign'),
   );
-  // By their tokens: a process uses the names of tickets again.
+  // Identify grants by token, because a process reuses ticket names.
   const granted = new Set(grants.map(({ output }) => numberOf(output, 'token')));
   return grants.flatMap(({ output, returnedAt }) => {
     const ticket = lives.find(({ createRevision }) => createRevision === numberOf(output, 'token'));
     if (!ticket) return [];
     const line = livesRightBelow(lives, ticket.key.slice(0, ticket.key.lastIndexOf('/') + 1));
-    // Of an election the leader may be younger, by its priority.
+    // In an election, a newer candidate may lead first because of its priority.
     const before = line.filter(
       (each) =>
         each !== ticket &&
@@ -48,10 +51,10 @@ function turnsIn({ changes }: Evidence, operations: readonly Operation[]): numbe
   });
 }
 
-/** From the moment at which a round was full until one of its parties was told. */
+/** Returns the delays between a barrier round filling up and each party being notified. */
 function roundsIn({ changes, namespace }: Evidence, operations: readonly Operation[]): number[] {
   const tickets = livesRightBelow(livesOf(changes), `${namespace}/double-barrier/d/in/`);
-  // A round has the number of the youngest ticket in it.
+  // A round's generation is the create revision of its newest ticket.
   const filledAt = new Map(tickets.map(({ createRevision, createdAt }) => [createRevision, createdAt]));
   return operations.flatMap(({ call, outcome, output, returnedAt }) => {
     const at = filledAt.get(output['generation'] as number);
@@ -59,7 +62,7 @@ function roundsIn({ changes, namespace }: Evidence, operations: readonly Operati
   });
 }
 
-/** How long a job and somebody who wanted one waited together. */
+/** Returns, for each `receive` call, the longest time that it waited while a job was ready. */
 function jobsIn({ changes, namespace }: Evidence, operations: readonly Operation[]): number[] {
   const receives = operations.filter(({ call, outcome }) => call === 'receive' && outcome === 'ok');
   const ready = storedJobs(changes, namespace, 'q').flatMap(({ places }) =>
