@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 
 import { CallbackContext } from '../../src/hold/callback-context.js';
 
-it('a callback that starts the next one, which starts the next one, does not remember them all', () => {
+it('a chain of nested callbacks does not retain the contexts that have finished', () => {
   const context = new CallbackContext<string>();
   let asked = 0;
   const gone = (): undefined => {

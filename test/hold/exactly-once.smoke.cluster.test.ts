@@ -47,8 +47,8 @@ afterEach(async () => {
 });
 
 /**
- * Begins a transaction, of which the request or the answer is lost, and ends the session. Until `mend` nothing can be found
- * out: nothing else comes through.
+ * Starts a transaction whose request or response is lost, then ends the session. All further reads and
+ * transactions fail until `mend` is called, so the outcome cannot be determined before then.
  */
 async function beginAndEnd(lost: 'request' | 'answer'): Promise<{ readonly doing: Promise<unknown> }> {
   const cut = new AbortController();
@@ -76,7 +76,7 @@ function mend(): void {
 }
 
 // guarantees.md: resize-once
-it('what was done once on etcd before its session ended is known to be done', async () => {
+it('a transaction that etcd applied before its session ended is reported as applied', async () => {
   const { doing } = await beginAndEnd('answer');
   await admin.put('other', 'later');
   mend();
@@ -88,7 +88,7 @@ it('what was done once on etcd before its session ended is known to be done', as
   expect(result).toEqual({ isDone: true, revision: kvs[0]?.modRevision, responses: undefined });
 });
 
-it('what was not done on etcd before its session ended is done under the next one', async () => {
+it('a transaction that etcd did not apply before its session ended is applied in the next session', async () => {
   const { doing } = await beginAndEnd('request');
   mend();
 
@@ -97,7 +97,7 @@ it('what was not done on etcd before its session ended is done under the next on
   expect(connection.openSession).not.toBe(session);
 });
 
-it('what was done once on etcd stays unknown if the end of its session is compacted away', async () => {
+it('the outcome of an applied transaction stays unknown if etcd has compacted the end of its session', async () => {
   const { doing } = await beginAndEnd('answer');
   const { header } = await admin.put('other', 'later');
   await admin.compact(header.revision);

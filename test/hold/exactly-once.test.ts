@@ -8,7 +8,10 @@ import { type Peer, type RequestTo, World } from '../../src/testing/index.js';
 import { fates, fullAfter, isBump, watched } from '../lock/lines.js';
 import { outcome } from '../lock/observe.js';
 
-/** A request is given up after 4 s; the session is lost after 9.6 s without renewal, and its lease ends 2.4 s later. */
+/**
+ * A request times out after 4 s. The session is lost after 9.6 s without a renewal, and its lease expires 2.4
+ * s later.
+ */
 const ttlMs = 12_000;
 
 interface Stage extends AsyncDisposable {
@@ -38,11 +41,11 @@ async function stage(world: World): Promise<Stage> {
 
 const never = new AbortController().signal;
 const mark: ExactlyOnceParts = { if: [], then: [put('mark', 'x')] };
-/** Puts a receipt, and something. */
+/** Matches a transaction that writes a receipt and at least one other key. */
 const isWork = ({ then }: RequestTo<'txn'>): boolean =>
   then.length > 1 && then.every((op) => op.kind === 'put');
 
-/** How often it was done. */
+/** Returns how many times the transaction was applied. */
 async function times(world: World): Promise<number> {
   const [kv] = (await world.store.get('mark')).kvs;
   return Number(kv?.version ?? 0n);
@@ -52,20 +55,20 @@ async function revisionOf(world: World, key: string): Promise<bigint | undefined
   return (await world.store.get(key)).kvs[0]?.modRevision;
 }
 
-/** So that the end of a session is somewhere among many revisions. */
+/** Writes unrelated keys, so that the end of a session has to be found among many revisions. */
 async function others(world: World, count = 20): Promise<void> {
   for (let i = 0; i < count; i++) await world.store.put('other', String(i));
 }
 
-/** Done once by now, and not again by anything that is still on its way. */
+/** Asserts that the transaction was applied once, and that no request still in flight applies it again. */
 async function expectOnce(world: World): Promise<void> {
   expect(await times(world)).toBe(1);
   await world.advance(40_000);
   expect(await times(world)).toBe(1);
 }
 
-describe('what is done once', () => {
-  it('shows what its operations have answered, at its revision', async () => {
+describe('an exactly-once transaction', () => {
+  it('returns the responses of its operations and its revision', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     const parts = { if: [], then: [put('mark', 'x', { prevKv: true }), get('mark')] };
@@ -76,7 +79,7 @@ describe('what is done once', () => {
     expect(result.responses).toMatchObject([{ kind: 'put' }, { kind: 'get', count: 1 }]);
   });
 
-  it('is refused if the conditions do not hold, and shows what was asked for in that case', async () => {
+  it('is not applied if its comparisons fail, and returns the responses of the else branch', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     await world.store.put('mark', 'there');
@@ -89,7 +92,7 @@ describe('what is done once', () => {
     await expectOnce(world);
   });
 
-  it.each(fates)('%s is done once', async (_, strike) => {
+  it.each(fates)('%s is applied once', async (_, strike) => {
     await using world = await World.open();
     await using at = await stage(world);
     const fault = strike(world, at.peer, { method: 'txn', where: isWork });
@@ -102,7 +105,7 @@ describe('what is done once', () => {
   });
 });
 
-it('is known to be done when it has crossed the quota: etcd does it, and answers that it is full', async () => {
+it('a transaction that crosses the quota is reported as applied, although etcd responds with NOSPACE', async () => {
   await using world = await World.open();
   await using at = await stage(world);
   fullAfter(world, isWork);
@@ -113,17 +116,17 @@ it('is known to be done when it has crossed the quota: etcd does it, and answers
   await expectOnce(world);
 });
 
-/** As by a proxy that sends again what it has no answer to, while we still wait for the first answer. */
-describe('a transaction that the network doubles', () => {
+/** Simulates a proxy that resends a request while the client is still waiting for the first response. */
+describe('a transaction that the network duplicates', () => {
   const make: ExactlyOnceParts = { if: [compare.createRevision('mark', '=', 0n)], then: mark.then };
 
-  it('is done in the next epoch if it comes after the fence of another one', async () => {
+  it('is applied in the next epoch if it arrives after the fence of another transaction', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     const { key, leaseId } = at.session;
     world.latency(at.peer, { requestMs: 300 });
     const slow = commitExactlyOnceAcrossSessions(at.connection, mark, never);
-    await world.advance(100); // on its way
+    await world.advance(100); // in flight
     await world.store.put(key, 'bumped', { lease: leaseId });
 
     expect(await world.run(slow)).toMatchObject({ isDone: true });
@@ -131,7 +134,7 @@ describe('a transaction that the network doubles', () => {
   });
 
   // guarantees.md: recipe-queue-once
-  it('is done once, though somebody undoes it before its copy comes #hold-1', async () => {
+  it('is applied once, even if it is undone before the duplicate arrives #hold-1', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     await commitExactlyOnceAcrossSessions(at.connection, { if: [], then: [put('other', 'x')] }, never); // leaves a receipt in the slot
@@ -148,7 +151,7 @@ describe('a transaction that the network doubles', () => {
     expect(await times(world)).toBe(0);
   });
 
-  it('is done, though the answer is that of its copy #hold-2', async () => {
+  it('is reported as applied, even if the response belongs to the duplicate #hold-2', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     const { engine } = world;
@@ -167,14 +170,14 @@ describe('a transaction that the network doubles', () => {
   });
 });
 
-/** The session ends in the store. */
+/** Ways in which a session can end in etcd. */
 const ends: readonly (readonly [string, (world: World, at: Stage) => Promise<unknown>])[] = [
-  ['ends by its lease', (world, { peer }) => world.expireSession(peer)],
-  ['has its key deleted by hand', (world, { session }) => world.store.remove(session.key)],
+  ['expires', (world, { peer }) => world.expireSession(peer)],
+  ['has its key deleted manually', (world, { session }) => world.store.remove(session.key)],
 ];
 
-describe.each(ends)('a transaction whose session %s while its outcome is open', (_, end) => {
-  it('is known to be done if it was #hold-3', async () => {
+describe.each(ends)('a transaction whose session %s while its outcome is unknown', (_, end) => {
+  it('is reported as applied if it was applied #hold-3', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
@@ -192,9 +195,9 @@ describe.each(ends)('a transaction whose session %s while its outcome is open', 
   });
 
   it.each([
-    ['gets lost', Infinity],
-    ['comes much later', 20_000],
-  ])('is done under the next session if its request %s', async (_, ms) => {
+    ['is lost', Infinity],
+    ['arrives much later', 20_000],
+  ])('is applied in the next session if its request %s', async (_, ms) => {
     await using world = await World.open();
     await using at = await stage(world);
     const unheard = { method: 'txn', where: isWork, isSilent: true } as const;
@@ -213,13 +216,13 @@ describe.each(ends)('a transaction whose session %s while its outcome is open', 
     await expectOnce(world);
   });
 
-  it('is known to be done if its receipt is in the oldest revision still there #hold-4', async () => {
+  it('is reported as applied if its receipt is in the oldest retained revision #hold-4', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
     const doing = commitExactlyOnceAcrossSessions(at.connection, mark, never);
     await world.settle();
-    await others(world, 60); // most of what is searched is no longer there
+    await others(world, 60); // most of the searched range will be compacted
     world.compact();
     await end(world, at);
     await others(world);
@@ -228,7 +231,7 @@ describe.each(ends)('a transaction whose session %s while its outcome is open', 
     await expectOnce(world);
   });
 
-  it('stays unknown if the last revision of the session has been compacted away #hold-5', async () => {
+  it('has an unknown outcome if the last revision of the session is compacted #hold-5', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
@@ -245,9 +248,9 @@ describe.each(ends)('a transaction whose session %s while its outcome is open', 
   });
 });
 
-describe('a transaction whose session is lost by the clock while its outcome is open', () => {
+describe('a transaction whose session passes its deadline while its outcome is unknown', () => {
   // guarantees.md: resize-once
-  it('is not done again when it arrives after that, while the lease still lives #hold-6', async () => {
+  it('is not applied twice if it arrives after the deadline but before the lease expires #hold-6', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     world.delayRequest(at.peer, { method: 'txn', where: isWork, isSilent: true, ms: 10_000 });
@@ -262,12 +265,12 @@ describe('a transaction whose session is lost by the clock while its outcome is 
     await world.advance(1_300);
 
     expect(await times(world)).toBe(1);
-    expect(doing.isIn).toBe(false); // nothing but the end of the lease is proof
+    expect(doing.isIn).toBe(false); // only the end of the lease proves the outcome
     expect(await world.run(doing.promise)).toMatchObject({ isDone: true, responses: undefined });
     await expectOnce(world);
   });
 
-  it('is done under the next session if its request got lost', async () => {
+  it('is applied in the next session if its request was lost', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     world.dropRequest(at.peer, { method: 'txn', where: isWork, isSilent: true });
@@ -282,7 +285,7 @@ describe('a transaction whose session is lost by the clock while its outcome is 
     await expectOnce(world);
   });
 
-  it('is waited for as long as a new leader has prolonged the lease, which could not be revoked', async () => {
+  it('stays pending while a new etcd leader extends a lease that could not be revoked', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     world.delayRequest(at.peer, { method: 'txn', where: isWork, isSilent: true, ms: 18_000 });
@@ -302,7 +305,7 @@ describe('a transaction whose session is lost by the clock while its outcome is 
     await expectOnce(world);
   });
 
-  it('is settled when the store is back after long', async () => {
+  it('is resolved when etcd returns after a long outage', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
@@ -317,10 +320,10 @@ describe('a transaction whose session is lost by the clock while its outcome is 
   });
 });
 
-describe('a transaction during which the connection is closed', () => {
+describe('a transaction in flight when the client closes', () => {
   it.each([
-    ['is known to be done if it was', 'dropReply', { isDone: true, responses: undefined }],
-    ['is refused if it was not done', 'dropRequest', { code: 'CLOSED' }],
+    ['is reported as applied if it was applied', 'dropReply', { isDone: true, responses: undefined }],
+    ['rejects if it was not applied', 'dropRequest', { code: 'CLOSED' }],
   ] as const)('%s #hold-7', async (_, fate, expected) => {
     await using world = await World.open();
     await using at = await stage(world);
@@ -335,7 +338,7 @@ describe('a transaction during which the connection is closed', () => {
   });
 });
 
-describe('a transaction of a connection for one session, which ends,', () => {
+describe('a transaction under withSession whose session ends', () => {
   const ended = async (fate: 'dropReply' | 'dropRequest'): Promise<unknown> => {
     await using world = await World.open();
     await using at = await stage(world);
@@ -351,17 +354,17 @@ describe('a transaction of a connection for one session, which ends,', () => {
     return result;
   };
 
-  it('is known to be done if it was', async () => {
+  it('is reported as applied if it was applied', async () => {
     expect(await ended('dropReply')).toMatchObject({ isDone: true });
   });
 
-  it('rejects with the loss of the session if it was not, and nothing was done', async () => {
+  it('rejects with the session loss if it was not applied, and has no effect', async () => {
     expect(await ended('dropRequest')).toMatchObject({ code: 'SESSION_LOST', reason: 'revoked' });
   });
 });
 
-describe('a transaction that is given up', () => {
-  it('stays unknown if the store does not answer for the time of another request #hold-8', async () => {
+describe('an abandoned transaction', () => {
+  it('has an unknown outcome if etcd does not respond within one more request timeout #hold-8', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     const caller = new AbortController();
@@ -380,7 +383,7 @@ describe('a transaction that is given up', () => {
     expect(error).toMatchObject({ message: expect.stringContaining('enough') as unknown });
   });
 
-  it('was not done if that can be found out, and rejects with the reason', async () => {
+  it('rejects with the abort reason once it is known not to have been applied', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     const caller = new AbortController();
@@ -394,7 +397,7 @@ describe('a transaction that is given up', () => {
     expect(await times(world)).toBe(0);
   });
 
-  it('was not done if it could not be sent', async () => {
+  it('is not applied if it could not be sent', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     world.partition(at.peer, { refuses: true });
@@ -408,7 +411,7 @@ describe('a transaction that is given up', () => {
     expect(await times(world)).toBe(0);
   });
 
-  it('keeps its receipt: a late copy of it does not overwrite that of another #hold-9', async () => {
+  it('keeps its receipt slot, so that a late duplicate does not overwrite another receipt #hold-9', async () => {
     await using world = await World.open();
     await using at = await stage(world);
     const dropBump = { method: 'txn', where: isBump, isSilent: true } as const;
@@ -423,7 +426,7 @@ describe('a transaction that is given up', () => {
     world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
     const doing = commitExactlyOnceAcrossSessions(at.connection, mark, never);
     await world.advance(2_500);
-    expect(await revisionOf(world, 'other')).toBeDefined(); // the late copy has come
+    expect(await revisionOf(world, 'other')).toBeDefined(); // the late duplicate has arrived
     expect(bumps.map(({ hasFired }) => hasFired)).toEqual([true, true]);
 
     expect(await world.run(doing)).toMatchObject({ isDone: true, responses: undefined });

@@ -5,7 +5,7 @@ import { connect } from '../../src/index.js';
 import { devServer } from '../../src/testing/index.js';
 import { programFolder, run } from '../project/program.js';
 
-/** Awaits none of its long-running calls, and gets SIGTERM while a payment is running. */
+/** A service that awaits none of its long-running calls, and receives SIGTERM while a payment is running. */
 const service = `
   import { once } from 'node:events';
   import { setTimeout as sleep } from 'node:timers/promises';

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 
 // monitoring.md: probes
-it('of a Conclave without a session: connected, to which member, and no session', async () => {
+it('reports the connection and endpoint of a Conclave that has no session', async () => {
   await using world = await World.open();
   const client = await world.client();
   expect(await client.health()).toEqual({
@@ -15,7 +15,7 @@ it('of a Conclave without a session: connected, to which member, and no session'
 });
 
 // monitoring.md: probes
-it('tells how long its session can go without a renewal, and nothing once it is lost', async () => {
+it('reports how long the session can last without a renewal, and undefined once it is lost', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 10_000 });
   await client.mutex('m').acquire();
@@ -26,7 +26,7 @@ it('tells how long its session can go without a renewal, and nothing once it is 
   expect((await client.health()).sessionRemainingMs).toBeUndefined();
 });
 
-it('of a bound session: that session', async () => {
+it('reports the bound session under withSession', async () => {
   await using world = await World.open();
   const client = await world.client();
   const bound = await client.withSession({ ttlMs: 5_000 });
@@ -34,7 +34,7 @@ it('of a bound session: that session', async () => {
   expect((await client.health()).sessionRemainingMs).toBeUndefined();
 });
 
-it('names the member that has answered in the place of one that is silent', async () => {
+it('reports the member that responded after a failover from an unresponsive member', async () => {
   await using world = await World.open();
   const client = await world.client();
   const { endpoint } = await client.health();
@@ -47,7 +47,7 @@ it('names the member that has answered in the place of one that is silent', asyn
 it.each([
   [{}, 2_000],
   [{ timeoutMs: 700 }, 700],
-])('without the store: not connected, within its time (%j)', async (options, limitMs) => {
+])('reports connected: false within its timeout if etcd is unreachable (%j)', async (options, limitMs) => {
   await using world = await World.open({ members: 1 });
   const client = await world.client({ dialTimeoutMs: 2_000 });
   world.partition(client);
@@ -56,7 +56,7 @@ it.each([
   expect(world.now() - before).toBe(limitMs);
 });
 
-it('tells how long this process did not run meanwhile', async () => {
+it('reports how long the process was paused during the check', async () => {
   await using world = await World.open();
   const client = await world.client();
   world.delayReply(client, { method: 'get', ms: 30 });
@@ -69,7 +69,7 @@ it('tells how long this process did not run meanwhile', async () => {
   expect((await asked).lagMs).toBe(395); // a timer was due 5 ms later
 });
 
-it('after close sends nothing, and is not connected', async () => {
+it('reports connected: false after close, without sending a request', async () => {
   await using world = await World.open();
   const client = await world.client();
   await client.mutex('m').acquire();
@@ -84,7 +84,7 @@ it('after close sends nothing, and is not connected', async () => {
   expect(world.calls(client).length).toBe(before);
 });
 
-it('of a bound session that was closed sends nothing, although others use the store #hold-10', async () => {
+it('sends no request for a closed bound session, even if the store is still in use #hold-10', async () => {
   await using world = await World.open();
   const client = await world.client();
   const bound = await client.withSession();
@@ -95,7 +95,7 @@ it('of a bound session that was closed sends nothing, although others use the st
   expect((await client.health()).connected).toBe(true);
 });
 
-it('does not reject when it is closed meanwhile, and leaves no timer', async () => {
+it('does not reject if the Conclave closes during the check, and leaves no timer', async () => {
   await using world = await World.open();
   const client = await world.client();
   world.partition(client);

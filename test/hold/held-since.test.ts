@@ -4,7 +4,7 @@ import { World } from '../../src/testing/index.js';
 
 const start = Date.parse('2023-11-14T22:13:20.000Z');
 
-/** What stands in the only line of this kind. */
+/** Returns the holders and waiters of the only wait queue of this kind. */
 async function standing(world: World, kind: 'mutex' | 'rwLock' | 'semaphore' | 'election' = 'mutex') {
   const looking = await world.client();
   for await (const { holders, waiters } of looking.list({ kind })) {
@@ -24,8 +24,8 @@ const ways: readonly (readonly [
   ['election', (client) => client.election('a').campaign('x')],
 ];
 
-describe.each(ways)('who holds a %s', (kind, acquire) => {
-  it('is said to hold since then, not since it has waited', async () => {
+describe.each(ways)('the holder of a %s', (kind, acquire) => {
+  it('reports heldSince as the time of acquisition, not the start of the wait', async () => {
     await using world = await World.open();
     const first = await acquire(await world.client());
     const second = acquire(await world.client());
@@ -45,7 +45,7 @@ describe.each(ways)('who holds a %s', (kind, acquire) => {
     expect((await world.store.txn({ if: hold.guard() })).succeeded).toBe(true);
   });
 
-  it('writes that once, and nothing for a short hold', async () => {
+  it('writes heldSince once, and not at all for a short hold', async () => {
     await using world = await World.open();
     const client = await world.client();
     const short = await acquire(client);
@@ -62,7 +62,7 @@ describe.each(ways)('who holds a %s', (kind, acquire) => {
   });
 });
 
-it('a guard of a writer that was read before stays true when its ticket says since when it holds', async () => {
+it("a writer's existing guard stays true after heldSince is written to its ticket", async () => {
   await using world = await World.open();
   const writer = await (await world.client()).rwLock('a').write.acquire();
   const guard = writer.guard();
@@ -81,7 +81,7 @@ it('a guard of a writer that was read before stays true when its ticket says sin
   expect(reader.isHeld()).toBe(true);
 });
 
-it('many holds of a process say it with one request, also if several stand on one ticket', async () => {
+it('a process writes heldSince for many holds in one request, even if several share a ticket', async () => {
   await using world = await World.open();
   const client = await world.client();
   await Promise.all(Array.from({ length: 50 }, (_, i) => client.mutex(`m${i}`).acquire()));
@@ -99,7 +99,7 @@ it('many holds of a process say it with one request, also if several stand on on
   expect(count).toBe(53);
 });
 
-it('the value of a candidate by path stays the one that it was given, also if it looks like a ticket', async () => {
+it('the value of a candidate by path is never rewritten, even if it resembles a ticket', async () => {
   await using world = await World.open();
   const value = JSON.stringify({ v: 1, since: 1 });
   await (await world.client()).election({ path: '/e' }).campaign(value);

@@ -8,17 +8,17 @@ import { outcome } from '../lock/observe.js';
 
 const calls = 100;
 
-/** Each call has some while it goes on. Collects garbage first. */
+/** Counts live promises after a garbage collection. Every pending call has at least one. */
 const living = (): number => queryObjects(Promise, { format: 'count' });
 
-/** How many calls have left something after all have ended in vain. */
+/** Returns how many promises remain after a batch of calls has failed. */
 async function leftOf(world: World, call: (i: number) => Promise<unknown>): Promise<number> {
   const fail = async (): Promise<void> => {
     const results = await world.run(Promise.allSettled(Array.from({ length: calls }, (_, i) => call(i))));
     expect(results.filter(({ status }) => status === 'fulfilled')).toEqual([]);
-    await world.advance(12_000); // what was under way for them all has ended, too
+    await world.advance(12_000); // lets their shared in-flight requests finish too
   };
-  await fail(); // what is made once is there after this
+  await fail(); // triggers the one-time allocations
   const before = living();
   await fail();
   return living() - before;
@@ -29,7 +29,7 @@ const asking =
   (i: number): Promise<unknown> =>
     client.mutex(`m${i % 3}`).acquire({ timeoutMs: 100 });
 
-it('nothing is left of tasks that have given up, while another one of the process holds', async () => {
+it('tasks that time out leak nothing while another task in the process holds the lock', async () => {
   await using world = await World.open({ trace: false });
   const client = await world.client();
   const holds = await Promise.all([0, 1, 2].map((i) => client.mutex(`m${i}`).acquire()));
@@ -37,7 +37,7 @@ it('nothing is left of tasks that have given up, while another one of the proces
   await Promise.all(holds.map((hold) => hold.release()));
 });
 
-it('nothing is left of calls that have ended while the store was away #hold-11', async () => {
+it('calls that fail while etcd is unavailable leak nothing #hold-11', async () => {
   await using world = await World.open({ trace: false });
   const client = await world.client();
   world.partition(client);
@@ -45,7 +45,7 @@ it('nothing is left of calls that have ended while the store was away #hold-11',
   world.heal(client);
 });
 
-it('nothing is left of calls that were refused for lack of space', async () => {
+it('calls that are rejected because etcd is over quota leak nothing', async () => {
   await using world = await World.open({ trace: false });
   const client = await world.client({ sessionTtlMs: 60_000 });
   await (await client.mutex('first').acquire()).release();
@@ -61,14 +61,14 @@ function bytesInUse(): number {
   return process.memoryUsage().heapUsed;
 }
 
-it('a task that waits for a lock of its own process takes some 3 kB', async () => {
+it('a task that waits for a lock held by its own process uses about 3 kB', async () => {
   await using world = await World.open({ trace: false });
   const client = await opened(world, 60_000);
   const hold = await client.mutex('m').acquire();
   const stop = new AbortController();
   const wait = (count: number) =>
     Array.from({ length: count }, () => outcome(client.mutex('m').acquire({ signal: stop.signal })));
-  const first = wait(100); // what is made once is there after this
+  const first = wait(100); // triggers the one-time allocations
   await world.settle();
   const before = bytesInUse();
 

@@ -8,10 +8,10 @@ type End = (world: World, own: SessionConclave, other: Conclave) => Promise<unkn
 
 const revoked: End = async (world, { leaseId }) => {
   await world.store.lease.revoke(leaseId);
-  await world.advance(1_000); // a member tries to register again
+  await world.advance(1_000); // a group member tries to register again
 };
 
-/** Signals that users see, and what aborts them. */
+/** The user-visible signals, each with a way to abort it. */
 const signals: readonly (readonly [string, (own: SessionConclave) => Promise<AbortSignal>, End])[] = [
   ['a session', (own) => Promise.resolve(own.signal), revoked],
   ['a hold', async (own) => (await own.mutex('m').acquire()).signal, revoked],
@@ -55,8 +55,8 @@ const signals: readonly (readonly [string, (own: SessionConclave) => Promise<Abo
   ],
 ];
 
-describe.each(signals)('a listener to the signal of %s', (_, signalOf, end) => {
-  it('is under no callback, though one is the cause #hold-12', async () => {
+describe.each(signals)('a listener on the signal of %s', (_, signalOf, end) => {
+  it('runs outside any callback context, even if a callback caused the abort #hold-12', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     const lock = client.mutex('x', { reentrant: true });
@@ -75,7 +75,7 @@ describe.each(signals)('a listener to the signal of %s', (_, signalOf, end) => {
       expect(signal.aborted).toBe(true);
       expect(await entered).toBeUndefined();
       await world.advance(1_000);
-      expect(isClosed).toBe(false); // it waits for this callback
+      expect(isClosed).toBe(false); // close waits for this callback
     });
 
     await world.run(closed ?? Promise.reject(new Error('it was not told')));
@@ -83,7 +83,7 @@ describe.each(signals)('a listener to the signal of %s', (_, signalOf, end) => {
   });
 });
 
-it('a subscriber to diagnostics is under no callback, though one is the cause', async () => {
+it('a diagnostics subscriber runs outside any callback context, even if a callback caused the event', async () => {
   await using world = await World.open();
   const client = await world.client();
   const lock = client.mutex('x', { reentrant: true });

@@ -6,8 +6,8 @@ const lost = { code: 'HOLD_LOST' };
 const sessionTtlMs = 3_000;
 
 const ends: Readonly<Record<string, (world: World, client: Conclave) => Promise<void> | void>> = {
-  'no answer comes': (world, client) => world.partition(client),
-  'no connection opens': (world, client) => world.partition(client, { refuses: true }),
+  'etcd does not respond': (world, client) => world.partition(client),
+  'connections are refused': (world, client) => world.partition(client, { refuses: true }),
   'its lease is revoked': async (world, client) => {
     world.latency(client, { requestMs: 50, replyMs: 50 });
     const { kvs } = await world.store.get(prefix('conclave/session/'));
@@ -15,8 +15,8 @@ const ends: Readonly<Record<string, (world: World, client: Conclave) => Promise<
   },
 };
 
-describe.each(Object.keys(ends))('a session that ends because %s: its holds are lost, as is told', (end) => {
-  it('to a leader who proclaims', async () => {
+describe.each(Object.keys(ends))('when a session ends because %s, HOLD_LOST is reported', (end) => {
+  it('to a leader that calls proclaim', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs });
     const leadership = await client.election('e').campaign('a');
@@ -25,7 +25,7 @@ describe.each(Object.keys(ends))('a session that ends because %s: its holds are 
     world.heal(client);
   });
 
-  it.each(['downgrade', 'tryUpgrade'])('to who exchanges a lock (%s)', async (how) => {
+  it.each(['downgrade', 'tryUpgrade'])('to a lock holder that calls %s', async (how) => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs });
     const lock = client.rwLock('l');
@@ -38,8 +38,8 @@ describe.each(Object.keys(ends))('a session that ends because %s: its holds are 
 
   it.each<[string, (delivery: Delivery) => Promise<unknown>]>([
     ['reports progress', (delivery) => delivery.progress(50)],
-    ['has done a step', (delivery) => delivery.step('charge', () => 7)],
-  ])('to who has a job, and %s', async (_, write) => {
+    ['completes a step', (delivery) => delivery.step('charge', () => 7)],
+  ])('to a worker that %s', async (_, write) => {
     await using world = await World.open();
     const [client, other] = [await world.client({ sessionTtlMs }), await world.client()];
     await client.queue('q').enqueue('x');
@@ -51,7 +51,7 @@ describe.each(Object.keys(ends))('a session that ends because %s: its holds are 
   });
 });
 
-it('a step is kept although the store was away, as long as the job is held #hold-26', async () => {
+it('a step result is saved despite an etcd outage, as long as the job is still claimed #hold-26', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 30_000 });
   const queue = client.queue('q');

@@ -5,12 +5,12 @@ import { World } from '../../src/testing/index.js';
 const sessionTtlMs = 3_000;
 const error = /Error: .*Error/;
 
-describe('the message of a timeout names what is waited for, and no error that has passed', () => {
+describe('a timeout message gives the current wait reason, not an earlier error,', () => {
   it.each([
     ['a token', 'take'],
     ['a job', 'receive'],
     ['a permit to run a job', 'receive one of few'],
-  ])('for %s', async (_, what) => {
+  ])('when waiting for %s', async (_, what) => {
     await using world = await World.open();
     const [client, other] = [await world.client({ sessionTtlMs }), await world.client()];
     const rate = { max: 1, perMs: 600_000 };
@@ -33,7 +33,7 @@ describe('the message of a timeout names what is waited for, and no error that h
     expect(running.isHeld()).toBe(true);
   });
 
-  it('for a lock that nobody holds any more, while the store does not answer', async () => {
+  it('when waiting for a released lock while etcd is not responding', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client({ sessionTtlMs }), await world.client()];
     const hold = await other.mutex('m').acquire();
@@ -47,7 +47,7 @@ describe('the message of a timeout names what is waited for, and no error that h
     world.heal(client);
   });
 
-  it('for others of this process, which have given up', async () => {
+  it('when waiting behind local calls that have since failed', async () => {
     await using world = await World.open();
     const client = await world.client();
     const queue = client.queue({ path: '/q' }, { prioritized: true });

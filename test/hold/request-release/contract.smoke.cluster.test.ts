@@ -3,4 +3,4 @@ import { describe } from 'vitest';
 import { etcdBackend } from '../../store/backends.js';
 import { askingContract } from './contract.js';
 
-describe('asking and forcing on etcd', () => askingContract(etcdBackend));
+describe('requestRelease and forceRelease on etcd', () => askingContract(etcdBackend));

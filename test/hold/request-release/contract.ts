@@ -8,7 +8,7 @@ import { outcome } from '../../lock/observe.js';
 import type { Backend } from '../../store/contract.js';
 import { eventually } from '../../support/eventually.js';
 
-/** What asking and forcing promise, on any store. */
+/** Defines the tests that `requestRelease` and `forceRelease` must pass on every backend. */
 export function askingContract(start: () => Promise<Backend>): void {
   let backend: Backend;
   let holder: Conclave;
@@ -18,12 +18,12 @@ export function askingContract(start: () => Promise<Backend>): void {
   const open = (name: string): Conclave =>
     Conclave.over(backend.transport(), {
       runtime: systemRuntime,
-      sessionTtlMs: 600_000, // nothing here may come of a slow look
+      sessionTtlMs: 600_000, // long enough that no test can pass because of a periodic resync
       holder: name,
       namespace,
     });
   const aborted = (signal: AbortSignal): Promise<void> => eventually(() => expect(signal.aborted).toBe(true));
-  /** What has been said to sessions, and stands there still. */
+  /** Counts the release messages that are still stored under session keys. */
   const said = async (): Promise<number> => {
     const { kvs } = await asker.store.get(prefix(`${namespace}/session/`), { keysOnly: true });
     return kvs.filter(({ key }) => /\/(ask|forced)\//.test(Buffer.from(key).toString())).length;
@@ -39,7 +39,7 @@ export function askingContract(start: () => Promise<Backend>): void {
     await backend[Symbol.asyncDispose]();
   });
 
-  it('a holder is asked, gives back, and nothing is left', async () => {
+  it('a holder receives a release request, and releasing removes the request', async () => {
     const hold = await holder.mutex('m').acquire();
     const asked = await asker.requestRelease('mutex', 'm', { reason: 'deploy', deadlineMs: 5_000 });
     expect(asked.map(({ key }) => key)).toEqual([hold.key]);
@@ -52,7 +52,7 @@ export function askingContract(start: () => Promise<Backend>): void {
     expect(await asker.requestRelease('mutex', 'm', { reason: 'deploy' })).toEqual([]);
   });
 
-  it('all who share are asked, and each only once', async () => {
+  it('every reader receives a release request, and only the first one', async () => {
     const holds = [await holder.rwLock('l').read.acquire(), await holder.rwLock('l').read.acquire()];
     await asker.requestRelease('rwLock', 'l', { reason: 'first' });
     await asker.requestRelease('rwLock', 'l', { reason: 'second' });
@@ -64,7 +64,7 @@ export function askingContract(start: () => Promise<Backend>): void {
     await eventually(async () => expect(await said()).toBe(0)); // removed in the background
   });
 
-  it('a holder on a shared path is reached; another program is not', async () => {
+  it('a release request on a shared path reaches a Conclave holder but not another application', async () => {
     const path = `/raw/${randomUUID()}`;
     const hold = await holder.mutex({ path }).acquire();
     await asker.requestRelease('mutex', { path }, { reason: 'deploy' });
@@ -79,7 +79,7 @@ export function askingContract(start: () => Promise<Backend>): void {
     expect((await asker.store.get(prefix(path))).count).toBe(0);
   });
 
-  it('a ticket is taken away: the holder knows at once, the next one has the lock', async () => {
+  it('a force-release notifies the holder immediately and passes the lock to the next waiter', async () => {
     const hold = await holder.mutex('m').acquire();
     const waiting = asker.mutex('m').acquire();
     await eventually(async () => expect((await holder.mutex('m').inspect()).waiters).toHaveLength(1));
@@ -95,7 +95,7 @@ export function askingContract(start: () => Promise<Backend>): void {
     expect(await asker.forceRelease('mutex', 'm', { reason: 'stuck' })).toBeUndefined();
   });
 
-  it('a waiter that is taken away is told by whom, and the holder goes on', async () => {
+  it('a force-released waiter learns which client removed it, and the holder is unaffected', async () => {
     const hold = await holder.mutex('m').acquire();
     const waiting = outcome(asker.mutex('m').acquire());
     const ticket = await eventually(async () => {
@@ -115,7 +115,7 @@ export function askingContract(start: () => Promise<Backend>): void {
     await eventually(async () => expect(await said()).toBe(0)); // removed in the background
   });
 
-  it('a multi-lock is reached, and taken away, in any of its lines', async () => {
+  it('a multi-lock can be asked to release, or be force-released, through any of its locks', async () => {
     const hold = await holder.multiLock(['a', 'b']).acquire();
     await asker.requestRelease('mutex', 'b', { reason: 'deploy' });
     await aborted(hold.releaseRequested);
@@ -126,7 +126,7 @@ export function askingContract(start: () => Promise<Backend>): void {
     await eventually(async () => expect(await said()).toBe(0)); // removed in the background
   });
 
-  it('health tells of a store that answers, and of the session', async () => {
+  it('health reports a responsive etcd and the session', async () => {
     const { connected, endpoint, sessionRemainingMs = 0, lagMs } = await holder.health();
     expect([connected, holder.store.endpoints.includes(endpoint)]).toEqual([true, true]);
     expect(sessionRemainingMs).toBeGreaterThan(0);

@@ -13,7 +13,7 @@ import { marks, tells, two } from './fixture.js';
 
 const because = { reason: 'stuck' };
 
-/** Says who has taken it away, and why. */
+/** The expected cause, which names the client that forced the release and its reason. */
 const named = {
   name: 'ForcedRelease',
   by: expect.objectContaining({ name: 'asker' }) as unknown,
@@ -21,10 +21,10 @@ const named = {
   message: expect.stringMatching(/asker.*stuck/) as unknown,
 };
 
-describe('a release by force', () => {
+describe('forceRelease', () => {
   // guarantees.md: force-release
   // runbooks.md: runbooks
-  it('hits the holder at once, who is told by whom and why, and the next one has the lock #hold-13', async () => {
+  it('immediately notifies the holder of the requester and the reason, and passes the lock on #hold-13', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -45,11 +45,11 @@ describe('a release by force', () => {
     expect(hold.releaseRequested.aborted).toBe(false);
     await using next = await waiting;
     expect(next.isHeld()).toBe(true);
-    expect(await marks(world, 'forced')).toEqual([]); // read, and removed
+    expect(await marks(world, 'forced')).toEqual([]); // read and then deleted
     expect(await outcome(hold.commit([put('x', 'y')]))).toBeInstanceOf(HoldLostError);
   });
 
-  it('leaves the session of whom it hits, and all its other holds', async () => {
+  it("does not affect the holder's session or its other holds", async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -61,14 +61,14 @@ describe('a release by force', () => {
     expect(again.isHeld()).toBe(true);
   });
 
-  it('hits nobody where nobody stands, and then opens no session', async () => {
+  it('does nothing and opens no session if the wait queue is empty', async () => {
     await using world = await World.open();
     const asker = await world.client();
     expect(await asker.forceRelease('mutex', 'm', because)).toBeUndefined();
     expect(world.calls(asker).map(({ method }) => method)).toEqual(['get']);
   });
 
-  it('hits the ticket that is named, a waiter too, which is told so', async () => {
+  it('removes the specified ticket, even that of a waiter, and notifies its owner', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const third = await world.client();
@@ -78,7 +78,7 @@ describe('a release by force', () => {
     const [, waiter] = await ticketsOf(world, 'm');
 
     const hit = await asker.forceRelease('mutex', 'm', { ...because, ticket: waiter!.key });
-    await asker.close(); // what was said goes with it, and has been heard all the same
+    await asker.close(); // closing deletes the message, but the waiter still receives it
     await world.advance(1_000);
 
     expect(hit?.key).toBe(waiter!.key);
@@ -88,11 +88,11 @@ describe('a release by force', () => {
     expect(await ticketsOf(world, 'm')).toHaveLength(1);
   });
 
-  it('hits nobody if the ticket that is named has gone', async () => {
+  it('does nothing if the specified ticket no longer exists', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
-    await world.advance(1_000); // long enough for somebody to have read the key
+    await world.advance(1_000); // long enough for another process to have read the key
     await hold.release();
     await using next = await holder.mutex('m').acquire();
     expect(await asker.forceRelease('mutex', 'm', { ...because, ticket: hold.key })).toBeUndefined();
@@ -100,7 +100,7 @@ describe('a release by force', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('hits nobody if the token that is named has gone, though the key has come back', async () => {
+  it('does nothing if the specified fencing token is stale, even if the key was reused', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const { key: ticket, fencingToken } = await holder.mutex('m').run((hold) => hold);
@@ -122,7 +122,7 @@ describe('a release by force', () => {
     expect(next.isHeld()).toBe(false);
   });
 
-  it('tells a waiter whose watch of the line is faster than that of its session', async () => {
+  it('notifies a waiter whose wait queue watch is ahead of its session watch', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const third = await world.client({ sessionTtlMs: 60_000 });
@@ -130,7 +130,7 @@ describe('a release by force', () => {
     const waiting = outcome(third.mutex('m').acquire());
     await world.settle();
     const [, waiter] = await ticketsOf(world, 'm');
-    // The session watches first; what it has missed is found by looking.
+    // The session's watch starts first. A read recovers the events that it missed.
     world.partition(third, { refuses: true });
     await asker.forceRelease('mutex', 'm', { ...because, ticket: waiter!.key });
     await world.store.put('elsewhere', 'x');
@@ -141,7 +141,7 @@ describe('a release by force', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('is found by the slow look if no watch tells of it', async () => {
+  it('is detected by the periodic resync if no watch reports it', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -152,7 +152,7 @@ describe('a release by force', () => {
     expect(await marks(world, 'forced')).toEqual([]);
   });
 
-  it('is found by a holder whose watch was compacted away', async () => {
+  it('is detected by a holder whose watch was compacted', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -165,7 +165,7 @@ describe('a release by force', () => {
     expect(hold.signal.reason).toMatchObject({ cause: named });
   });
 
-  it('that comes before the holder knows that it holds gives it a hold that is lost #hold-14', async () => {
+  it('produces a lost hold if it happens before the acquire response arrives #hold-14', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     world.delayReply(holder, { method: 'txn', ms: 500 });
@@ -181,7 +181,7 @@ describe('a release by force', () => {
     expect(await outcome(hold.release())).toBeInstanceOf(HoldLostError);
   });
 
-  it('that comes before a reader knows that it is a writer now is told to its callback, too', async () => {
+  it("aborts a reader's callback if it happens before the upgrade response arrives", async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const running = holder.rwLock('l').read.run(async (reader) => {
@@ -197,7 +197,7 @@ describe('a release by force', () => {
     expect(await outcome(running)).toBeInstanceOf(HoldLostError);
   });
 
-  it('keeps a callback from running under what is lost', async () => {
+  it('prevents a callback from starting under a lost hold', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     world.delayReply(holder, { method: 'txn', ms: 500 });
@@ -210,7 +210,7 @@ describe('a release by force', () => {
     expect(hasRun).toBe(false);
   });
 
-  it('is reported by a release that comes before the news', async () => {
+  it('is reported by a release that precedes the notification', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -221,7 +221,7 @@ describe('a release by force', () => {
     expect(await marks(world, 'forced')).toEqual([]);
   });
 
-  it('hits all holds of a reentrant lock', async () => {
+  it('ends all holds of a reentrant lock', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const mutex = holder.mutex('m', { reentrant: true });
@@ -240,7 +240,7 @@ describe('a release by force', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it('takes a multi-lock away as a whole', async () => {
+  it('removes all tickets of a multi-lock', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.multiLock(['a', 'b', 'c']).acquire();
@@ -251,7 +251,7 @@ describe('a release by force', () => {
     expect(await marks(world, 'forced')).toEqual([]);
   });
 
-  it('takes a place of a multi-lock that waits away as a whole', async () => {
+  it('removes all tickets of a waiting multi-lock', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const third = await world.client();
@@ -265,7 +265,7 @@ describe('a release by force', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('lets the tasks that wait in the process it hits go on', async () => {
+  it("lets the waiting tasks in the holder's process continue", async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -282,7 +282,7 @@ describe('a release by force', () => {
     await (await third).release();
   });
 
-  it('of a ticket that one task hands to the next rejects that one, and not those behind it', async () => {
+  it('of a ticket reserved for the next local task rejects only that task', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const other = await world.client();
@@ -291,7 +291,7 @@ describe('a release by force', () => {
     const second = outcome(holder.mutex('m').acquire());
     const third = holder.mutex('m').acquire();
     await world.settle();
-    await hold.release(); // its ticket for the next task stands behind that of the other process
+    await hold.release(); // the ticket for the next task is queued behind the other process
     await using stranger = await between;
     await world.settle();
     const [, baton] = await ticketsOf(world, 'm');
@@ -305,7 +305,7 @@ describe('a release by force', () => {
     expect(last.isHeld()).toBe(true);
   });
 
-  it('of a ticket that is handed over right then gives the next task a hold that is lost', async () => {
+  it('during a local handover gives the next task a lost hold', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -315,7 +315,7 @@ describe('a release by force', () => {
     world.delayReply(holder, { method: 'txn', ms: 500 });
     const releasing = hold.release();
     await world.settle();
-    await asker.forceRelease('mutex', 'm', because); // the ticket of the second, which does not know of it yet
+    await asker.forceRelease('mutex', 'm', because); // removes the second task's ticket before that task learns of it
     await world.advance(500);
     await releasing;
 
@@ -324,7 +324,7 @@ describe('a release by force', () => {
     await (await third).release();
   });
 
-  it('ends a wait for the lock delay', async () => {
+  it('aborts a wait for the lock delay', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const crashing = await world.client({ sessionTtlMs: 2_000 });
@@ -345,7 +345,7 @@ describe('a release by force', () => {
     ['election', (client: Conclave) => client.election('e').campaign('me'), 'e'],
     ['rwLock', (client: Conclave) => client.rwLock('l').write.acquire(), 'l'],
     ['mutex', (client: Conclave) => client.mutex({ path: '/raw' }).acquire(), { path: '/raw' }],
-  ] as const)('hits who holds a %s', async (kind, acquire, place) => {
+  ] as const)('removes the holder of a %s', async (kind, acquire, place) => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await acquire(holder);
@@ -354,7 +354,7 @@ describe('a release by force', () => {
     expect(hold.signal.reason).toMatchObject({ cause: named });
   });
 
-  it('takes away the ticket of another program, and tells nobody', async () => {
+  it('removes a foreign ticket without sending a message', async () => {
     await using world = await World.open();
     const { asker } = await two(world);
     await world.store.put('/raw/694d', 'x');
@@ -367,7 +367,7 @@ describe('a release by force', () => {
     expect(await marks(world, 'forced')).toEqual([]);
   });
 
-  it('takes away a candidate by path, whatever its value looks like', async () => {
+  it('removes a candidate by path, regardless of its value', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const stranger = { name: 'x', host: 'x', pid: 1, ns: 'elsewhere' };
@@ -385,7 +385,7 @@ describe('a release by force', () => {
     expect((await world.store.get(prefix('elsewhere/'))).kvs).toEqual([]);
   });
 
-  it('removes the request that was not heeded', async () => {
+  it('removes an ignored release request', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -399,7 +399,7 @@ describe('a release by force', () => {
     expect(await marks(world, 'forced')).toEqual([]);
   });
 
-  it('that arrives when another has the lock hits nobody', async () => {
+  it('does nothing if its request arrives after the lock was acquired again', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -414,7 +414,7 @@ describe('a release by force', () => {
     expect(await marks(world, 'forced')).toEqual([]);
   });
 
-  it('whose answer was lost is known to have hit, although what it said is removed by then #hold-15', async () => {
+  it('reports success if its response is lost, even after its message was deleted #hold-15', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -424,7 +424,7 @@ describe('a release by force', () => {
     expect(await marks(world, 'forced')).toEqual([]);
   });
 
-  it('that was lost itself is sent again; if the holder has left in the meantime, it hit nobody', async () => {
+  it('retries a lost request, and does nothing if the holder has released by then', async () => {
     await using world = await World.open();
     const { holder } = await two(world);
     const asker = await world.client({ holder: 'asker', dialTimeoutMs: 20_000 });
@@ -442,7 +442,7 @@ describe('a release by force', () => {
   });
 
   // guarantees.md: force-release
-  it('of which a late copy comes hits nobody who has come since', async () => {
+  it('does not affect a later holder if a duplicate request arrives late', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await holder.mutex('m').acquire();
@@ -455,11 +455,11 @@ describe('a release by force', () => {
     expect(await marks(world, 'forced')).toEqual([]);
   });
 
-  it('is reported as not done if the session of who forces is lost first', async () => {
+  it("rejects and has no effect if the caller's session is lost first", async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await using hold = await holder.mutex('m').acquire();
-    world.lagWatches(asker, 60_000); // it does not know yet
+    world.lagWatches(asker, 60_000); // the client has not noticed the loss yet
     await world.expireSession(asker);
     expect(await outcome(asker.forceRelease('mutex', 'm', because))).toMatchObject({ code: 'SESSION_LOST' });
     await world.settle();

@@ -7,8 +7,8 @@ import { marks, tells, two } from './fixture.js';
 
 const please = { reason: 'deploy', deadlineMs: 10_000 };
 
-describe('a holder that is asked', () => {
-  it('is told who asks, why, and by when, and goes on holding #hold-16', async () => {
+describe('a holder that is asked to release', () => {
+  it('receives the requester, reason and deadline, and keeps the lock #hold-16', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -30,7 +30,7 @@ describe('a holder that is asked', () => {
     expect([hold.isHeld(), hold.signal.aborted]).toEqual([true, false]);
   });
 
-  it('is told no deadline if none was said', async () => {
+  it('receives no deadline if none was given', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -40,7 +40,7 @@ describe('a holder that is asked', () => {
     expect([deadlineMs, message]).toEqual([undefined, expect.stringMatching(/deploy\D*$/)]);
   });
 
-  it('is told of the first request, and not of those after it', async () => {
+  it('is notified of the first request only', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -52,7 +52,7 @@ describe('a holder that is asked', () => {
     expect([times, (hold.releaseRequested.reason as ReleaseRequest).reason]).toEqual([1, 'first']);
   });
 
-  it('stays asked when whoever asks has gone', async () => {
+  it('still sees the request after the requester closes', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -63,7 +63,7 @@ describe('a holder that is asked', () => {
     expect(await marks(world, 'ask')).toEqual([]);
   });
 
-  it('leaves no trace of the request when it gives back, with one round trip as always #hold-17', async () => {
+  it('deletes the request on release, still in one round trip #hold-17', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -83,7 +83,7 @@ describe('a holder that is asked', () => {
     expect(await marks(world, 'ask')).toEqual([]);
   });
 
-  it('leaves no trace of a request that comes while it gives back, nor of one whose news it has not got', async () => {
+  it('deletes a request on release even if it has not received the request yet', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -95,7 +95,7 @@ describe('a holder that is asked', () => {
     expect(hold.releaseRequested.aborted).toBe(false);
   });
 
-  it('leaves no trace when it hands over to another task of its own, which is not asked #hold-18', async () => {
+  it('deletes the request on a local handover, and the next task does not see it #hold-18', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -111,7 +111,7 @@ describe('a holder that is asked', () => {
     expect(local.releaseRequested.aborted).toBe(false);
   });
 
-  it('leaves no trace when its ticket is removed by hand #hold-19', async () => {
+  it('deletes the request if its ticket is deleted manually #hold-19', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -122,14 +122,14 @@ describe('a holder that is asked', () => {
     expect(await marks(world, 'ask')).toEqual([]);
   });
 
-  it('hears also what was said before it knew that it holds #hold-20', async () => {
+  it('receives a request that was sent before its acquire response arrived #hold-20', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     world.delayReply(holder, { method: 'txn', ms: 500 });
     const acquiring = holder.mutex('m').acquire();
     await world.settle();
     expect(await asker.requestRelease('mutex', 'm', please)).toHaveLength(1);
-    await asker.close(); // the request has gone from the store, too
+    await asker.close(); // this also deletes the request from etcd
     await world.advance(500);
 
     await using hold = await acquiring;
@@ -137,7 +137,7 @@ describe('a holder that is asked', () => {
     expect(hold.releaseRequested.reason).toMatchObject({ reason: 'deploy' });
   });
 
-  it('hears also what was said while its watch was cut off and its past compacted away', async () => {
+  it('receives a request that was sent while its watch was disconnected and then compacted', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -147,12 +147,12 @@ describe('a holder that is asked', () => {
     world.compact();
 
     world.heal(holder);
-    await world.advance(5_000); // well before the slow look
+    await world.advance(5_000); // well before the periodic resync
 
     expect(hold.releaseRequested.aborted).toBe(true);
   });
 
-  it('hears by the slow look what its watch did not tell #hold-21', async () => {
+  it('receives a request through the periodic resync if its watch misses it #hold-21', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -162,7 +162,7 @@ describe('a holder that is asked', () => {
     expect(hold.releaseRequested.aborted).toBe(true);
   });
 
-  it('hears it once for all its holds, if it is reentrant', async () => {
+  it('receives one request on all holds of a reentrant lock', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const mutex = holder.mutex('m', { reentrant: true });
@@ -179,7 +179,7 @@ describe('a holder that is asked', () => {
     expect(await marks(world, 'ask')).toEqual([]);
   });
 
-  it('hears it in whichever line of a multi-lock it was said', async () => {
+  it('receives a request sent to any lock of a multi-lock', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.multiLock(['a', 'b']).acquire();
@@ -190,7 +190,7 @@ describe('a holder that is asked', () => {
     expect(await marks(world, 'ask')).toEqual([]);
   });
 
-  it('is asked as a writer, and as the reader it becomes', async () => {
+  it('sees the request on both holds of a downgrade', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const before = await holder.rwLock('l').write.acquire();
@@ -207,7 +207,7 @@ describe('a holder that is asked', () => {
     expect(reader.releaseRequested.aborted).toBe(true);
   });
 
-  it('is asked as the writer that a reader has become, and not for what was asked of the reader #hold-22', async () => {
+  it('sees a request sent after an upgrade, but the writer does not inherit one sent to the reader #hold-22', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const first = await holder.rwLock('l').read.acquire();
@@ -226,7 +226,7 @@ describe('a holder that is asked', () => {
     await writer?.release();
   });
 
-  it('is asked as a writer also before it knows that it has become one', async () => {
+  it('receives a request as a writer before the upgrade response arrives', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await holder.rwLock('l').read.run(async (reader) => {
@@ -241,7 +241,7 @@ describe('a holder that is asked', () => {
     });
   });
 
-  it('is not asked by what makes no sense', async () => {
+  it('ignores malformed requests', async () => {
     await using world = await World.open();
     const { holder } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -263,8 +263,8 @@ describe('a holder that is asked', () => {
   });
 });
 
-describe('a request', () => {
-  it('reaches all readers, and nobody who waits', async () => {
+describe('a release request', () => {
+  it('reaches all readers and no waiters', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const third = await world.client({ holder: 'third' });
@@ -288,7 +288,7 @@ describe('a request', () => {
     ['semaphore', (client: Conclave) => client.semaphore('s', { limit: 2 }).acquire(), 's'],
     ['election', (client: Conclave) => client.election('e').campaign('me'), 'e'],
     ['mutex', (client: Conclave) => client.mutex({ path: '/raw' }).acquire(), { path: '/raw' }],
-  ] as const)('reaches who holds a %s', async (kind, acquire, place) => {
+  ] as const)('reaches the holder of a %s', async (kind, acquire, place) => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await using hold = await acquire(holder);
@@ -297,7 +297,7 @@ describe('a request', () => {
     expect(hold.releaseRequested.aborted).toBe(true);
   });
 
-  it('reaches a holder of another namespace, on a path that both share', async () => {
+  it('reaches a holder in another namespace on a shared path', async () => {
     await using world = await World.open();
     const holder = await world.client({ namespace: 'shop' });
     const asker = await world.client({ namespace: 'ops' });
@@ -309,14 +309,14 @@ describe('a request', () => {
     expect((await world.store.get(prefix('shop/session/'))).count).toBe(1);
   });
 
-  it('finds nobody, and then opens no session', async () => {
+  it('opens no session if there is no holder', async () => {
     await using world = await World.open();
     const asker = await world.client();
     expect(await asker.requestRelease('mutex', 'm', please)).toEqual([]);
     expect(world.calls(asker).map(({ method }) => method)).toEqual(['get']);
   });
 
-  it('cannot reach another program, says so, and then reaches nobody #hold-23', async () => {
+  it('rejects and notifies no holder if one of the holders is another application #hold-23', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     world.allowKeys('/raw');
@@ -338,7 +338,7 @@ describe('a request', () => {
     await world.store.remove('conclave/rw/l/zz');
   });
 
-  it('that arrives after another has taken the lock reaches nobody #hold-24', async () => {
+  it('has no effect if it arrives after another client has acquired the lock #hold-24', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const third = await world.client();
@@ -357,7 +357,7 @@ describe('a request', () => {
     expect(await marks(world, 'ask')).toEqual([]);
   });
 
-  it('whose answer was lost is known to have been done', async () => {
+  it('reports success if its response is lost', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -366,7 +366,7 @@ describe('a request', () => {
     expect(hold.releaseRequested.aborted).toBe(true);
   });
 
-  it('that was lost itself is sent again', async () => {
+  it('is retried if it is lost', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     await using hold = await holder.mutex('m').acquire();
@@ -376,7 +376,7 @@ describe('a request', () => {
     expect(hold.releaseRequested.aborted).toBe(true);
   });
 
-  it('of which a late copy comes does not take the place of a newer one, and comes back for nobody #hold-25', async () => {
+  it('is not replaced by a late duplicate of an older request, and a duplicate does not reach a later holder #hold-25', async () => {
     await using world = await World.open();
     const { holder, asker } = await two(world);
     const hold = await holder.mutex('m').acquire();
@@ -396,7 +396,7 @@ describe('a request', () => {
     expect(next.releaseRequested.aborted).toBe(false);
   });
 
-  it('reports a store that is away as UNAVAILABLE within its time', async () => {
+  it('rejects with UNAVAILABLE within its timeout if etcd is unavailable', async () => {
     await using world = await World.open();
     const asker = await world.client({ dialTimeoutMs: 2_000 });
     world.partition(asker, { refuses: true });
@@ -407,7 +407,7 @@ describe('a request', () => {
     expect(world.now() - before).toBeLessThanOrEqual(2_000);
   });
 
-  it('is refused after close', async () => {
+  it('is rejected after close', async () => {
     await using world = await World.open();
     const asker = await world.client();
     await asker.close();
