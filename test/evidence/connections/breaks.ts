@@ -15,13 +15,13 @@ import { renewed } from './renewals.js';
 const password = 'breaks';
 const clients = 10;
 const batches = 20;
-/** Until then code is compiled, and buffers find their size. */
+/** The number of batches to ignore while code is compiled and buffers reach their final size. */
 const warmUp = 5;
 
-/** Connections that break over and over, with calls, a watch and a lease on each. */
+/** Repeatedly resets connections that each carry requests, a watch and a lease. */
 export const breaks: Endurance = {
   title:
-    'Connections that break over and over under calls, a watch and a lease: all goes on, and nothing is left of the broken ones',
+    'Connections with requests, a watch and a lease are reset repeatedly: all of them recover, and nothing leaks',
   lack: () => undefined,
   async run(stand, isLong) {
     const times = isLong ? 500 : 2;
@@ -35,7 +35,7 @@ export const breaks: Endurance = {
     const footprints: Footprint[] = [];
     while (footprints.length < batches) {
       await Promise.all(sufferers.map((each) => each.suffer(times)));
-      await delay(100); // for what ends in the background
+      await delay(100); // lets background cleanup finish
       footprints.push({
         timers: timers.size,
         listeners: getEventListeners(signal, 'abort').length,
@@ -55,7 +55,7 @@ export const breaks: Endurance = {
       const all = footprints.map((each) => each[what]);
       const left = slopeOf(all.slice(warmUp)) / broken;
       stand.figure(`${what} left by each`, left.toFixed(3));
-      // Of a few breaks no more can be said than that they leave no object.
+      // A short run is too noisy for the heap size, so it checks only the counts.
       if (isLong || what !== 'bytes')
         stand.expect(left < most, `${what} after each batch: ${all.join(', ')}`);
     }
@@ -65,18 +65,21 @@ export const breaks: Endurance = {
 
 interface Footprint {
   readonly timers: number;
-  /** On the signal that all calls share. */
+  /** The number of listeners on the signal that all calls share. */
   readonly listeners: number;
-  /** Sockets, and what else keeps a process alive. */
+  /** The number of sockets and other resources that keep a process alive. */
   readonly resources: number;
   readonly objects: number;
   readonly bytes: number;
 }
 
-/** Whatever each break leaves is at least one of these; the bytes are for what is no object, such as an entry of a map. */
+/**
+ * The leak thresholds per reset. A leak adds at least one item per reset; `bytes` catches non-objects such as
+ * map entries.
+ */
 const mostLeft: Footprint = { timers: 0.5, listeners: 0.5, resources: 0.5, objects: 0.5, bytes: 16 };
 
-/** A client with a connection of its own, to be broken. */
+/** A client whose connection can be reset. */
 class Sufferer implements AsyncDisposable {
   readonly #proxy: Proxy;
   readonly #client: Conclave;
@@ -92,7 +95,7 @@ class Sufferer implements AsyncDisposable {
     this.#changes = client.store.watch(hold.key + '/watched');
   }
 
-  /** @param signal of all of its calls */
+  /** @param signal the signal for all of the client's calls */
   static async start(cluster: Cluster, runtime: Runtime, signal: AbortSignal): Promise<Sufferer> {
     const proxy = await Proxy.start(cluster.endpoints[0]!);
     const client = await connect({ endpoints: [proxy.endpoint], username: 'root', password, runtime });
@@ -116,12 +119,12 @@ class Sufferer implements AsyncDisposable {
     await this.#proxy[Symbol.asyncDispose]();
   }
 
-  /** Resolves when everything goes on: a call, the watch, and the renewals. */
+  /** Resets the connection, and waits until requests, the watch and lease renewals work again. */
   async #breakOnce(): Promise<void> {
     const { store } = this.#client;
     const options = { signal: this.#signal };
     const calls = Promise.allSettled([store.put('called', '', options), store.get('called', options)]);
-    await turn(); // they are sent
+    await turn(); // lets the requests be sent
     this.#proxy.cut();
     const renewal = renewed(this.#proxy.endpoint);
     await calls;
@@ -133,7 +136,7 @@ class Sufferer implements AsyncDisposable {
   }
 }
 
-/** Takes no pauses, and counts its timers. */
+/** Returns a runtime that retries without backoff and tracks its pending timers. */
 function impatient(timers: Set<object>): Runtime {
   return {
     ...systemRuntime,
@@ -163,7 +166,7 @@ function heapBytes(): number {
   return process.memoryUsage().heapUsed;
 }
 
-/** Of the line that fits best: by how much each value exceeds the one before. */
+/** Returns the slope of the least-squares line, which is the growth per sample. */
 function slopeOf(values: readonly number[]): number {
   const middle = (values.length - 1) / 2;
   const mean = values.reduce((sum, value) => sum + value, 0) / values.length;

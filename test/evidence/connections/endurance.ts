@@ -1,9 +1,9 @@
 import type { Stand } from '../chaos/scenarios/scenario.js';
 
-/** Something that one connection must stand for long, as data. */
+/** A long-running scenario that a connection must withstand. */
 export interface Endurance {
   readonly title: string;
-  /** Why it cannot be played on this machine. */
+  /** Returns a reason to skip if this machine cannot run the scenario. */
   lack(): string | undefined;
   run(stand: Stand, isLong: boolean): Promise<void>;
 }

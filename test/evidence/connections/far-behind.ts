@@ -11,10 +11,13 @@ import { until } from '../chaos/scenarios/until.js';
 import type { Endurance } from './endurance.js';
 import { makeRevisions } from './revisions.js';
 
-/** A quiet watch while others write, and then a break: etcd must not have to go through all of that again. */
+/**
+ * A watch gets no events while other keys are written, and then reconnects. etcd must not have to rescan that
+ * history.
+ */
 export function farBehindOn(version: EtcdVersion): Endurance {
   return {
-    title: `A watch that was quiet while others made revisions, and a break, on ${nameOf(version)}: it goes on at once, the lock is kept, nobody waits`,
+    title: `A quiet watch reconnects after many unrelated revisions, on ${nameOf(version)}: it resumes immediately, the lock is kept, and other clients are not delayed`,
     lack: () => lacks(version),
     async run(stand, isLong) {
       const revisions = isLong ? 5_000_000 : 20_000;
@@ -34,7 +37,7 @@ export function farBehindOn(version: EtcdVersion): Endurance {
       await makeRevisions(cluster.endpoints[0]!, revisions);
       const made = (await other.store.get('quiet')).header.revision;
       await until('the watch has been told of progress', () => transport.progressRevision >= made);
-      const lookMs = isLong ? 10_000 : 3_000; // the same before and after the break
+      const lookMs = isLong ? 10_000 : 3_000; // the same before and after the reset
       const before = await longestWrite(other, lookMs);
       const { revision } = (await other.store.get('quiet')).header;
       const starts: bigint[] = [];
@@ -57,14 +60,14 @@ export function farBehindOn(version: EtcdVersion): Endurance {
       stand.figure('longest write of another client before and after it, ms', `${before}, ${after}`);
       stand.expect(again < revisions / 10, `asked for all since revision ${oldest}`);
       stand.expect(hold.isHeld(), 'the lock was lost');
-      if (!isLong) return; // so few are read in no time
+      if (!isLong) return; // scanning so few revisions takes no measurable time
       stand.expect(recoveredMs < ttlMs, 'the watch did not go on within a TTL');
       stand.expect(after <= 2 * before + 500, 'others had to wait');
     },
   };
 }
 
-/** One after the other, for a while. */
+/** Writes sequentially for `lengthMs`, and returns the highest latency. */
 async function longestWrite({ store }: Conclave, lengthMs: number): Promise<number> {
   const end = performance.now() + lengthMs;
   let longest = 0;

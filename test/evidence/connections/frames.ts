@@ -1,4 +1,4 @@
-/** A frame of HTTP/2: RFC 9113, section 4.1. */
+/** An HTTP/2 frame (RFC 9113, section 4.1). */
 export interface Frame {
   readonly type: number;
   readonly flags: number;
@@ -18,15 +18,15 @@ export const frameTypes = {
 
 const headerBytes = 9;
 
-/** What a client says before its first frame. */
+/** The connection preface, which a client sends before its first frame. */
 export const preface: Buffer = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
-/** Cuts what one side of a connection sends into frames. */
+/** Splits one direction of a connection into frames. */
 export class FrameReader {
   #rest: Buffer = Buffer.alloc(0);
   #skip: number;
 
-  /** @param skip bytes before the first frame */
+  /** @param skip the number of bytes before the first frame */
   constructor(skip: number = 0) {
     this.#skip = skip;
   }

@@ -10,13 +10,13 @@ import { FrameReader, frameTypes, preface } from './frames.js';
 import { renewed } from './renewals.js';
 
 const password = 'idle';
-/** The worker of a queue asks for the most: with the names of several keys. */
+/** The size limit for a request. A queue worker sends the largest ones, which name several keys. */
 const smallBytes = 300;
 
-/** All that waits for news, on one connection to an etcd where nothing happens. */
+/** Runs every kind of watcher on one connection to an etcd that has no activity. */
 export function idleOn(version: EtcdVersion): Endurance {
   return {
-    title: `Everything that waits for news, on one idle connection to ${nameOf(version)}: it stays, without another login, and asks little`,
+    title: `Every kind of watcher on one idle connection to ${nameOf(version)}: the connection stays open, needs no new login, and sends few requests`,
     lack: () => lacks(version),
     async run(stand, isLong) {
       const seconds = isLong ? 600 : 15;
@@ -31,7 +31,7 @@ export function idleOn(version: EtcdVersion): Endurance {
       await using idle = await connect({ endpoints: [proxy.endpoint], username: 'root', password: logIn });
       await using busy = await connect({ endpoints: cluster.endpoints, username: 'root', password });
       const news = await startWaiting(idle, busy);
-      await renewed(proxy.endpoint); // the last of the streams is open
+      await renewed(proxy.endpoint); // the keep-alive stream is the last to open
       const begun = { connections: proxy.accepted, logins };
 
       requests.countAnew();
@@ -50,13 +50,16 @@ export function idleOn(version: EtcdVersion): Endurance {
 }
 
 interface News {
-  /** Something that each of them waits for. */
+  /** Causes one event for each watcher. */
   happen(): Promise<void>;
-  /** Resolves when all of them have heard of it. */
+  /** Resolves when every watcher has been notified. */
   readonly told: Promise<readonly unknown[]>;
 }
 
-/** Live configuration, an observed election, the members of a group, a waiter of a lock, a worker of a queue, a plain watch. */
+/**
+ * Starts a live configuration value, an election observer, a group watcher, a lock waiter, a queue worker and
+ * a plain watch.
+ */
 async function startWaiting(idle: Conclave, busy: Conclave): Promise<News> {
   const held = await busy.mutex('lock').acquire();
   const leadership = await busy.election('election').campaign('first');
@@ -72,7 +75,7 @@ async function startWaiting(idle: Conclave, busy: Conclave): Promise<News> {
     idle.mutex('lock').acquire(),
     idle.queue('queue').receive(),
   ]);
-  told.catch(() => {}); // whoever waits for it hears of it
+  told.catch(() => {}); // the caller awaits it later
   return {
     async happen() {
       await busy.config('config').set('new');
@@ -86,10 +89,10 @@ async function startWaiting(idle: Conclave, busy: Conclave): Promise<News> {
   };
 }
 
-/** What clients send to etcd through a proxy. */
+/** Records the messages that clients send to etcd through a proxy. */
 class Requests {
   readonly #readers = new Map<number, FrameReader>();
-  /** Of each message, by connection and stream. */
+  /** The size of each message, keyed by connection and stream. */
   readonly #bytes = new Map<string, number[]>();
 
   constructor(proxy: Proxy) {
@@ -100,7 +103,7 @@ class Requests {
     this.#bytes.clear();
   }
 
-  /** A call is a stream of one message. */
+  /** Checks the rate and size of the messages. A stream with a single message counts as a unary call. */
   judge(stand: Stand, seconds: number): void {
     const streams = [...this.#bytes.values()];
     const most = Math.max(...streams.map(({ length }) => length));

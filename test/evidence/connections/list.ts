@@ -4,7 +4,10 @@ import { farBehindOn } from './far-behind.js';
 import { idleOn } from './idle.js';
 import { many } from './many.js';
 
-/** Those of one row are played at the same time in full, too: the ones that wait. */
+/**
+ * The scenarios of one row run concurrently even in the long run, because they spend most of their time
+ * waiting.
+ */
 export const endurances: readonly (readonly Endurance[])[] = [
   [idleOn('3.5'), idleOn('3.6'), breaks],
   [many],

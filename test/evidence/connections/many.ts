@@ -7,13 +7,13 @@ import { range } from '../chaos/nemesis/targets.js';
 import { until } from '../chaos/scenarios/until.js';
 import type { Endurance } from './endurance.js';
 
-/** As many as etcd takes in a transaction. */
+/** The maximum number of operations in an etcd transaction. */
 const mostPuts = 128;
 
-/** Leases and watches by the thousand on one connection, which breaks in between. */
+/** Runs many leases and watches on one connection, which is reset halfway through. */
 export const many: Endurance = {
   title:
-    'Leases and watches by the thousand on one connection, which breaks once: no lease is lost, each watch is told each change once',
+    'Thousands of leases and watches on one connection that is reset once: no lease is lost, and each watch receives each change exactly once',
   lack: () => undefined,
   async run(stand, isLong) {
     const { leases, ttlSeconds, watches, rounds, roundMs } = isLong
@@ -40,7 +40,7 @@ export const many: Endurance = {
       await changing;
     }
     await until('all watches are told', () => watched.every(({ isTold }) => isTold)).catch(end);
-    const { count: kept } = await writer.store.get(prefix('kept/'), { countOnly: true }); // they go with their leases
+    const { count: kept } = await writer.store.get(prefix('kept/'), { countOnly: true }); // these keys are deleted with their leases
     const wrong = watched.filter(({ isRight }) => !isRight);
 
     stand.figure('leases kept', `${kept} of ${leases}`);
@@ -52,13 +52,13 @@ export const many: Endurance = {
   },
 };
 
-/** Never resolves. */
+/** Renews a lease indefinitely. Never resolves. */
 async function keep({ store }: Conclave, id: bigint, ttlSeconds: number): Promise<void> {
   const renewals = store.lease.keepAlive(id, { ttlSeconds });
   while (!(await renewals.next()).done);
 }
 
-/** Over so much time: renewals wait for what was written before them. */
+/** Writes every key, spread over `lengthMs`, because renewals queue behind earlier writes. */
 async function changeAll({ store }: Conclave, keys: readonly WatchedKey[], lengthMs: number): Promise<void> {
   for (let at = 0; at < keys.length; at += mostPuts) {
     const some = keys.slice(at, at + mostPuts);
@@ -68,7 +68,7 @@ async function changeAll({ store }: Conclave, keys: readonly WatchedKey[], lengt
   }
 }
 
-/** What was done to a key, and what its watch has told of it, by revisions. */
+/** The revisions at which a key was written, and the revisions that its watch reported. */
 class WatchedKey {
   readonly name: string;
   readonly #changes: bigint[] = [];

@@ -5,15 +5,19 @@ import { type Check, tell } from '../simulation/check.js';
 import type { Endurance } from './endurance.js';
 import { endurances } from './list.js';
 
-/** Far more than any of them takes. */
+/** Timeouts far above the duration of any scenario. */
 const limitMinutes = { long: 90, short: 5 };
 
 const worker = fileURLToPath(new URL('worker.js', import.meta.url));
 
-/** What a connection must stand for long, each in a process of its own. @param named only those with this in their title */
+/**
+ * Runs the connection scenarios, each in its own process.
+ *
+ * @param named selects the scenarios whose title contains this string
+ */
 export async function playEndurances(isLong: boolean, named = ''): Promise<readonly Check[]> {
-  // All are started at once, since this process may be of a lower priority later. In small numbers none of them needs the
-  // machine for itself.
+  // Fork all processes up front, because this process may have a lower priority later. In the short run, no
+  // scenario needs the machine to itself.
   const rows = (isLong ? endurances : [endurances.flat()]).map((row) =>
     row.filter(({ title }) => title.includes(named)).map(prepare),
   );
@@ -22,7 +26,7 @@ export async function playEndurances(isLong: boolean, named = ''): Promise<reado
   return checks;
 }
 
-/** Starts a process that waits until it is told to play. */
+/** Forks a process that waits for the message to start its scenario. */
 function prepare({ title: name }: Endurance): (isLong: boolean) => Promise<Check> {
   const child = fork(worker, [name], { execArgv: ['--disable-warning=ExperimentalWarning'] });
   const result = new Promise<Check>((resolve) => {

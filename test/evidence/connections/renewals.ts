@@ -2,7 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 
 import type { DiagnosticEvents } from '../../../src/index.js';
 
-/** Resolves when the next renewal of a lease has been answered at an endpoint. */
+/** Resolves when an endpoint next responds to a lease renewal. */
 export function renewed(endpoint: string): Promise<void> {
   return new Promise((resolve) => {
     const hear = (message: unknown): void => {

@@ -9,8 +9,8 @@ const endOfStream = 1;
 const endOfHeaders = 4;
 
 /**
- * Makes so many revisions as fast as etcd can: puts of one key, each a request of its own. Written to the socket as they are,
- * since a client of HTTP/2 takes longer for a request than etcd does.
+ * Creates `count` revisions as fast as etcd allows, with one put request each on the same key. It writes raw
+ * frames to the socket, because an HTTP/2 client takes longer per request than etcd does.
  */
 export async function makeRevisions(endpoint: string, count: number): Promise<void> {
   const { hostname, port } = new URL(endpoint);
@@ -45,7 +45,7 @@ function putAll(socket: Socket, count: number, done: () => void, failed: (error:
       else if (isRefusal(each))
         return failed(new Error(`etcd refuses requests: ${each.payload.toString('latin1')}`));
     }
-    // A refusal has no answer before its end.
+    // A rejected request ends without a data frame.
     if (answered < ended) return failed(new Error(`etcd has refused ${ended - answered} puts`));
     if (ended === count) return done();
     sendMore();
@@ -60,7 +60,10 @@ function answerTo({ type, payload }: Frame): Frame {
   return frame(type, type === frameTypes.ping ? payload : empty, acknowledged);
 }
 
-/** Without a fault etcd resets a stream that it has answered before it saw the end of the request. */
+/**
+ * Whether a frame rejects requests. A reset with error code 0 does not: etcd sends one if it responded before
+ * it saw the end of the request.
+ */
 function isRefusal({ type, payload }: Frame): boolean {
   return type === frameTypes.goAway || (type === frameTypes.reset && payload.readUInt32BE() !== 0);
 }
@@ -73,10 +76,10 @@ const frame = (type: number, payload: Buffer, flags = 0, streamId = 0): Frame =>
   payload,
 });
 const settings = toBytes(frame(frameTypes.settings, empty));
-/** So much may be answered before anybody has to say that there is room for more. */
+/** Enlarges the flow-control window enough that no further update is needed. */
 const window = toBytes(frame(frameTypes.windowUpdate, Buffer.from([0x7f, 0, 0, 0])));
 
-/** Without a table: RFC 7541, section 6.2.2. */
+/** Encodes a string for a literal header field without indexing (RFC 7541, section 6.2.2). */
 const text = (value: string): Buffer => Buffer.concat([Buffer.from([value.length]), Buffer.from(value)]);
 const headers = Buffer.concat([
   Buffer.from([0x83, 0x86]), // :method POST, :scheme http

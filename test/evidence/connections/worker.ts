@@ -1,4 +1,7 @@
-/** A process of `play.ts`: plays one endurance once it is told whether in full, and says what came of it. */
+/**
+ * A child process of `play.ts`. It waits to be told whether to do a long run, runs one scenario and reports
+ * the result.
+ */
 import { once } from 'node:events';
 import { inspect } from 'node:util';
 
@@ -7,13 +10,13 @@ import type { Check } from '../simulation/check.js';
 import type { Endurance } from './endurance.js';
 import { endurances } from './list.js';
 
-// Whoever wanted to know is gone. What was started is ended when this ends.
+// The parent is gone. Exiting also kills the processes that the scenario started.
 process.once('disconnect', () => process.exit(1));
 const endurance = endurances.flat().find(({ title }) => title === process.argv[2]);
 if (!endurance) throw new RangeError(`there is no endurance ${process.argv[2]}`);
 const [isLong] = (await once(process, 'message')) as [boolean];
 const result = await play(endurance, isLong);
-// Whatever hangs does not keep it alive.
+// Exit explicitly, so that a hung scenario cannot keep the process alive.
 process.send?.(result, () => process.exit());
 
 async function play(endurance: Endurance, isLong: boolean): Promise<Check> {
