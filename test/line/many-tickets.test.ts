@@ -7,7 +7,9 @@ import { encodeTicket } from '../../src/line/ticket-value.js';
 
 const holder = { name: 'h', host: 'h', pid: 1, ns: 'conclave' };
 
-/** A line of tickets, two of each revision, that counts how many of them are looked at. */
+/**
+ * Creates a wait queue with two tickets per revision, and counts how often their keys and values are read.
+ */
 function longLine(length: number): { readonly tickets: readonly KeyValue[]; looks: () => number } {
   let looks = 0;
   const tickets = Array.from({ length }, (_, i): KeyValue => {
@@ -30,7 +32,7 @@ function longLine(length: number): { readonly tickets: readonly KeyValue[]; look
   return { tickets, looks: () => looks };
 }
 
-describe('in a line of thousands, where each looks at each change, a ticket', () => {
+describe('in a wait queue of thousands, where every waiter checks every change, a ticket', () => {
   it('is found without reading the others', () => {
     const { tickets, looks } = longLine(5_000);
     for (const place of [0, 1, 2, 2_501, 4_998, 4_999]) {
@@ -45,7 +47,7 @@ describe('in a line of thousands, where each looks at each change, a ticket', ()
     expect(looks()).toBeLessThan(50);
   });
 
-  it('is judged by as many permits as there are, not by all that are wanted', () => {
+  it('is evaluated in time proportional to the permit limit, not to the number of waiters', () => {
     const { tickets, looks } = longLine(5_000);
     const limit = {
       key: Buffer.from('line/limit'),

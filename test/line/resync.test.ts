@@ -7,7 +7,7 @@ const count = 300;
 const numbers = Array.from({ length: count }, (_, i) => i);
 
 it.each(['mutex', 'rwLock'] as const)(
-  'who waits for hundreds of them looks at all together: %s #line-1',
+  'a process that waits for hundreds of locks resyncs them in batches: %s #line-1',
   async (kind) => {
     await using world = await World.open({ trace: false });
     const [holder, waiter] = [await opened(world, 60_000), await opened(world, 60_000)];
@@ -21,7 +21,7 @@ it.each(['mutex', 'rwLock'] as const)(
 
     await world.advance(15_000);
 
-    expect(world.calls(waiter).length - before).toBe((2 * count) / 120); // of the holder and of the waiter, each a key
+    expect(world.calls(waiter).length - before).toBe((2 * count) / 120); // two keys per lock: the holder's and the waiter's
     stop.abort('enough');
     await Promise.all(waiting);
     await world.run(Promise.all(holds.map((hold) => hold.release())));

@@ -6,19 +6,23 @@ interface Ticket {
 }
 
 interface Line {
-  /** Oldest first. */
+  /** The tickets, oldest first. */
   readonly tickets: readonly Ticket[];
   /** The limit of a semaphore. */
   readonly limit: number | undefined;
 }
 
 /**
- * The rules once more, as a reader of the documentation would write them down, and not one line of the library's.
+ * An independent model of an admission rule, written from the documentation. It shares no code with the
+ * library.
  */
 export interface ModelRule {
-  /** May this ticket of the line pass? */
+  /** Returns whether this ticket is admitted. */
   readonly mayPass: (line: Line, mine: Ticket) => boolean;
-  /** May all of these hold at once, if the last of them was let pass under this limit? */
+  /**
+   * Returns whether these tickets may all hold concurrently, given the limit under which the last one was
+   * admitted.
+   */
   readonly mayHoldTogether: (holders: readonly Ticket[], limit: number | undefined) => boolean;
 }
 
@@ -48,7 +52,7 @@ function sumOf(tickets: readonly Ticket[]): number {
   return tickets.reduce((sum, { permits }) => sum + permits, 0);
 }
 
-/** The order of a line. */
+/** Defines the order of a wait queue. */
 function isBefore(a: Ticket, b: Ticket): boolean {
   return a.create < b.create || (a.create === b.create && a.key < b.key);
 }

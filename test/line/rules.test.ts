@@ -32,7 +32,7 @@ const wishes: fc.Arbitrary<TicketFields | string> = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom('', 'of another program', '[]', '{"v":1,"mode":"rw","weight":0}') },
 );
 
-/** Oldest first, as a line's state has them. */
+/** Generates tickets oldest first, as in the state of a wait queue. */
 const tickets: fc.Arbitrary<readonly KeyValue[]> = fc
   .array(wishes, { maxLength: 8 })
   .map((all) =>
@@ -48,17 +48,22 @@ const twoAtATime: ModelRule = {
   mayHoldTogether: (holders) => holders.length <= 2,
 };
 
-/** Whoever wants more than that goes by a limit of its own, and is not kept from it by nobody. */
+/**
+ * A ticket that requests more than four permits has a limit of its own, so it is admitted when it is first.
+ */
 const upToFour: ModelRule = {
   mayPass: (line, mine) =>
     line.tickets[0]?.key === mine.key || asManyAsFit.mayPass({ ...line, limit: 4 }, mine),
   mayHoldTogether: (holders) => holders.length <= 1 || asManyAsFit.mayHoldTogether(holders, 4),
 };
 
-/** What may be stored beside the tickets: a rule that reads it is tried with each. */
+/**
+ * The settings that can be stored next to the tickets. A rule that reads settings is tested with each of
+ * them.
+ */
 type Settings = fc.Arbitrary<readonly KeyValue[]>;
 
-/** Every rule of the library, and what it is to say. */
+/** Every rule in the library, with the model that it must match. */
 const rules: readonly (
   | readonly [name: string, rule: Rule, model: ModelRule]
   | readonly [name: string, rule: RuleBySettings, model: ModelRule, settings: Settings]
@@ -71,7 +76,7 @@ const rules: readonly (
   ['oldestWithSameCount', oldestWithSameCount({ shards: 8, title: 'shards' }), oneAtATime],
 ];
 
-it('are all checked here: whoever writes a new one adds it to the list above', () => {
+it('every rule in src is in the list above', () => {
   const src = join(root, 'src');
   const declared = readdirSync(src, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.ts'))
@@ -80,11 +85,14 @@ it('are all checked here: whoever writes a new one adds it to the list above', (
   expect(declared.sort()).toEqual(rules.map(([name]) => name).sort());
 });
 
-/** `const NAME: Rule =`, or a function that returns one. A rule that says nothing of its type is found by its use: see below. */
+/**
+ * Matches `const NAME: Rule =` or a function that returns a rule. The next test finds inline rules without a
+ * type annotation.
+ */
 const declaresRule =
   /(?:const|let) (\w+): (?:Rule|RuleBySettings)\b|function (\w+)\([^)]*\): (?:Rule|RuleBySettings)\b/g;
 
-it('have a name: none is written where it is used', () => {
+it('every rule has a name, and none is written inline', () => {
   const src = join(root, 'src');
   const nameless = readdirSync(src, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.ts'))
@@ -95,7 +103,7 @@ it('have a name: none is written where it is used', () => {
 });
 
 describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
-  it('lets a ticket pass that it has let pass, whoever of the older ones leaves', () => {
+  it('keeps admitting a ticket when any older tickets leave', () => {
     fc.assert(
       fc.property(
         scenes(settings),
@@ -109,7 +117,7 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
     );
   });
 
-  it('lets a ticket pass that it has let pass, whichever of the older writers becomes a reader', () => {
+  it('keeps admitting a ticket when any older writers downgrade', () => {
     fc.assert(
       fc.property(
         scenes(settings),
@@ -123,7 +131,7 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
     );
   });
 
-  it('does not care who comes later', () => {
+  it('is not affected by newer tickets', () => {
     fc.assert(
       fc.property(tickets, settings, fc.nat({ max: 8 }), (all, set, count) => {
         const first = all.slice(0, count);
@@ -135,7 +143,7 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
     );
   });
 
-  it('lets pass together only those that may hold together', () => {
+  it('admits only tickets that may hold concurrently', () => {
     fc.assert(
       fc.property(tickets, settings, (all, set) => {
         const { holders } = divide(rule, { tickets: all, settings: set });
@@ -144,7 +152,7 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
     );
   });
 
-  it('lets the oldest pass, unless it never can', () => {
+  it('admits the oldest ticket unless it can never be admitted', () => {
     fc.assert(
       fc.property(tickets, settings, (all, set) => {
         fc.pre(all.length > 0);
@@ -153,7 +161,7 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
     );
   });
 
-  it('says the same as the model', () => {
+  it('agrees with the model', () => {
     fc.assert(
       fc.property(scenes(settings), ({ older, mine, settings: set }) => {
         const line = { tickets: [...older, mine].map(asModel), limit: limitOf(set) };
@@ -164,7 +172,7 @@ describe.each(rules)('%s', (_name, rule, model, settings = limits) => {
 });
 
 describe('permits', () => {
-  it('are never more than the limit', () => {
+  it('never exceed the limit', () => {
     fc.assert(
       fc.property(tickets, limits, (all, set) => {
         const { holders } = divide(withinLimit, { tickets: all, settings: set });
@@ -173,7 +181,7 @@ describe('permits', () => {
     );
   });
 
-  it('are refused for ever exactly to those who want more than the limit', () => {
+  it('are permanently rejected if and only if the request exceeds the limit', () => {
     fc.assert(
       fc.property(scenes(), ({ older, mine, settings: set }) => {
         expect(verdict(withinLimit, older, mine, set) === 'never').toBe(weightOf(mine) > limitOf(set));
@@ -181,7 +189,7 @@ describe('permits', () => {
     );
   });
 
-  it('from before the limit was made smaller count as taken if they fitted then; those that came later have to fit now', () => {
+  it('granted before the limit was lowered stay held, and later requests must fit the new limit', () => {
     fc.assert(
       fc.property(tickets, fc.integer({ min: 1, max: 8 }), fc.nat({ max: 8 }), (all, limit, count) => {
         const before = [kv('conclave/semaphore/s/limit', '8', 1n)];
@@ -200,7 +208,7 @@ describe('permits', () => {
   });
 });
 
-/** Somebody in a line, and who is older. */
+/** Generates a ticket, the tickets ahead of it, and the settings. */
 function scenes(settings: Settings = limits): fc.Arbitrary<{
   older: readonly KeyValue[];
   mine: KeyValue;
