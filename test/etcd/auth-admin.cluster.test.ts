@@ -43,7 +43,7 @@ describe('users', () => {
     expect((await users.list()).users).toEqual([]);
   });
 
-  it('produce AlreadyExistsError for a duplicate name and NotFoundError for an unknown name', async () => {
+  it('produce AlreadyExistsError for a duplicate user and NotFoundError for an unknown user', async () => {
     const { users } = store.auth;
     await users.add('twice', { password: 'p' });
     await expect(users.add('twice', { password: 'p' })).rejects.toThrow(AlreadyExistsError);

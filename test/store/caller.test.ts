@@ -109,7 +109,7 @@ describe('a read', () => {
     expect(asked()).toEqual(['a', 'a']);
   });
 
-  it('is not retried when etcd rejects it', async () => {
+  it('is not retried after a compaction error', async () => {
     const answer = caller.call('get', get('k'));
     last().fail(new TransportError('out-of-range', 'etcdserver: mvcc: required revision has been compacted'));
     await expect(answer).rejects.toMatchObject({ code: 'COMPACTED' });
