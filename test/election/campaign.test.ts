@@ -7,7 +7,7 @@ const take = { method: 'txn', where: isTake } as const;
 
 describe('a candidate', () => {
   // guarantees.md: lost-candidate
-  it('whose lease is revoked while it waits rejects at once, while the older leader still leads', async () => {
+  it('rejects immediately if its lease is revoked while it waits behind the leader', async () => {
     await using world = await World.open();
     const [leader, dead] = [await world.client(), await world.client()];
     await using leadership = await leader.election('e').campaign('a');
@@ -22,7 +22,7 @@ describe('a candidate', () => {
   });
 
   // guarantees.md: lost-candidate
-  it('whose lease was revoked is never crowned, though the leader resigns before it has heard of that', async () => {
+  it('is never elected after its lease is revoked, even if the leader resigns before it notices', async () => {
     await using world = await World.open();
     const [leader, dead, last] = [await world.client(), await world.client(), await world.client()];
     const observer = new Observer(last.election('e'));
@@ -31,7 +31,7 @@ describe('a candidate', () => {
     await world.settle();
     const next = last.election('e').campaign('c');
     await world.settle();
-    world.partition(dead); // it hears nothing of its end
+    world.partition(dead); // it does not learn that its session has ended
     await world.expireSession(dead);
 
     await leadership.resign();
@@ -45,7 +45,7 @@ describe('a candidate', () => {
   });
 
   // guarantees.md: lost-candidate
-  it('rejects at its own deadline when the store is out of reach, whoever leads', async () => {
+  it('rejects at its own session deadline if etcd is unreachable, regardless of the leader', async () => {
     await using world = await World.open();
     const leader = await world.client({ sessionTtlMs: 60_000 });
     const away = await world.client({ sessionTtlMs: 3_000 });
@@ -60,14 +60,14 @@ describe('a candidate', () => {
     expect(leadership.isHeld()).toBe(true);
   });
 
-  it('whose ticket somebody removed rejects, and is not crowned when the leader leaves', async () => {
+  it('rejects if its ticket is deleted, and is not elected when the leader resigns', async () => {
     await using world = await World.open();
     const [leader, other] = [await world.client(), await world.client()];
     const leadership = await leader.election('e').campaign('a');
     const waiting = outcome(other.election('e').campaign('b'));
     await world.settle();
     const [, mine] = await other.election('e').candidates();
-    world.lagWatches(other, 1_000); // it sees both tickets vanish at once
+    world.lagWatches(other, 1_000); // it sees both tickets disappear together
 
     await world.store.remove(mine?.key ?? '');
     await leadership.resign();
@@ -77,7 +77,7 @@ describe('a candidate', () => {
   });
 
   // guarantees.md: lost-candidate
-  it('that was stopped past its deadline, and wakes up first in line, is not crowned', async () => {
+  it('is not elected if it resumes at the front of the wait queue after its deadline', async () => {
     await using world = await World.open();
     const [leader, stopped] = [await world.client({ sessionTtlMs: 60_000 }), await world.client()];
     const leadership = await leader.election('e').campaign('a');
@@ -85,7 +85,7 @@ describe('a candidate', () => {
     await world.settle();
 
     world.pause(stopped);
-    await leadership.resign(); // it is the oldest now, and alive for all the store knows
+    await leadership.resign(); // its ticket is now the oldest, and etcd still considers its lease alive
     await world.advance(13_000);
     expect(await ticketsOf(world, 'e')).toHaveLength(1);
     world.resume(stopped);
@@ -94,7 +94,7 @@ describe('a candidate', () => {
     expect(await waiting).toMatchObject({ code: 'SESSION_LOST', reason: 'stalled' });
   });
 
-  it('whose session is suspect is crowned only once a renewal was answered #election-1', async () => {
+  it('whose session is in doubt is elected only after a renewal succeeds #election-1', async () => {
     await using world = await World.open();
     const [leader, other] = [await world.client(), await world.client()];
     const leadership = await leader.election('e').campaign('a');
@@ -116,7 +116,7 @@ describe('a candidate', () => {
   });
 
   // guarantees.md: leader-crash
-  it('leads after a leader that crashed, once its lease has ended, and keeps its place over a change of the store', async () => {
+  it('is elected when the lease of a crashed leader expires, and keeps its position across an etcd leader change', async () => {
     await using world = await World.open();
     const [crashed, next, last] = [await world.client(), await world.client(), await world.client()];
     const leadership = await crashed.election('e').campaign('a');
@@ -138,7 +138,7 @@ describe('a candidate', () => {
   });
 
   // guarantees.md: election-compaction
-  it('is crowned although its watch was compacted away, or is late', async () => {
+  it('is elected even if its watch is compacted or lags', async () => {
     await using world = await World.open();
     const leader = await world.client({ sessionTtlMs: 60_000 });
     const cut = await world.client({ sessionTtlMs: 60_000 });
@@ -164,7 +164,7 @@ describe('a candidate', () => {
     await (await third).resign();
   });
 
-  it('stands twice if two tasks of a process want to lead, one after the other', async () => {
+  it('is created for each task of a process, and the tasks lead sequentially', async () => {
     await using world = await World.open();
     const client = await world.client();
     const first = await client.election('e').campaign('a');
@@ -176,7 +176,7 @@ describe('a candidate', () => {
     await (await waiting).resign();
   });
 
-  it('that times out is told who leads, and leaves the line', async () => {
+  it('names the leader on timeout and leaves the wait queue', async () => {
     await using world = await World.open();
     const leader = await world.client({ holder: 'the-leader' });
     const other = await world.client();
@@ -193,8 +193,8 @@ describe('a candidate', () => {
   });
 });
 
-describe("a candidate's take", () => {
-  it('that was applied but not answered is found, and it leads', async () => {
+describe("the request that creates a candidate's ticket", () => {
+  it('is recovered if its response is lost, and the candidate is elected', async () => {
     await using world = await World.open();
     const client = await warm(world);
     const fault = world.dropReply(client, take);
@@ -206,7 +206,7 @@ describe("a candidate's take", () => {
     expect(await ticketsOf(world, 'e')).toHaveLength(1);
   });
 
-  it('that lands late puts no second candidate, before and after it has resigned', async () => {
+  it('creates no second candidate if it arrives late, either before or after the resignation', async () => {
     await using world = await World.open();
     const client = await warm(world, { sessionTtlMs: 60_000 });
     const [kept, given] = [client.election('kept'), client.election('given')];
@@ -221,7 +221,7 @@ describe("a candidate's take", () => {
     expect(await ticketsOf(world, 'given')).toEqual([]);
   });
 
-  it('that is given up on its way leaves no candidate', async () => {
+  it('leaves no candidate if it is aborted in flight', async () => {
     await using world = await World.open();
     const client = await warm(world);
     world.delayRequest(client, { ...take, ms: 8_000, isSilent: true });
@@ -236,7 +236,7 @@ describe("a candidate's take", () => {
     expect(await ticketsOf(world, 'e')).toEqual([]);
   });
 
-  it('without time to wait puts nothing behind a leader', async () => {
+  it('writes no ticket behind a leader if the timeout is 0', async () => {
     await using world = await World.open();
     const [leader, other] = [await world.client(), await world.client()];
     await using leadership = await leader.election('e').campaign('a');
@@ -248,12 +248,12 @@ describe("a candidate's take", () => {
 
     expect(leadership.isHeld()).toBe(true);
     expect(await lineUp(other.election('e'))).toEqual(['a']);
-    expect(world.revision).toBe(before + 3n); // the session of the one that asks, and its warm-up
+    expect(world.revision).toBe(before + 3n); // the new client's session and its warm-up
   });
 });
 
 describe('a resignation', () => {
-  it('whose answer was lost is a resignation, not a loss', async () => {
+  it('succeeds without reporting a loss if its response is lost', async () => {
     await using world = await World.open();
     const client = await world.client();
     const leadership = await client.election('e').campaign('a');
@@ -264,7 +264,7 @@ describe('a resignation', () => {
     expect(await ticketsOf(world, 'e')).toEqual([]);
   });
 
-  it('that lands late does not remove a newer leader', async () => {
+  it('does not remove a newer leader if it arrives late', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 60_000 });
     const leadership = await client.election('e').campaign('a');
@@ -278,7 +278,7 @@ describe('a resignation', () => {
     expect(await lineUp(client.election('e'))).toEqual(['b']);
   });
 
-  it('of a leader that was lost before rejects, and disposal does not', async () => {
+  it('rejects if the leadership is already lost, but disposal does not', async () => {
     await using world = await World.open();
     const client = await world.client();
     const leadership = await client.election('e').campaign('a');
@@ -291,7 +291,7 @@ describe('a resignation', () => {
 
 describe('a leader', () => {
   // guarantees.md: leader-crash
-  it('hears of its loss before the next one is crowned', async () => {
+  it('is notified of its loss before the next leader is elected', async () => {
     await using world = await World.open();
     const [cut, other] = [await world.client({ sessionTtlMs: 5_000 }), await world.client()];
     const leadership = await cut.election('e').campaign('a');

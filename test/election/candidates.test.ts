@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 
-it('candidates are told with what they stand for, and with the priority they named', async () => {
+it('candidates() returns the value of each candidate, and its priority if one was given', async () => {
   await using world = await World.open();
   const election = (await world.client()).election('e');
   const leadership = await election.campaign('first');

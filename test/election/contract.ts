@@ -7,13 +7,15 @@ import type { Backend } from '../store/contract.js';
 import { lineUp, outcome } from './fixture.js';
 import { type CountedClient, countedClient, requests } from '../lock/counted-client.js';
 
-/** What an election does, and how many requests that takes, over any transport. Streams are listed apart. */
+/**
+ * Defines the behavior and request costs of an election over any transport. Streams are counted separately.
+ */
 export function elections(start: () => Promise<Backend>): void {
   let backend: Backend;
   let one: CountedClient;
   let other: CountedClient;
 
-  /** The watches that are created meanwhile. */
+  /** Returns the number of watches created while `work` runs. */
   const watches = async (client: CountedClient, work: () => Promise<unknown>): Promise<number> => {
     const count = (): number =>
       client.transport.watchCommands.filter((command) => command === 'create').length;
@@ -23,7 +25,7 @@ export function elections(start: () => Promise<Backend>): void {
   };
   const untilLine = (election: Election, values: readonly string[]): Promise<void> =>
     eventually(async () => expect(await lineUp(election)).toEqual(values));
-  /** Resolves when the watch that a wait needs is there: events need no read after that. */
+  /** Resolves once the waiter's watch exists. After that, events need no further read. */
   const untilWatching = (client: CountedClient, created: number): Promise<void> =>
     eventually(() => expect(client.transport.watchesCreated).toBeGreaterThan(created));
 
@@ -31,7 +33,7 @@ export function elections(start: () => Promise<Backend>): void {
     backend = await start();
     one = countedClient(backend);
     other = countedClient(backend);
-    // Their sessions are open before anything is counted.
+    // Open both sessions before counting requests.
     for (const { conclave } of [one, other]) await conclave.mutex(randomUUID()).run(async () => {});
   });
 
@@ -42,7 +44,7 @@ export function elections(start: () => Promise<Backend>): void {
   });
 
   describe('round trips', () => {
-    it('campaign for what nobody leads: 1, proclaim: 1, resign: 1, and no watch', async () => {
+    it('an uncontested campaign, proclaim and resign cost 1 each, with no watch', async () => {
       const election = one.conclave.election(randomUUID());
       const held: Leadership[] = [];
       const created = await watches(one, async () => {
@@ -55,7 +57,7 @@ export function elections(start: () => Promise<Backend>): void {
       expect(created).toBe(0);
     });
 
-    it('campaign behind others: the take and a watch; taking over after the event: 0', async () => {
+    it('a contested campaign costs a transaction and a watch, and the takeover costs nothing', async () => {
       const name = randomUUID();
       const leadership = await other.conclave.election(name).campaign('a');
       const created = one.transport.watchesCreated;
@@ -65,7 +67,7 @@ export function elections(start: () => Promise<Backend>): void {
         await untilWatching(one, created);
       });
       expect(asked.slice(0, 1)).toEqual(['txn']);
-      // One read more if the store has moved on between the take and the watch.
+      // One extra read is needed if the revision advanced between creating the ticket and the watch.
       expect(asked.length).toBeLessThanOrEqual(2);
       const after = await requests(one, async () => {
         await leadership.resign();
@@ -75,7 +77,7 @@ export function elections(start: () => Promise<Backend>): void {
       await (await next)?.resign();
     });
 
-    it('leader: 1, candidates: 1', async () => {
+    it('leader() and candidates() cost 1 each', async () => {
       const election = one.conclave.election(randomUUID());
       await using leadership = await election.campaign('a');
       expect(await requests(one, () => election.leader())).toEqual(['get']);
@@ -83,7 +85,7 @@ export function elections(start: () => Promise<Backend>): void {
       expect(leadership.isHeld()).toBe(true);
     });
 
-    it('observe: a read and a watch at the start, nothing per change', async () => {
+    it('observe costs one read and one watch at the start, and nothing per change', async () => {
       const name = randomUUID();
       const leadership = await other.conclave.election(name).campaign('0');
       const seen: (string | undefined)[] = [];
@@ -102,7 +104,7 @@ export function elections(start: () => Promise<Backend>): void {
       expect(asked).toEqual(['get']);
     });
 
-    it('a candidate that gives way: 1 more', async () => {
+    it('yielding to a higher priority costs 1 more', async () => {
       const name = randomUUID();
       const leadership = await other.conclave.election(name).campaign('a');
       const created = one.transport.watchesCreated;
@@ -122,7 +124,7 @@ export function elections(start: () => Promise<Backend>): void {
     });
   });
 
-  it('the oldest candidate leads, the next one after it, and each has a larger token', async () => {
+  it('candidates lead in order of arrival, each with a larger fencing token', async () => {
     const name = randomUUID();
     const [mine, theirs] = [one.conclave.election(name), other.conclave.election(name)];
     expect(await mine.leader()).toBeUndefined();
@@ -151,19 +153,19 @@ export function elections(start: () => Promise<Backend>): void {
     expect(await mine.leader()).toBeUndefined();
   });
 
-  it('a leadership is a hold: it guards, commits, and is given back by disposal', async () => {
+  it('a leadership is a hold that supports guard, commit and disposal', async () => {
     const name = randomUUID();
     const election = one.conclave.election(name);
     {
       await using leadership = await election.campaign('a');
-      await leadership.proclaim('b'); // the guard is about the ticket, not about what is written on it
+      await leadership.proclaim('b'); // the guard checks the ticket, not its value
       expect((await leadership.commit([])).succeeded).toBe(true);
       expect((await one.conclave.store.txn({ if: leadership.guard() })).succeeded).toBe(true);
     }
     expect(await election.leader()).toBeUndefined();
   });
 
-  it('a timeout, a signal and close end a campaign, which leaves nothing', async () => {
+  it('a timeout, an abort or close ends a campaign and leaves no ticket', async () => {
     const name = randomUUID();
     await using leadership = await one.conclave.election(name).campaign('a');
     const election = other.conclave.election(name);
@@ -186,7 +188,7 @@ export function elections(start: () => Promise<Backend>): void {
     expect(leadership.isHeld()).toBe(true);
   });
 
-  it('higher priority overtakes those who wait, and not the leader', async () => {
+  it('a higher priority overtakes waiting candidates but not the leader', async () => {
     const name = randomUUID();
     const [mine, theirs] = [one.conclave.election(name), other.conclave.election(name)];
     const leadership = await mine.campaign('leader', { priority: -1 });
@@ -220,16 +222,16 @@ export function elections(start: () => Promise<Backend>): void {
     await (await b).resign();
   });
 
-  it('transferTo one that does not stand rejects, and the leader stays', async () => {
+  it('transferTo rejects an unknown candidate, and the leader keeps leading', async () => {
     await using leadership = await one.conclave.election(randomUUID()).campaign('a');
     expect(await outcome(leadership.transferTo('nobody'))).toMatchObject({ code: 'NOT_FOUND' });
     expect(leadership.isHeld()).toBe(true);
   });
 
-  it('by path it stores the value alone, and whoever writes it there leads #election-2', async () => {
+  it('an election by path stores the raw value, and any application can lead by writing there #election-2', async () => {
     const path = `go/${randomUUID()}`;
     const election = one.conclave.election({ path });
-    const leadership = await election.campaign('{"v":2}'); // any text, also what looks like a newer ticket
+    const leadership = await election.campaign('{"v":2}'); // any string, even one that resembles a newer ticket format
     await leadership.proclaim('host-7');
     const { kvs } = await one.conclave.store.get(leadership.key);
     expect(leadership.key.startsWith(`${path}/`)).toBe(true);
@@ -249,7 +251,7 @@ export function elections(start: () => Promise<Backend>): void {
     await one.conclave.store.remove(`${path}/694d`);
   });
 
-  it('lead runs its callback while it leads, and gives back when its signal has aborted', async () => {
+  it('lead runs its callback while it leads, and resigns after its signal aborts', async () => {
     const election = one.conclave.election(randomUUID());
     const stop = new AbortController();
     const seen: unknown[] = [];
@@ -270,7 +272,7 @@ export function elections(start: () => Promise<Backend>): void {
     expect(await election.leader()).toBeUndefined();
   });
 
-  it('refused before any request: bad arguments, aborted signals, a closed Conclave #election-3', async () => {
+  it('invalid arguments, aborted signals and a closed Conclave are rejected before any request #election-3', async () => {
     const { conclave, transport } = countedClient(backend);
     for (const place of ['', { path: '' }, '\ud800', null, 5])
       expect(() => conclave.election(place as string)).toThrow(TypeError);
@@ -321,7 +323,7 @@ export function elections(start: () => Promise<Backend>): void {
     expect(transport.calls).toEqual([]);
   });
 
-  it('proclaim and transferTo refuse what they cannot use before anything is sent', async () => {
+  it('proclaim and transferTo reject invalid arguments before any request', async () => {
     await using leadership = await one.conclave.election(randomUUID()).campaign('a');
     const asked = await requests(one, async () => {
       expect(await outcome(leadership.proclaim(5 as never))).toBeInstanceOf(TypeError);

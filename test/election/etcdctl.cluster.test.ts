@@ -29,7 +29,7 @@ beforeEach(() => {
 });
 
 describe('a path shared with etcdctl elect', () => {
-  it('under etcdctl, is observed by us, and ours when it resigns', async () => {
+  it('reports etcdctl as the leader, and elects Conclave when etcdctl resigns', async () => {
     await using onlooker = new Onlooker(election);
     await onlooker.until(undefined);
     await using theirs = new EtcdctlCandidate(cluster.endpoints, path, 'theirs');
@@ -44,7 +44,7 @@ describe('a path shared with etcdctl elect', () => {
     expect(onlooker.values).toEqual([undefined, 'theirs', 'ours']);
   });
 
-  it('under us, is observed by etcdctl, and its when we resign, not before', async () => {
+  it('shows a Conclave leader to etcdctl, and elects etcdctl only after Conclave resigns', async () => {
     await using onlooker = new EtcdctlOnlooker(cluster.endpoints, path);
     const leadership = await election.campaign('ours');
     expect(await onlooker.lines(2)).toEqual([leadership.key, 'ours']);

@@ -42,7 +42,7 @@ const candidate = (value: string, ttlSeconds = 60): GoProgram =>
   go.start(cluster.endpoints, ttlSeconds, 'elect', path, value);
 
 describe('an election shared with a Go program', { timeout: 2 * guardMs }, () => {
-  it('that leads, is seen by us with every value it proclaims, and is ours when it resigns, not before', async () => {
+  it('reports every value that a Go leader proclaims, and elects Conclave only after Go resigns', async () => {
     await using onlooker = new Onlooker(other.election({ path }));
     await onlooker.until(undefined);
     await using theirs = candidate('gopher');
@@ -64,7 +64,7 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
     expect(onlooker.values).toEqual([undefined, 'gopher', 'mole', 'ours']);
   });
 
-  it('that leads and is killed, is ours when its lease has ended', async () => {
+  it('elects Conclave when the lease of a killed Go leader expires', async () => {
     await using theirs = candidate('gopher', 2);
     const { key } = await theirs.holds();
     const next = election.campaign('ours');
@@ -75,7 +75,7 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
     expect(await one.store.txn({ if: leadership.guard() })).toMatchObject({ succeeded: true });
   });
 
-  it('that looks on, shows it every value of ours as it is', async () => {
+  it('shows every Conclave value unchanged to a Go observer', async () => {
     await using onlooker = go.start(cluster.endpoints, 60, 'observe', path);
     const leadership = await election.campaign('ours: {"v":1}');
     const { key, fencingToken } = leadership;
@@ -89,7 +89,7 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
     expect((await onlooker.lines(3)).at(-1)).toBe(`leader ${held.key} ${held.fencingToken} gopher`);
   });
 
-  it('that waits, is its when we resign, and not before', async () => {
+  it('elects a waiting Go candidate only after Conclave resigns', async () => {
     const leadership = await election.campaign('ours');
     await using theirs = candidate('gopher');
     await untilLineUp(election, 'ours', 'gopher');
@@ -100,7 +100,7 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
     expect(await election.leader()).toMatchObject({ key, value: 'gopher' });
   });
 
-  it('that waits, is its when our lease has ended, and what we write then is refused', async () => {
+  it('elects a waiting Go candidate when the Conclave lease ends, and rejects later Conclave writes', async () => {
     await using session = await one.withSession({ ttlMs: 60_000 });
     const leadership = await session.election({ path }).campaign('ours');
     const guard = leadership.guard();
@@ -114,7 +114,7 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
     expect(await election.leader()).toMatchObject({ value: 'gopher' });
   });
 
-  it('goes from one to the other in the order in which they stood up', async () => {
+  it('elects Go and Conclave candidates in order of arrival', async () => {
     const first = await election.campaign('1');
     await using second = candidate('2');
     await untilLineUp(election, '1', '2');
@@ -140,10 +140,10 @@ describe('an election shared with a Go program', { timeout: 2 * guardMs }, () =>
     expect(tokens).toEqual([...tokens].sort((a, b) => (a < b ? -1 : 1)));
   });
 
-  it('refuses what an overtaken Go leader writes under its guard', async () => {
+  it('rejects a guarded write from a deposed Go leader', async () => {
     await using theirs = candidate('gopher');
     const { key } = await theirs.holds();
-    await one.store.remove(key); // as an administrator takes it away
+    await one.store.remove(key); // simulates a force-release by an operator
     await using leadership = await election.campaign('ours');
     expect(await theirs.ask(`write mark/${path} theirs`)).toBe('written false');
     await leadership.commit([put(`mark/${path}`, 'ours')]);

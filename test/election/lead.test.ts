@@ -10,7 +10,7 @@ import {
 import { World } from '../../src/testing/index.js';
 import { lineUp, Observer, outcome, ticketsOf } from './fixture.js';
 
-/** A callback that ends when the test says so, and what it was given. */
+/** A `lead` callback that records its arguments and finishes when the test ends it. */
 class Work {
   readonly held: Leadership[] = [];
   readonly startedAt: number[] = [];
@@ -44,7 +44,7 @@ class Work {
     }
   };
 
-  /** As `run`, but ends by itself once it is told to. */
+  /** Like `run`, but also finishes when the leadership's signal aborts. */
   readonly obey = async (leadership: Leadership): Promise<void> => {
     leadership.signal.addEventListener('abort', () => this.finish());
     await this.run(leadership);
@@ -91,7 +91,7 @@ describe('lead', () => {
     expect(work.most).toBe(1);
   });
 
-  it('stays out for the pause when its callback returns at once, every time #election-5', async () => {
+  it('pauses before every new campaign if its callback returns immediately #election-5', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -105,7 +105,7 @@ describe('lead', () => {
     await leading;
     expect(startedAt).toEqual([0, 1_000, 2_000, 3_000, 4_000, 5_000]);
 
-    // With a pause of nothing others still get their turn.
+    // Other candidates still get their turn when the pause is 0.
     const again = new AbortController();
     let turns = 0;
     const work = (): void => {
@@ -120,7 +120,7 @@ describe('lead', () => {
   });
 
   // guarantees.md: one-leader-callback
-  it('tells its callback to stop with the reason of its signal, while it still leads, then waits for it #election-6', async () => {
+  it('forwards the abort reason to its callback, and keeps leading until the callback finishes #election-6', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -146,7 +146,7 @@ describe('lead', () => {
     expect(work.held).toHaveLength(1);
   });
 
-  it('resolves when its callback throws the reason, as well', async () => {
+  it('resolves if its callback throws the abort reason', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -165,7 +165,7 @@ describe('lead', () => {
   });
 
   // guarantees.md: one-leader-callback
-  it('resolves after drainTimeoutMs, and leaves the key to a callback that still runs until it ends #election-7', async () => {
+  it('resolves after drainTimeoutMs, and keeps the key until the callback finishes #election-7', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -189,7 +189,7 @@ describe('lead', () => {
     await (await next).resign();
   });
 
-  it('resolves without sending anything if its signal has aborted before #election-8', async () => {
+  it('resolves without sending a request if its signal is already aborted #election-8', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -200,7 +200,7 @@ describe('lead', () => {
     expect(world.calls(client)).toEqual([]);
   });
 
-  it('resolves when its signal aborts while it waits behind another leader, and leaves the line', async () => {
+  it('resolves and leaves the wait queue if its signal aborts while another candidate leads', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -219,7 +219,7 @@ describe('lead', () => {
     expect(work.held).toEqual([]);
   });
 
-  it('resolves when its signal aborts in the pause, and while the store is away', async () => {
+  it('resolves if its signal aborts during the pause or while etcd is unavailable', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -237,7 +237,7 @@ describe('lead', () => {
     await expect(world.run(trying, { limitMs: 0 })).resolves.toBeUndefined();
   });
 
-  it('resolves when the abort comes with the loss of its session: what was asked for counts #election-9', async () => {
+  it('resolves if the abort coincides with the loss of its session #election-9', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -246,7 +246,7 @@ describe('lead', () => {
     const stop = new AbortController();
     const leading = outcome(own.election('e').lead(() => {}, { signal: stop.signal }));
     await world.settle();
-    // Heard after the campaign has heard of it.
+    // This listener runs after the campaign has seen the loss.
     own.signal.addEventListener('abort', () => stop.abort('its session is lost'));
 
     await world.expireSession(client);
@@ -256,7 +256,7 @@ describe('lead', () => {
     expect(leadership.isHeld()).toBe(true);
   });
 
-  it('rejects with what its callback throws, after it has resigned', async () => {
+  it('resigns and then rejects with the error that its callback throws', async () => {
     await using world = await World.open();
     const client = await world.client();
     const error = new Error('the work failed');
@@ -271,7 +271,7 @@ describe('lead', () => {
     }
   });
 
-  it('rejects with a real error also if its callback throws it after it was told to stop', async () => {
+  it('rejects with an unrelated error that its callback throws after the abort', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -286,7 +286,7 @@ describe('lead', () => {
     expect(await leading).toBe(error);
   });
 
-  it('tells onError instead, and campaigns again after pauses that double, up to a minute #election-10', async () => {
+  it('passes errors to onError, and campaigns again with exponential backoff of up to a minute #election-10', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -315,7 +315,7 @@ describe('lead', () => {
     });
   });
 
-  it('begins anew with short pauses once its callback has returned #election-11', async () => {
+  it('resets the backoff after its callback returns #election-11', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -337,7 +337,7 @@ describe('lead', () => {
     expect(pauses[4]).toBeLessThanOrEqual(1_000);
   });
 
-  it('does not make a pause shorter than it was asked for because of an error #election-12', async () => {
+  it('does not shorten a long pauseMs after an error #election-12', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -357,7 +357,7 @@ describe('lead', () => {
     await leading;
   });
 
-  it('rejects with what onError throws', async () => {
+  it('rejects with the error that onError throws', async () => {
     await using world = await World.open();
     const client = await world.client();
     const fatal = new Error('fatal');
@@ -406,7 +406,7 @@ describe('lead, when the leadership is lost,', () => {
     await leading;
   });
 
-  it('comes back within moments after each loss, however many there were #election-13', async () => {
+  it('campaigns again promptly after every loss #election-13', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -427,7 +427,7 @@ describe('lead, when the leadership is lost,', () => {
   const consequences: Readonly<Record<string, (leadership: Leadership) => unknown>> = {
     'the reason of its signal': ({ signal }) => signal.reason as unknown,
     'an AbortError': () => new DOMException('stopped', 'AbortError'),
-    'what assertHeld throws': (leadership) => {
+    'the error from assertHeld': (leadership) => {
       try {
         leadership.assertHeld();
       } catch (error) {
@@ -436,7 +436,7 @@ describe('lead, when the leadership is lost,', () => {
       return undefined;
     },
     'the loss of its session': ({ signal }) => (signal.reason as Error).cause,
-    'the loss of another hold by the same': ({ signal, key }) =>
+    'the loss of another hold in the same session': ({ signal, key }) =>
       new HoldLostError(
         'a lock',
         { key: `${key}2`, fencingToken: 1n },
@@ -464,7 +464,7 @@ describe('lead, when the leadership is lost,', () => {
     expect(errors).toEqual([]);
   });
 
-  it('does not report a write that was refused because the ticket was gone #election-15', async () => {
+  it('does not report a write that was rejected because the ticket was deleted #election-15', async () => {
     await using world = await World.open();
     const client = await world.client();
     const errors: unknown[] = [];
@@ -488,7 +488,7 @@ describe('lead, when the leadership is lost,', () => {
     expect(errors).toEqual([]);
   });
 
-  it('reports a real error of its callback, as without the loss #election-16', async () => {
+  it('still reports an unrelated error from its callback #election-16', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -502,7 +502,7 @@ describe('lead, when the leadership is lost,', () => {
     expect(await leading).toBe(error);
   });
 
-  it('reports the loss of a lock that its callback had taken, while it leads itself #election-17', async () => {
+  it('reports the loss of another lock that its callback acquired #election-17', async () => {
     await using world = await World.open();
     const client = await world.client();
     for (const Kind of [HoldLostError, FencedOutError]) {
@@ -519,7 +519,7 @@ describe('lead, when the leadership is lost,', () => {
 
   // guarantees.md: one-leader-callback
   // runbooks.md: runbooks
-  it('goes on after its store was away for minutes', async () => {
+  it('resumes after etcd was unavailable for minutes', async () => {
     await using world = await World.open();
     const client = await world.client();
     const other = await world.client();
@@ -546,7 +546,7 @@ describe('lead, when the leadership is lost,', () => {
     await observer.stop();
   });
 
-  it('of a session of its own ends with SessionLostError, once its callback has ended #election-18', async () => {
+  it('rejects with SessionLostError under withSession once its callback finishes #election-18', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -564,7 +564,7 @@ describe('lead, when the leadership is lost,', () => {
     expect(work.held).toHaveLength(1);
   });
 
-  it('campaigns again when somebody has removed its ticket from the line #election-19', async () => {
+  it('campaigns again if its ticket is deleted from the wait queue #election-19', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     const leadership = await other.election('e').campaign('other');
@@ -585,7 +585,7 @@ describe('lead, when the leadership is lost,', () => {
     await leading;
   });
 
-  it('campaigns again when the store has space again #election-20', async () => {
+  it('campaigns again once etcd is back under quota #election-20', async () => {
     await using world = await World.open();
     const client = await world.client();
     await (await client.mutex('warm-up').acquire()).release();
@@ -604,8 +604,8 @@ describe('lead, when the leadership is lost,', () => {
   });
 });
 
-describe('lead and close', () => {
-  it('during the campaign: it rejects with ClosedError and leaves nothing', async () => {
+describe('lead, during shutdown,', () => {
+  it('rejects with ClosedError during the campaign and leaves no ticket', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     await using leadership = await other.election('e').campaign('other');
@@ -618,7 +618,7 @@ describe('lead and close', () => {
     expect(await lineUp(other.election('e'))).toEqual([leadership.value]);
   });
 
-  it('during its callback: that is told to stop while it leads, and close waits for it', async () => {
+  it('aborts its callback and keeps leading while close waits for the callback', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -638,7 +638,7 @@ describe('lead and close', () => {
     expect((await world.store.lease.list()).leases).toEqual([]);
   });
 
-  it('during a callback that does not end: it rejects when close has waited enough, and leaves no timer #election-21', async () => {
+  it('rejects after the drain timeout if its callback hangs, and leaves no timer #election-21', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 5_000 });
     const work = new Work(world);
@@ -650,14 +650,14 @@ describe('lead and close', () => {
     await closing;
 
     expect(await leading).toBeInstanceOf(ClosedError);
-    expect(work.last.isHeld()).toBe(true); // until its lease ends
+    expect(work.last.isHeld()).toBe(true); // until its lease expires
     await world.advance(10_000);
     expect(work.last.isHeld()).toBe(false);
     expect(await ticketsOf(world, 'e')).toEqual([]);
     work.finish();
   });
 
-  it('during a callback that has lost its leadership: close waits for it all the same #election-22', async () => {
+  it('makes close wait for a callback that has lost its leadership #election-22', async () => {
     await using world = await World.open();
     const client = await world.client();
     const work = new Work(world);
@@ -674,7 +674,7 @@ describe('lead and close', () => {
     expect(await leading).toBeInstanceOf(ClosedError);
   });
 
-  it('in the pause: it rejects with ClosedError at once #election-23', async () => {
+  it('rejects with ClosedError immediately during the pause #election-23', async () => {
     await using world = await World.open();
     const client = await world.client();
     const leading = outcome(client.election('e').lead(() => {}, { pauseMs: 3_600_000 }));
@@ -685,7 +685,7 @@ describe('lead and close', () => {
     expect(await leading).toBeInstanceOf(ClosedError);
   });
 
-  it('of a session of its own: it rejects with ClosedError', async () => {
+  it('rejects with ClosedError under withSession', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -699,7 +699,7 @@ describe('lead and close', () => {
     expect(work.running).toBe(0);
   });
 
-  it('at any moment of its first campaign: no callback begins afterwards, no key is left', async () => {
+  it('starts no further callback and leaves no key, at any point in the first campaign', async () => {
     for (let turns = 0; turns < 60; turns++) {
       await using world = await World.open();
       const client = await world.client();
@@ -716,7 +716,7 @@ describe('lead and close', () => {
     }
   });
 
-  it('and an abort at any moment of a campaign: no callback begins that is not told to stop #election-24', async () => {
+  it('aborts every callback that started if its signal aborts at any point in a campaign #election-24', async () => {
     for (let turns = 0; turns < 60; turns++) {
       await using world = await World.open();
       const client = await world.client();
@@ -736,8 +736,8 @@ describe('lead and close', () => {
   });
 });
 
-describe('inside its callback', () => {
-  it('a campaign for the same election is refused: it would wait for itself', async () => {
+describe('inside a lead callback', () => {
+  it('a campaign for the same election is rejected because it would deadlock', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -759,7 +759,7 @@ describe('inside its callback', () => {
     ]);
   });
 
-  it('resign gives the leadership away at once, and the callback is still waited for', async () => {
+  it('resign releases the leadership immediately, and lead still waits for the callback', async () => {
     await using world = await World.open();
     const [client, other] = [await world.client(), await world.client()];
     const work = new Work(world);
@@ -783,7 +783,7 @@ describe('inside its callback', () => {
   });
 });
 
-describe('lead, refused by the store,', () => {
+describe('lead, when etcd denies permission,', () => {
   it('rejects with AuthError', async () => {
     await using world = await World.open();
     const client = await world.client();

@@ -5,7 +5,7 @@ import { lineUp, Observer, outcome } from './fixture.js';
 
 describe('observe', () => {
   // guarantees.md: observers-complete
-  it('tells of nobody, of a leader, of every value it proclaims, and of nobody again', async () => {
+  it('reports no leader, then a leader and each value it proclaims, then no leader again', async () => {
     await using world = await World.open();
     const observer = new Observer((await world.client()).election('e'));
     await world.settle();
@@ -26,7 +26,7 @@ describe('observe', () => {
     expect(await observer.stop()).toBe('enough');
   });
 
-  it('tells of the present leader first, and of no candidate that waits', async () => {
+  it('reports the current leader first, and ignores waiting candidates', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client(), await world.client()];
     await using leadership = await one.election('e').campaign('a');
@@ -49,7 +49,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  it('does not tell twice of the same leader with the same value: a wish to hand over is not news #election-25', async () => {
+  it('does not report the same leader and value again when a transfer is requested #election-25', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client(), await world.client()];
     const leadership = await one.election('e').campaign('a');
@@ -67,7 +67,7 @@ describe('observe', () => {
   });
 
   // guarantees.md: observers-complete
-  it('misses no change although a candidate beside it knows more already', async () => {
+  it('misses no change even if a candidate in the same process has a newer view', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client(), await world.client()];
     const first = await one.election('e').campaign('a');
@@ -75,9 +75,9 @@ describe('observe', () => {
     await (await two.election('warm-up').campaign('')).resign();
     world.lagWatches(two, 500);
 
-    await first.resign(); // told of half a second later
+    await first.resign(); // reported half a second later
     const second = await one.election('e').campaign('b');
-    const next = two.election('e').campaign('c'); // the answer to its take shows the line as it is now
+    const next = two.election('e').campaign('c'); // the response to this campaign shows the current wait queue
     await world.advance(2_000);
     await second.resign();
     await world.advance(2_000);
@@ -88,7 +88,7 @@ describe('observe', () => {
   });
 
   // guarantees.md: observers-complete
-  it('misses no change between what it reads at first and its watch #election-26', async () => {
+  it('misses no change between the initial read and the watch #election-26', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client(), await world.client()];
     const leadership = await one.election('e').campaign('a');
@@ -106,7 +106,7 @@ describe('observe', () => {
   });
 
   // guarantees.md: observers-complete
-  it('misses no change while the store is away, and tells of it in order when it is back', async () => {
+  it('reports the changes made during an outage in order once etcd is reachable again', async () => {
     await using world = await World.open();
     const [one, away] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     const leadership = await one.election('e').campaign('a');
@@ -127,7 +127,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  it('begins although the store is away, and waits for it #election-27', async () => {
+  it('waits for etcd if it starts during an outage #election-27', async () => {
     await using world = await World.open();
     const [one, away] = [await world.client(), await world.client()];
     await using leadership = await one.election('e').campaign('a');
@@ -144,7 +144,7 @@ describe('observe', () => {
   });
 
   // guarantees.md: election-compaction
-  it('may leave out what was compacted away, and invents nothing #election-28', async () => {
+  it('may skip compacted changes, but reports only real states #election-28', async () => {
     await using world = await World.open();
     const [one, away] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     const leadership = await one.election('e').campaign('a');
@@ -165,7 +165,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  it('does not repeat itself when its watch was compacted away and nothing has changed', async () => {
+  it('reports no duplicate if its watch is compacted and nothing has changed', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     await using leadership = await one.election('e').campaign('a');
@@ -181,7 +181,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  it('goes on over broken streams', async () => {
+  it('continues across broken streams', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client(), await world.client()];
     const leadership = await one.election('e').campaign('0');
@@ -199,12 +199,12 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  it('does not take a watch that is late for one that has lost something', async () => {
+  it('does not mistake a lagging watch for a watch that dropped events', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     const observer = new Observer(two.election('e'));
     await world.settle();
-    await world.advance(250); // a look falls between two changes
+    await world.advance(250); // makes a resync fall between two changes
     world.lagWatches(two, 1_700);
 
     for (let i = 0; i < 40; i++) {
@@ -221,7 +221,7 @@ describe('observe', () => {
   });
 
   // guarantees.md: observers-complete
-  it('lets a slow reader fall behind by thousands, without keeping them all, and leaves out none', async () => {
+  it('lets a slow reader fall thousands of changes behind without buffering them all or skipping any', async () => {
     await using world = await World.open();
     const [one, slow] = [await world.client(), await world.client()];
     const leadership = await one.election('e').campaign('0');
@@ -237,7 +237,7 @@ describe('observe', () => {
 
     for (let i = 2; i <= 2_500; i++) await leadership.proclaim(String(i));
     await world.settle();
-    expect(world.watches(slow)).toHaveLength(0); // it has stopped reading
+    expect(world.watches(slow)).toHaveLength(0); // the observer has stopped watching
 
     for (let i = 2; i <= 2_500; i++) expect(await read()).toBe(String(i));
     await observing.return();
@@ -245,7 +245,7 @@ describe('observe', () => {
   });
 
   // guarantees.md: observers-complete
-  it('never goes backwards, and tells nothing twice, whatever happens to its streams', async () => {
+  it('never goes backward or repeats a change, despite stream faults', async () => {
     await using world = await World.open({ seed: 7 });
     const [one, two] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     const observer = new Observer(two.election('e'));
@@ -265,7 +265,7 @@ describe('observe', () => {
 
     const revisions = observer.seen.map(({ revision }) => revision);
     expect(revisions).toEqual([...new Set(revisions)].sort((a, b) => (a < b ? -1 : 1)));
-    // What is told is a part of what was, in its order.
+    // The observed values are a subsequence of the actual values.
     let at = 0;
     for (const value of observer.values) at = told.indexOf(value, at) + 1 || Infinity;
     expect(at).toBeLessThanOrEqual(told.length);
@@ -294,7 +294,7 @@ describe('observe', () => {
     await leadership.resign();
   });
 
-  it('ends its watch on break', async () => {
+  it('cancels its watch on break', async () => {
     await using world = await World.open();
     const client = await world.client();
     await using leadership = await client.election('e').campaign('a');
@@ -311,7 +311,7 @@ describe('observe', () => {
     expect(lines.filter((key) => key.includes('/election/'))).toEqual([]);
   });
 
-  it('throws the reason of its signal, and ends its watch', async () => {
+  it('throws the abort reason and cancels its watch', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
@@ -330,7 +330,7 @@ describe('observe', () => {
     expect(await observing.next()).toEqual({ done: true, value: undefined });
   });
 
-  it('throws the reason of a signal that has aborted before, and sends nothing', async () => {
+  it('throws the reason of an already aborted signal and sends no request', async () => {
     await using world = await World.open();
     const client = await world.client();
     const reason = new Error('enough');
@@ -341,7 +341,7 @@ describe('observe', () => {
     expect(world.calls(client)).toEqual([]);
   });
 
-  it('throws the reason of its signal while the store is away', async () => {
+  it('throws the abort reason while etcd is unavailable', async () => {
     await using world = await World.open();
     const client = await world.client();
     world.partition(client);
@@ -354,7 +354,7 @@ describe('observe', () => {
     expect(await next).toBe('enough');
   });
 
-  it('ends with ClosedError on close, also while its reader is busy', async () => {
+  it('throws ClosedError on close, even while its reader is busy', async () => {
     await using world = await World.open();
     const client = await world.client();
     const waiting = new Observer(client.election('e'));
@@ -369,7 +369,7 @@ describe('observe', () => {
     expect(await outcome(client.election('e').observe().next())).toBeInstanceOf(ClosedError);
   });
 
-  it('of a session of its own ends when that is closed #election-29', async () => {
+  it('ends under withSession when that session is closed #election-29', async () => {
     await using world = await World.open();
     const client = await world.client();
     const own = await client.withSession();
@@ -382,7 +382,7 @@ describe('observe', () => {
     expect(world.watches(client)).toEqual([]);
   });
 
-  it('does not take a reader that is slow for a watch that has lost something #election-30', async () => {
+  it('does not mistake a slow reader for a watch that dropped events #election-30', async () => {
     await using world = await World.open();
     const [one, slow] = [await world.client({ sessionTtlMs: 600_000 }), await world.client()];
     const leadership = await one.election('e').campaign('0');
@@ -414,7 +414,7 @@ describe('observe', () => {
     await leadership.resign();
   });
 
-  it('needs no session, and outlives one', async () => {
+  it('needs no session and survives a session loss', async () => {
     await using world = await World.open();
     const [one, two] = [await world.client(), await world.client()];
     const observer = new Observer(two.election('e'));
@@ -431,7 +431,7 @@ describe('observe', () => {
     await observer.stop();
   });
 
-  it('shows what other programs write, on a path and by name', async () => {
+  it('reports values written by other applications, by path and by name', async () => {
     await using world = await World.open();
     world.allowKeys('conclave/election/e/');
     const client = await world.client();
@@ -450,7 +450,7 @@ describe('observe', () => {
     await Promise.all([byPath.stop(), byName.stop()]);
   });
 
-  it('tells of two changes in one transaction as one', async () => {
+  it('reports two changes in one transaction as one change', async () => {
     await using world = await World.open();
     world.allowKeys('conclave/election/e/');
     const client = await world.client();

@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import type { Election, Observation } from '../../src/election/election.js';
 import { eventually } from '../support/eventually.js';
 
-/** Reads all that an election's observers are told, on a real etcd. */
+/** Records everything that an election's `observe()` yields on a real etcd. */
 export class Onlooker implements AsyncDisposable {
   readonly seen: Observation[] = [];
   readonly #stop = new AbortController();
@@ -11,15 +11,15 @@ export class Onlooker implements AsyncDisposable {
 
   constructor(election: Election) {
     this.#ended = this.#read(election);
-    this.#ended.catch(() => {}); // told by dispose
+    this.#ended.catch(() => {}); // rethrown on disposal
   }
 
-  /** What the leaders stood for, as told. */
+  /** The leaders' values in the order observed. */
   get values(): readonly (string | undefined)[] {
     return this.seen.map(({ leader }) => leader?.value);
   }
 
-  /** Resolves when this is the last that was told. */
+  /** Resolves when `value` is the most recently observed value. */
   async until(value: string | undefined, timeoutMs?: number): Promise<void> {
     await eventually(() => {
       expect(this.seen).not.toEqual([]);
@@ -27,7 +27,11 @@ export class Onlooker implements AsyncDisposable {
     }, timeoutMs);
   }
 
-  /** Stops. @throws what it ended with before */
+  /**
+   * Stops observing.
+   *
+   * @throws the error that ended the observation earlier, if any
+   */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort(this.#stop);
     await this.#ended.catch((error: unknown) => {
@@ -41,7 +45,7 @@ export class Onlooker implements AsyncDisposable {
   }
 }
 
-/** Resolves when candidates stand for these values, in this order: the leader's is the first. */
+/** Resolves when the candidates have these values in this order, starting with the leader's. */
 export async function untilLineUp(election: Election, ...values: readonly string[]): Promise<void> {
   await eventually(async () =>
     expect((await election.candidates()).map(({ value }) => value)).toEqual(values),

@@ -3,14 +3,14 @@ import { type Conclave, type Leadership, put } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
 import { lineUp, outcome } from './fixture.js';
 
-/** A candidate that goes to the end of the line: its old ticket out, a new one in. */
+/** Matches a transaction that requeues a candidate: it deletes the old ticket and creates a new one. */
 function isRequeue({ then }: RequestTo<'txn'>): boolean {
   return then.some(({ kind }) => kind === 'remove') && then.some(({ kind }) => kind === 'put');
 }
 
 const requeue = { method: 'txn', where: isRequeue } as const;
 
-/** A leader, and candidates that stand in this order with these priorities. */
+/** Creates a leader, then one candidate for each priority, in the given order. */
 async function standing(
   world: World,
   ...priorities: readonly (number | undefined)[]
@@ -23,7 +23,7 @@ async function standing(
     const client = await world.client({ sessionTtlMs: 60_000 });
     clients.push(client);
     const options = priority === undefined ? {} : { priority };
-    // Whoever leads resigns at once: the order in which they lead is what counts.
+    // The tests check only the order in which the candidates lead.
     waiting.push(outcome(client.election('e').campaign(`p${priority}`, options)));
     await world.settle();
   }
@@ -36,7 +36,7 @@ async function lineOf(world: World): Promise<readonly string[]> {
 
 describe('priority', () => {
   // guarantees.md: no-preemption
-  it('overtakes lower ones that wait, and never the leader', async () => {
+  it('overtakes waiting candidates with a lower priority, but never the leader', async () => {
     await using world = await World.open();
     const { leadership, waiting } = await standing(world, undefined, 0, -1, 5);
 
@@ -46,7 +46,7 @@ describe('priority', () => {
     expect(await waiting[3]).toMatchObject({ value: 'p5' });
   });
 
-  it('puts candidates in the order of their priorities, whichever order they came in', async () => {
+  it('orders candidates regardless of their order of arrival', async () => {
     await using world = await World.open();
     const { leadership } = await standing(world, 3, 1, 4, 1.5, 9, 2, 6);
 
@@ -54,7 +54,7 @@ describe('priority', () => {
     await leadership.resign();
   });
 
-  it('of the same height overtakes nobody: no ticket is written anew #election-31', async () => {
+  it('requeues no ticket if all priorities are equal #election-31', async () => {
     await using world = await World.open();
     const { clients } = await standing(world, 5, 5, 5);
 
@@ -69,7 +69,7 @@ describe('priority', () => {
   });
 
   // guarantees.md: no-preemption
-  it('costs one write for each that gives way, and then there is quiet', async () => {
+  it('costs one write per candidate that yields, and causes no further writes', async () => {
     await using world = await World.open();
     await standing(world, 0, 0, 0, 0, 0);
     const before = world.revision;
@@ -77,32 +77,32 @@ describe('priority', () => {
     const waiting = outcome(high.election('e').campaign('high', { priority: 1 }));
     await world.settle();
     const after = world.revision;
-    expect(after - before).toBe(7n); // its session, its ticket, and five that go behind it
+    expect(after - before).toBe(7n); // its session, its ticket, and five requeued tickets
 
     await world.advance(300_000);
 
-    expect(world.revision).toBe(after + 1n); // since when the leader leads
+    expect(world.revision).toBe(after + 1n); // the leader records heldSince
     expect((await lineOf(world)).slice(0, 2)).toEqual(['leader', 'high']);
     await Promise.all([high.close(), waiting]);
   });
 
-  it('is quiet also after many have come in the worst order', async () => {
+  it('causes no further writes after many candidates arrive in the worst order', async () => {
     await using world = await World.open();
     const priorities = Array.from({ length: 12 }, (_, i) => i);
     const before = world.revision;
     await standing(world, ...priorities);
-    // At most one for each pair, besides the sessions and the tickets.
+    // At most one write per pair of candidates, in addition to the sessions and the tickets.
     expect(Number(world.revision - before)).toBeLessThanOrEqual(2 * 13 + (12 * 11) / 2);
     const after = world.revision;
 
     await world.advance(300_000);
 
-    expect(world.revision).toBe(after + 1n); // since when the leader leads
+    expect(world.revision).toBe(after + 1n); // the leader records heldSince
     expect(await lineOf(world)).toEqual(['leader', ...priorities.reverse().map((p) => `p${p}`)]);
   });
 
   // guarantees.md: no-preemption
-  it('makes no leader give way, also one that leads before it has noticed', async () => {
+  it('never makes a leader yield, even one that has not yet noticed its election', async () => {
     await using world = await World.open();
     const { clients, leadership, waiting } = await standing(world, 0);
     const [, low] = clients;
@@ -117,7 +117,7 @@ describe('priority', () => {
     await Promise.all([high.close(), next]);
   });
 
-  it('is kept by a candidate that gives way, and by one that leads', async () => {
+  it('is preserved when a candidate yields', async () => {
     await using world = await World.open();
     const { clients } = await standing(world, 1, 2);
     const candidates = await clients[0]?.election('e').candidates();
@@ -129,10 +129,10 @@ describe('priority', () => {
   });
 
   it.each([
-    ['of another program', 'not ours'],
-    ['of a newer version', '{"v":2,"priority":9}'],
-    ['that makes no sense', '{"v":1,"priority":"9"}'],
-  ])('of a ticket %s is no reason to give way, and ends no campaign', async (_, text) => {
+    ['from another application', 'not ours'],
+    ['from a newer version', '{"v":2,"priority":9}'],
+    ['that is malformed', '{"v":1,"priority":"9"}'],
+  ])('in a ticket %s does not make a candidate yield or fail', async (_, text) => {
     await using world = await World.open();
     world.allowKeys('conclave/election/e/zz');
     const { leadership, waiting } = await standing(world, 0);
@@ -146,7 +146,7 @@ describe('priority', () => {
     expect(world.revision).toBe(before + 1n);
   });
 
-  it('is nothing on a path, where a value may look like anything #election-32', async () => {
+  it('is ignored in an election by path, where values are opaque #election-32', async () => {
     await using world = await World.open();
     const place = { path: 'go/e' };
     const [one, two, three] = [await world.client(), await world.client(), await world.client()];
@@ -163,9 +163,9 @@ describe('priority', () => {
   });
 
   it.each([
-    ['another program', 'not ours'],
+    ['another application', 'not ours'],
     ['a newer version', '{"v":2,"transferTo":"x"}'],
-  ])('waits behind a ticket of %s like everybody else #election-33', async (_, text) => {
+  ])('does not overtake a ticket written by %s #election-33', async (_, text) => {
     await using world = await World.open();
     const client = await world.client();
     world.engine.execute('put', put('conclave/election/e/0', text));
@@ -179,8 +179,8 @@ describe('priority', () => {
   });
 });
 
-describe('a candidate that gives way', () => {
-  it('and whose answer was lost stands once, behind the other', async () => {
+describe('a candidate that yields', () => {
+  it('has one ticket, behind the other candidate, if the response is lost', async () => {
     await using world = await World.open();
     const { clients, leadership, waiting } = await standing(world, 0);
     const low = clients[1] as Conclave;
@@ -196,7 +196,7 @@ describe('a candidate that gives way', () => {
     expect(await waiting[0]).toMatchObject({ value: 'p0' });
   });
 
-  it('and whose request lands late, too, stands once', async () => {
+  it('has one ticket if a duplicate request arrives late', async () => {
     await using world = await World.open();
     const { clients, leadership, waiting } = await standing(world, 0);
     const low = clients[1] as Conclave;
@@ -215,7 +215,7 @@ describe('a candidate that gives way', () => {
     expect(await lineOf(world)).toEqual([]);
   });
 
-  it('and is cancelled on the way leaves nothing', async () => {
+  it('leaves no ticket if it is aborted while the request is in flight', async () => {
     await using world = await World.open();
     const [leader, low, high] = [await world.client(), await world.client(), await world.client()];
     await using leadership = await leader.election('e').campaign('leader');
@@ -237,7 +237,7 @@ describe('a candidate that gives way', () => {
   });
 
   // guarantees.md: election-quota
-  it('and finds that the store has no space for a new ticket rejects, and leaves nothing', async () => {
+  it('rejects and leaves no ticket if etcd is over quota', async () => {
     await using world = await World.open();
     const { clients, leadership, waiting } = await standing(world, 0);
     world.lagWatches(clients[1] as Conclave, 100);
@@ -255,7 +255,7 @@ describe('a candidate that gives way', () => {
     await (await next).resign();
   });
 
-  it('and whose session was lost rejects, and is not crowned #election-34', async () => {
+  it('rejects and is not elected if its session is lost #election-34', async () => {
     await using world = await World.open();
     const { clients, leadership, waiting } = await standing(world, 0);
     const low = clients[1] as Conclave;

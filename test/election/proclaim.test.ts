@@ -16,7 +16,7 @@ async function leading(world: World): Promise<{ client: Conclave; leadership: Le
 
 describe('proclaim', () => {
   // guarantees.md: proclaim-keeps-position
-  it('keeps the place, the token, the guard and the lease', async () => {
+  it('keeps the position, the fencing token, the guard and the lease', async () => {
     await using world = await World.open();
     const { leadership } = await leading(world);
     const guard = leadership.guard();
@@ -26,13 +26,13 @@ describe('proclaim', () => {
 
     const [after] = await ticketsOf(world, 'e');
     expect(after?.createRevision).toBe(leadership.fencingToken);
-    expect(after?.lease).toBe(before?.lease); // else the ticket would be immortal
+    expect(after?.lease).toBe(before?.lease); // otherwise the ticket would never expire
     expect(after?.lease).not.toBe(0n);
     expect((await world.store.txn({ if: guard })).succeeded).toBe(true);
     await leadership.resign();
   });
 
-  it('keeps what else is written on the ticket: who it is, since when, and its priority', async () => {
+  it('keeps the other ticket fields: holder, timestamps and priority', async () => {
     await using world = await World.open();
     const client = await world.client();
     const leadership = await client.election('e').campaign('0', { priority: 3 });
@@ -42,12 +42,12 @@ describe('proclaim', () => {
     await leadership.proclaim('1');
 
     expect(before).toMatchObject({ priority: 3, holder: { name: 'client-1' } });
-    const heldSince = before?.since; // it led at once
+    const heldSince = before?.since; // it was elected immediately
     expect(await client.election('e').candidates()).toEqual([{ ...before, heldSince, value: '1' }]);
     await leadership.resign();
   });
 
-  it('that was applied but not answered is done, and not done twice #election-35', async () => {
+  it('is applied exactly once if its response is lost #election-35', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     const fault = world.dropReply(client, rewrite);
@@ -61,7 +61,7 @@ describe('proclaim', () => {
     await leadership.resign();
   });
 
-  it('whose request got lost is sent again', async () => {
+  it('is retried if its request is lost', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.dropRequest(client, rewrite);
@@ -73,7 +73,7 @@ describe('proclaim', () => {
   });
 
   // guarantees.md: proclaim-keeps-position
-  it('that lands late does not overwrite a newer one #election-36', async () => {
+  it('does not overwrite a newer value if it arrives late #election-36', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     const fault = world.delayRequest(client, { ...rewrite, ms: 20_000 });
@@ -87,7 +87,7 @@ describe('proclaim', () => {
     await leadership.resign();
   });
 
-  it('that was applied and lands once more does not overwrite a newer one', async () => {
+  it('does not overwrite a newer value if a duplicate request arrives late', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     const observer = new Observer(client.election('e'));
@@ -105,7 +105,7 @@ describe('proclaim', () => {
   });
 
   // guarantees.md: proclaim-keeps-position
-  it('that lands late brings no resigned leader back #election-37', async () => {
+  it('does not restore a resigned leader if it arrives late #election-37', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.delayRequest(client, { ...rewrite, ms: 20_000 });
@@ -121,7 +121,7 @@ describe('proclaim', () => {
     await next.resign();
   });
 
-  it('that lands late brings no leader back whose session was lost', async () => {
+  it('does not restore a leader whose session was lost if it arrives late', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.delayRequest(client, { ...rewrite, ms: 20_000 });
@@ -133,7 +133,7 @@ describe('proclaim', () => {
     expect(await ticketsOf(world, 'e')).toEqual([]);
   });
 
-  it('is done in the order of the calls, whatever becomes of the answers #election-38', async () => {
+  it('applies values in call order, even if responses are delayed or lost #election-38', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     const observer = new Observer(client.election('e'));
@@ -152,7 +152,7 @@ describe('proclaim', () => {
   });
 
   // guarantees.md: election-quota
-  it('is refused while the store is over its quota; what lands after all is overwritten by the next #election-39', async () => {
+  it('rejects while etcd is over quota, and the next call overwrites a value that was applied anyway #election-39', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.delayRequest(client, { ...rewrite, ms: 5_000 });
@@ -160,7 +160,7 @@ describe('proclaim', () => {
     expect(await world.run(outcome(leadership.proclaim('1')))).toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
     world.engine.noSpace = false;
     await world.advance(6_000);
-    expect(await valueOf(world)).toBe('1'); // "it may be written, or not"
+    expect(await valueOf(world)).toBe('1'); // a rejected call may still be applied
 
     await world.run(leadership.proclaim('2'));
 
@@ -168,7 +168,7 @@ describe('proclaim', () => {
     await leadership.resign();
   });
 
-  it('goes on while the store is away, until it is back', async () => {
+  it('retries until etcd is available again', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.partition(client, { refuses: true });
@@ -183,12 +183,12 @@ describe('proclaim', () => {
     await leadership.resign();
   });
 
-  it('rejects with HoldLostError when its session is lost meanwhile, at once #election-40', async () => {
+  it('rejects with HoldLostError as soon as its session is lost #election-40', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.partition(client);
     const proclaiming = outcome(leadership.proclaim('1'));
-    await world.advance(48_000); // its deadline
+    await world.advance(48_000); // the session deadline
 
     const error = await proclaiming;
     expect(error).toBeInstanceOf(HoldLostError);
@@ -208,7 +208,7 @@ describe('proclaim', () => {
     expect(await proclaiming).toBeInstanceOf(HoldLostError);
   });
 
-  it('finds out that somebody has removed the ticket: the leadership is lost, and says so #election-41', async () => {
+  it('detects a deleted ticket and reports the leadership as lost #election-41', async () => {
     await using world = await World.open();
     const { leadership } = await leading(world);
     await world.store.remove(leadership.key);
@@ -220,7 +220,7 @@ describe('proclaim', () => {
     expect(await ticketsOf(world, 'e')).toEqual([]);
   });
 
-  it('sends nothing once it is lost, given back, or suspect #election-42', async () => {
+  it('sends no request if the leadership is lost, released or in doubt #election-42', async () => {
     await using world = await World.open();
     const { client, leadership } = await leading(world);
     world.jumpWall(client, 3_600_000);
@@ -243,7 +243,7 @@ describe('proclaim', () => {
     expect(world.calls(client)).toHaveLength(given);
   });
 
-  it('at the same time as resign leaves nothing, in whichever order they arrive', async () => {
+  it('leaves no ticket if it races with resign, in either order', async () => {
     for (const first of ['proclaim', 'resign']) {
       await using world = await World.open();
       const { client, leadership } = await leading(world);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 
 it.each(['{"v":2,"since":7}', '{"v":1,"value":"x","transferTo":"y"}', '', 'null', '\u0000'])(
-  'a value on a shared path is nobody else’s business, whatever it looks like: %j',
+  'a value on a shared path is treated as opaque: %j',
   async (value) => {
     await using world = await World.open();
     const client = await world.client();

@@ -17,7 +17,7 @@ import { Proxy } from '../support/rig/proxy.js';
 import { Onlooker, untilLineUp } from './onlooker.js';
 
 const ttlMs = 3_000;
-/** Every new leader of etcd gives all leases their whole TTL again. */
+/** Allows for an etcd leader change, which resets every lease to its full TTL. */
 const takeoverMs = ttlMs + 2_000 + ttlMs;
 let cluster: Cluster;
 let conclave: Conclave;
@@ -42,18 +42,19 @@ beforeEach(() => {
   election = conclave.election(name);
 });
 
-/** A leader in a process of its own, and a candidate here that waits for it. */
+/** Starts a leader in a child process, and a candidate in this process that waits behind it. */
 async function contest(): Promise<{ leader: Client; led: Told; next: Promise<Leadership> }> {
   const leader = await Client.connect({ endpoints: cluster.endpoints, sessionTtlMs: ttlMs });
   const led = await leader.call<Told>('campaign', { name, value: 'old' });
   const next = election.campaign('new', { timeoutMs: 10 * takeoverMs });
-  next.catch(() => {}); // a test may fail before it waits for it
+  next.catch(() => {}); // a test may fail before it awaits this
   await untilLineUp(election, 'old', 'new');
   return { leader, led, next };
 }
 
 /**
- * Expects that the new leader leads, that the old one's ticket was gone before at every revision, and why it went.
+ * Asserts that the new leader leads, and that the old leader's ticket was removed first, for the given
+ * reason.
  */
 async function expectTakeover(
   { key, fencingToken }: Told,
@@ -68,7 +69,7 @@ async function expectTakeover(
   const old = lives.find((life) => life.key === key)!;
   expect(old.createRevision).toBe(Number(fencingToken));
   expect(old.deleteRevision).toBeLessThanOrEqual(Number(header.revision));
-  // All keys of a lease go at one revision, that of its session among them.
+  // All keys of a lease, including the session key, are deleted at the same revision.
   const session = lives.find((life) => life.key.startsWith('conclave/session/') && life.lease === old.lease)!;
   if (why === 'its lease has ended') expect(session.deleteRevision).toBe(old.deleteRevision);
   else expect(session.deleteRevision).toBeGreaterThan(old.deleteRevision);
@@ -76,7 +77,7 @@ async function expectTakeover(
 
 describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
   // guarantees.md: leader-crash
-  it('that is killed is followed by the next one when its lease has ended', async () => {
+  it('that is killed is replaced when its lease expires', async () => {
     const { leader, led, next } = await contest();
     const killedAt = performance.now();
     await leader.kill();
@@ -85,7 +86,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
     await expectTakeover(led, leadership, 'its lease has ended');
   });
 
-  it('that is killed together with the leader of etcd is followed by the next one all the same', async () => {
+  it('that is killed together with the etcd leader is still replaced', async () => {
     const { leader, led, next } = await contest();
     const member = await cluster.leader();
     const killedAt = performance.now();
@@ -100,7 +101,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
   });
 
   // guarantees.md: one-leader
-  it('that was stopped past its TTL finds out at its first look, when another one leads, and is refused', async () => {
+  it('that is paused past its TTL and replaced detects the loss on its first check, and its writes are rejected', async () => {
     const { leader, led, next } = await contest();
     await using stopped = leader;
     const report = stopped.call<Stillness>('standStill', { marks: `marks/${name}` });
@@ -121,7 +122,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
   });
 
   // guarantees.md: leader-crash
-  it('that is cut off from etcd has given up when the next one leads, and is refused afterwards', async () => {
+  it('that is partitioned from etcd steps down before its successor leads, and its later writes are rejected', async () => {
     const proxies = await Promise.all(cluster.endpoints.map((endpoint) => Proxy.start(endpoint)));
     const endpoints = proxies.map(({ endpoint }) => endpoint);
     const cutOff = await connect({ endpoints, sessionTtlMs: ttlMs });
@@ -155,7 +156,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
   });
 
   // guarantees.md: one-leader
-  it('that resigns is followed by the next one at once: by a delete, while its lease stands', async () => {
+  it('that resigns is replaced immediately, while its lease is still alive', async () => {
     await using session = await conclave.withSession({ ttlMs: 600_000 });
     const old = await session.election(name).campaign('old');
     const next = election.campaign('new', { timeoutMs: 10 * takeoverMs });
@@ -169,7 +170,7 @@ describe('a leader', { timeout: 10 * takeoverMs + 2 * guardMs }, () => {
 });
 
 it(
-  'candidates whose leases are revoked while they wait all reject, and none of 100 is ever crowned',
+  '100 candidates whose leases are revoked while they wait all reject, and none is elected',
   { timeout: 3 * guardMs },
   async () => {
     const leadership = await election.campaign('old');
@@ -183,7 +184,7 @@ it(
     const survivor = election.campaign('new');
     await expect.poll(async () => (await election.candidates()).length, { timeout: guardMs }).toBe(102);
 
-    // The last of them while the leader resigns.
+    // The last lease is revoked just before the leader resigns.
     const [last, ...others] = sessions.map(({ leaseId }) => leaseId).reverse();
     for (const lease of others) await conclave.store.lease.revoke(lease);
     const results = await Promise.all(ends.slice(0, -1));
@@ -201,7 +202,7 @@ it(
   },
 );
 
-/** A hold, as JSON carries it. */
+/** A hold serialized as JSON. */
 interface Told {
   readonly key: string;
   readonly fencingToken: string;

@@ -5,7 +5,7 @@ import { isRewrite, lineUp, noteOf, Observer, outcome, ticketsOf } from './fixtu
 
 interface Candidate {
   readonly client: Conclave;
-  /** Its leadership, or what its campaign was rejected with. */
+  /** Resolves to the leadership, or rejects with the campaign's error. */
   readonly crowned: Promise<Leadership>;
   readonly stop: AbortController;
 }
@@ -22,7 +22,7 @@ async function candidate(world: World, value: string, priority?: number): Promis
   const stop = new AbortController();
   const options = { signal: stop.signal, ...(priority !== undefined && { priority }) };
   const crowned = client.election('e').campaign(value, options);
-  crowned.catch(() => {}); // some are meant to end otherwise
+  crowned.catch(() => {}); // some campaigns are expected to reject
   await world.settle();
   return { client, crowned, stop };
 }
@@ -51,7 +51,7 @@ async function wishOf(world: World): Promise<string | undefined> {
 
 describe('transferTo', () => {
   // guarantees.md: atomic-transfer
-  it('gives the leadership to the one that is named; the others give way once and stay behind it #election-43', async () => {
+  it('passes the leadership to the target, and the other candidates yield once and stay behind it #election-43', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const [b, c, d] = [await candidate(world, 'b'), await candidate(world, 'c'), await candidate(world, 'd')];
@@ -63,7 +63,7 @@ describe('transferTo', () => {
     await leadership.transferTo(key);
     await world.settle();
 
-    expect(world.revision).toBe(before + 4n); // the note, two that give way, the resignation
+    expect(world.revision).toBe(before + 4n); // the transfer request, two requeued tickets and the resignation
     expect(leadership.isHeld()).toBe(false);
     const next = await d.crowned;
     expect(next.fencingToken).toBeGreaterThan(leadership.fencingToken);
@@ -75,7 +75,7 @@ describe('transferTo', () => {
     await observer.stop();
   });
 
-  it('to the next in line anyway: three requests, and nobody is bothered', async () => {
+  it('costs three requests and requeues no candidate if the target is already next', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -96,7 +96,7 @@ describe('transferTo', () => {
   });
 
   // guarantees.md: atomic-transfer
-  it('is not stopped by priority, of those before the one named and of those behind #election-44', async () => {
+  it('overrides the priorities of candidates before and behind the target #election-44', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const high = await candidate(world, 'high', 9);
@@ -114,7 +114,7 @@ describe('transferTo', () => {
     for (const { crowned } of [highest, high]) await (await crowned).resign();
   });
 
-  it('to one that does not stand rejects; the leader stays, and its wish is withdrawn', async () => {
+  it('rejects an unknown target, keeps the leadership and withdraws the transfer request', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -131,11 +131,11 @@ describe('transferTo', () => {
     b.stop.abort();
   });
 
-  it('to one that leaves before its turn rejects; the leader stays, and its wish is withdrawn #election-45', async () => {
+  it('rejects if the target leaves first, keeps the leadership and withdraws the transfer request #election-45', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
-    world.partition(b.client); // so it does not give way
+    world.partition(b.client); // so that it does not yield
     const c = await candidate(world, 'c');
     const key = await keyOf(world, 'c');
     const transferring = outcome(leadership.transferTo(key));
@@ -151,7 +151,7 @@ describe('transferTo', () => {
   });
 
   // guarantees.md: atomic-transfer
-  it('rejects when its time is up, or its signal aborts; the leader stays, and its wish is withdrawn #election-46', async () => {
+  it('rejects on timeout or abort, keeps the leadership and withdraws the transfer request #election-46', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -178,7 +178,7 @@ describe('transferTo', () => {
     expect(await lineOf(world)).toEqual(['leader', 'b', 'c']);
   });
 
-  it('without time to wait succeeds for the next in line, and rejects at once for another #election-47', async () => {
+  it('with a timeout of 0 succeeds if the target is next, and otherwise rejects immediately #election-47', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -194,7 +194,7 @@ describe('transferTo', () => {
     expect(leadership.isHeld()).toBe(false);
   });
 
-  it('rejects when the leader resigns meanwhile, since nobody gives way any more #election-48', async () => {
+  it('rejects if the leader resigns during the transfer, because candidates stop yielding #election-48', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const away = [await candidate(world, 'b'), await candidate(world, 'c')];
@@ -210,7 +210,7 @@ describe('transferTo', () => {
   });
 
   // guarantees.md: leader-crash
-  it('waits for a crashed candidate in between until its lease has ended #election-49', async () => {
+  it('waits for the lease of a crashed candidate ahead of the target to expire #election-49', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -228,7 +228,7 @@ describe('transferTo', () => {
     await (await c.crowned).resign();
   });
 
-  it('goes on when the store was away in between', async () => {
+  it('continues after an etcd outage', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -245,7 +245,7 @@ describe('transferTo', () => {
     await (await b.crowned).resign();
   });
 
-  it("waits for another program's ticket in between, which gives no way", async () => {
+  it('waits for a foreign ticket ahead of the target, which does not yield', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     world.engine.execute('put', put('conclave/election/e/0', 'not ours'));
@@ -260,7 +260,7 @@ describe('transferTo', () => {
     await (await c.crowned).resign();
   });
 
-  it('rejects with HoldLostError if the leadership is lost meanwhile, or was', async () => {
+  it('rejects with HoldLostError if the leadership is lost before or during the transfer', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -278,7 +278,7 @@ describe('transferTo', () => {
     expect(await ticketsOf(world, 'e')).toHaveLength(2);
   });
 
-  it('rejects with HoldLostError if its ticket was removed by somebody', async () => {
+  it("rejects with HoldLostError if the leader's ticket was deleted", async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -291,14 +291,14 @@ describe('transferTo', () => {
     expect((await b.crowned).isHeld()).toBe(true);
   });
 
-  it('rejects with HoldLostError if the leadership is given back, or its ticket removed, meanwhile #election-50', async () => {
+  it('rejects with HoldLostError if the leader resigns or its ticket is deleted during the transfer #election-50', async () => {
     for (const isRemoved of [false, true]) {
       await using world = await World.open();
       const { leadership } = await leader(world);
       const b = await candidate(world, 'b');
       world.partition(b.client);
       const c = await candidate(world, 'c');
-      world.partition(c.client); // nor does this one give way
+      world.partition(c.client); // this candidate does not yield either
       const d = await candidate(world, 'd');
       const transferring = outcome(leadership.transferTo(await keyOf(world, 'd')));
       await world.settle();
@@ -314,7 +314,7 @@ describe('transferTo', () => {
     }
   });
 
-  it('ends with ClosedError on close, which gives the leadership back #election-51', async () => {
+  it('rejects with ClosedError on close, which releases the leadership #election-51', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -329,7 +329,7 @@ describe('transferTo', () => {
     expect(await lineOf(world)).toEqual(['b', 'c']);
   });
 
-  it('keeps what is proclaimed meanwhile, before and after it has failed', async () => {
+  it('preserves values that are proclaimed during a transfer and after it fails', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -355,7 +355,7 @@ describe('transferTo', () => {
     await observer.stop();
   });
 
-  it('leaves no wish behind also if its session is suspect when the time is up', async () => {
+  it('withdraws the transfer request even if the session is in doubt at the timeout', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -368,13 +368,13 @@ describe('transferTo', () => {
     await world.advance(10);
 
     expect(await transferring).toBeInstanceOf(WaitTimeoutError);
-    expect(leadership.isHeld()).toBe(false); // for the moment
+    expect(leadership.isHeld()).toBe(false); // temporarily
     await world.advance(2_000);
     expect(leadership.isHeld()).toBe(true);
     expect(await wishOf(world)).toBeUndefined();
   });
 
-  it('a second wish counts, and the failure of the first does not withdraw it #election-52', async () => {
+  it('uses the second of two transfer requests, and the failure of the first does not withdraw it #election-52', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -397,8 +397,8 @@ describe('transferTo', () => {
   });
 });
 
-describe('the note of a transfer', () => {
-  it('whose answer was lost is written once, and obeyed', async () => {
+describe('a transfer request', () => {
+  it('is written once and takes effect if its response is lost', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const [b, c] = [await candidate(world, 'b'), await candidate(world, 'c')];
@@ -415,7 +415,7 @@ describe('the note of a transfer', () => {
   });
 
   // guarantees.md: atomic-transfer
-  it('that lands late, after it was withdrawn, bothers nobody', async () => {
+  it('has no effect if it arrives after it was withdrawn', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     await candidate(world, 'b');
@@ -436,7 +436,7 @@ describe('the note of a transfer', () => {
     c.stop.abort();
   });
 
-  it('that lands after the resignation brings the leader not back', async () => {
+  it('does not restore the leader if it arrives after the resignation', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -453,7 +453,7 @@ describe('the note of a transfer', () => {
 describe('transferTo from within lead', () => {
   // guarantees.md: atomic-transfer
   // guarantees.md: one-leader-callback
-  it('tells the callback to stop and resolves; the leadership passes on when that has ended #election-53', async () => {
+  it('aborts the callback and resolves, and the leadership passes when the callback finishes #election-53', async () => {
     await using world = await World.open();
     const client = await world.client();
     let held: Leadership | undefined;
@@ -478,7 +478,7 @@ describe('transferTo from within lead', () => {
     expect(held?.signal.reason).toMatchObject({ message: expect.stringContaining(key) as unknown });
     expect(held?.isHeld()).toBe(true);
     await world.advance(60_000);
-    expect(await wishOf(world)).toBe(key); // it stays next, whoever comes
+    expect(await wishOf(world)).toBe(key); // the target stays next, regardless of new candidates
     const high = await candidate(world, 'high', 9);
     expect((await lineOf(world)).slice(1, 2)).toEqual(['c']);
     finish();
@@ -487,7 +487,7 @@ describe('transferTo from within lead', () => {
     const next = await c.crowned;
     await world.advance(5_000);
     expect(runs).toBe(1);
-    expect(await ticketsOf(world, 'e')).toHaveLength(4); // it stands for election again, behind the others
+    expect(await ticketsOf(world, 'e')).toHaveLength(4); // the old leader campaigns again, behind the others
     await next.resign();
     await (await high.crowned).resign();
     await (await b.crowned).resign();
@@ -498,7 +498,7 @@ describe('transferTo from within lead', () => {
     await leading;
   });
 
-  it('is no error, also if the callback throws the reason', async () => {
+  it('is not reported as an error, even if the callback throws the abort reason', async () => {
     await using world = await World.open();
     const client = await world.client();
     const errors: unknown[] = [];
@@ -519,7 +519,7 @@ describe('transferTo from within lead', () => {
     expect(await lineOf(world)).toEqual(['b']);
   });
 
-  it('that fails leaves the callback running and the leader leading', async () => {
+  it('keeps the callback running and keeps the leadership if it fails', async () => {
     await using world = await World.open();
     const client = await world.client();
     const stop = new AbortController();
