@@ -13,7 +13,7 @@ function readSources(): Source[] {
     .map((path) => ({ path: path.replaceAll('\\', '/'), text: readFileSync(join(src, path), 'utf8') }));
 }
 
-/** A few files in memory, by path. */
+/** Creates in-memory source files from a map of path to text. */
 function files(texts: Readonly<Record<string, string>>): Source[] {
   return Object.entries(texts).map(([path, text]) => ({ path, text }));
 }
@@ -24,14 +24,14 @@ function complaints(text: string, path = 'lock/mutex.ts'): string[] {
 
 describe('src', () => {
   const sources = readSources();
-  sources.forEach(parse); // here, where no time limit counts: it takes a second, and many on a busy machine
+  sources.forEach(parse); // parse outside the test timeout: it takes a second, and much longer on a busy machine
 
-  it('has files to look at', () => expect(sources.length).toBeGreaterThan(0));
-  it('imports downwards only, without cycles', () => expect(importViolations(sources)).toEqual([]));
-  it('keeps to the rules of syntax', () => expect(sources.flatMap(syntaxViolations)).toEqual([]));
+  it('contains source files', () => expect(sources.length).toBeGreaterThan(0));
+  it('imports only from lower layers, without cycles', () => expect(importViolations(sources)).toEqual([]));
+  it('follows the syntax rules', () => expect(sources.flatMap(syntaxViolations)).toEqual([]));
 });
 
-describe('an import that is refused', () => {
+describe('the check rejects an import', () => {
   it.each([
     ['up', 'store/client.ts', "import { Session } from '../session/session.js';"],
     ['up, for a type', 'base/keys.ts', "import type { Store } from '../store/store.js';"],
@@ -57,7 +57,7 @@ describe('an import that is refused', () => {
     expect(importViolations(files({ [path]: text }))).toHaveLength(1);
   });
 
-  it('lazily loads a module that imports others', () => {
+  it('that lazily loads a module with imports of its own', () => {
     const lazy = files({
       'connect.ts': "export const load = () => import('./thread/launcher.js');",
       'thread/launcher.ts': "import { report } from '../base/diagnostics.js';",
@@ -65,7 +65,7 @@ describe('an import that is refused', () => {
     expect(importViolations(lazy)).toHaveLength(1);
   });
 
-  it('closes a cycle, and the cycle is named once', () => {
+  it('that closes a cycle, and reports the cycle once', () => {
     const cyclic = files({
       'store/client.ts': "import { Watch } from './watch.js';",
       'store/watch.ts': "import type { Range } from './range.js';",
@@ -77,7 +77,7 @@ describe('an import that is refused', () => {
   });
 });
 
-it('accepts the imports the design asks for', () => {
+it('accepts the imports that the architecture allows', () => {
   const good = files({
     'base/runtime.ts': "import { randomBytes } from 'node:crypto';",
     'store/client.ts': "import { sleep } from '../base/runtime.js'; import retry from 'p-retry';",
@@ -91,7 +91,7 @@ it('accepts the imports the design asks for', () => {
   expect(importViolations(good)).toEqual([]);
 });
 
-describe('a syntax that is refused', () => {
+describe('the syntax check rejects', () => {
   it.each([
     ['setTimeout(f, 1);', 'setTimeout'],
     ['globalThis.setInterval(f, 1);', 'globalThis.setInterval'],
@@ -139,7 +139,7 @@ describe('a syntax that is refused', () => {
   });
 });
 
-describe('a syntax that is accepted', () => {
+describe('the syntax check accepts', () => {
   it.each([
     'export interface Clock { performance: number; Date(): void }',
     'export interface Ticket { since: Date }',
@@ -155,7 +155,10 @@ describe('a syntax that is accepted', () => {
     expect(complaints(text)).toEqual([]);
   });
 
-  it.each(['base/runtime.ts', 'testing/world.ts', 'cli/lock.ts'])('raw time in %s', (path) => {
-    expect(complaints('setTimeout(f, Date.now());', path)).toEqual([]);
-  });
+  it.each(['base/runtime.ts', 'testing/world.ts', 'cli/lock.ts'])(
+    'direct use of timers and the clock in %s',
+    (path) => {
+      expect(complaints('setTimeout(f, Date.now());', path)).toEqual([]);
+    },
+  );
 });

@@ -1,9 +1,9 @@
 import { parseArgs, type ParseArgsConfig } from 'node:util';
 
-/** The usual status for a command line that makes no sense. */
+/** The conventional exit status for a usage error. */
 const usageStatus = 64;
 
-/** Ends the process with a line for people: a mistake on the command line has no stack. */
+/** Calls `read`. On a usage error, prints the message without a stack trace and exits. */
 export function orUsage<T>(read: () => T): T {
   try {
     return read();
@@ -14,12 +14,17 @@ export function orUsage<T>(read: () => T): T {
   }
 }
 
-/** As `parseArgs`, but what it does not know ends the process. */
+/** Like `parseArgs`, but exits the process on an invalid argument. */
 export function argumentsOf<T extends ParseArgsConfig>(config: T): ReturnType<typeof parseArgs<T>> {
   return orUsage(() => parseArgs(config));
 }
 
-/** @throws RangeError unless it is a number, from `least` on (0); `isWhole`: without a fraction */
+/**
+ * Parses a numeric option.
+ *
+ * @throws RangeError if it is not a number, is below `least` (default 0), or is not an integer although
+ *   `isWhole` is set
+ */
 export function numberOf(
   option: string,
   text: string,
@@ -31,7 +36,7 @@ export function numberOf(
   throw new RangeError(`--${option} takes a ${kind}, got ${JSON.stringify(text)}`);
 }
 
-/** @throws RangeError unless it is one of these */
+/** @throws RangeError if `text` is not in `known` */
 export function oneOf<T extends string>(option: string, text: string, known: readonly T[]): T {
   const found = known.find((each) => each === text);
   if (found !== undefined) return found;

@@ -17,7 +17,7 @@ const program = `
   void main();
 `;
 
-/** A folder with nothing in it but the bundle: whatever that wants to read at run time is missing. */
+/** A folder that contains only the bundle, so any file that the bundle reads at run time is missing. */
 const consumer = new Consumer();
 let cluster: Cluster;
 
@@ -34,7 +34,7 @@ it.each<[Format, string]>([
   ['esm', 'bundle.mjs'],
   ['cjs', 'bundle.cjs'],
 ])(
-  'a program in one file (%s) locks on etcd, and says what administering that needs',
+  'a single-file bundle (%s) acquires a lock on etcd, and explains what administrative calls require',
   async (format, name) => {
     await build({
       stdin: { contents: program, resolveDir: root },

@@ -8,7 +8,7 @@ import { snippetsOf } from './snippets.js';
 
 const page = readFileSync(join(root, 'docs/guide/bundlers-and-tests.md'), 'utf8');
 
-/** A service as NestJS has them, and its test. */
+/** A NestJS-style service. Its test follows. */
 const service = `
   import { connect, type Conclave } from 'conclave';
 
@@ -56,7 +56,7 @@ const program = `
 `;
 
 const consumer = new Consumer();
-/** Where bundles run: whatever they want to read there is missing. */
+/** An empty folder for running bundles, so any file that they read at run time is missing. */
 const elsewhere = new Consumer();
 let cluster: Cluster;
 
@@ -82,7 +82,7 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-/** Runs a command of the page, with our own tools where the project has none. */
+/** Runs a command from the guide. Tools that the consumer project lacks come from this repository. */
 function command(line: string): Promise<string> {
   const folders = [consumer.folder, root].map((folder) => join(folder, 'node_modules/.bin'));
   const path = [...folders, process.env['PATH']].join(delimiter);
@@ -96,7 +96,7 @@ function command(line: string): Promise<string> {
 
 const commands = snippetsOf('', page).flatMap(({ code }) => code.split('\n'));
 
-it('Jest with ts-jest, as NestJS sets it up, runs tests of a service that locks', async () => {
+it('Jest with ts-jest, configured as in NestJS, runs the tests of a service that uses a lock', async () => {
   const [, config = ''] = /```json\n([^]*?)```/.exec(page) ?? [];
   consumer.write('jest.config.json', config);
   const compilerOptions = {

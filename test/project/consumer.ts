@@ -7,24 +7,24 @@ import { snippetsOf } from './snippets.js';
 
 export interface Tarball {
   readonly path: string;
-  /** Bytes. */
+  /** The packed size in bytes. */
   readonly size: number;
   readonly unpackedSize: number;
   readonly files: readonly { readonly path: string }[];
 }
 
-/** A project of somebody who uses the package: an empty folder, into which it is installed. */
+/** An empty project into which the package is installed, as a user would do it. */
 export class Consumer {
   readonly folder: string = mkdtempSync(join(tmpdir(), 'conclave-consumer-'));
 
-  /** Asks for nothing that npm's cache has. */
+  /** Runs `npm install`, preferring npm's cache to the network. */
   async install(...args: readonly string[]): Promise<void> {
     const quietly = ['--prefer-offline', '--no-audit', '--no-fund'];
-    // Without the prefix npm looks for a project in the folders above.
+    // Without `--prefix`, npm searches the parent folders for a project.
     await this.run('npm', ['install', '--prefix', this.folder, ...quietly, ...args], 300_000);
   }
 
-  /** Packs the package into this folder. Its `dist` is what `npm run build` left. */
+  /** Packs the package into this folder, using the existing `dist` from `npm run build`. */
   async pack(): Promise<Tarball> {
     const pack = ['pack', '--json', '--ignore-scripts', '--pack-destination', this.folder];
     const answer = await run('npm', pack, { cwd: root, timeoutMs: 120_000 });
@@ -32,7 +32,7 @@ export class Consumer {
     return { ...packed, path: join(this.folder, packed.filename) };
   }
 
-  /** @param more further arguments of `npm install` */
+  /** @param more additional arguments for `npm install` */
   async installPacked(...more: readonly string[]): Promise<Tarball> {
     const tarball = await this.pack();
     await this.install('--ignore-scripts', tarball.path, ...more);
@@ -51,7 +51,7 @@ export class Consumer {
     return this.run(process.execPath, args);
   }
 
-  /** Rejects if the README's first program fails, or prints something else than the README says. */
+  /** Runs the README's first program. Rejects if it fails or its output differs from the README. */
   async runFirstProgram(): Promise<void> {
     const snippets = snippetsOf('README.md', readFileSync(join(root, 'README.md'), 'utf8'));
     const first = snippets.find(({ comments }) => comments.includes('first program'));
@@ -60,7 +60,7 @@ export class Consumer {
     checkOutput(first, await this.node('first.mjs'));
   }
 
-  /** `--no`: a program that is not installed here is not installed from elsewhere. */
+  /** Runs `npx` with `--no`, so that a missing program is not downloaded. */
   npx(...args: readonly string[]): Promise<string> {
     return this.run('npx', ['--no', '--', ...args]);
   }

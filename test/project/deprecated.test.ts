@@ -16,8 +16,8 @@ import { useVirtualClock } from '../support/virtual-clock.js';
 
 useVirtualClock();
 
-// The type checker fails where a former name is no longer the same type: `npm run check`.
-it('a program may go on with the former names of types', async () => {
+// `npm run check` fails if a deprecated name does not alias the same type as its replacement.
+it('the deprecated type names still work', async () => {
   expectTypeOf<Roll<number>>().toEqualTypeOf<MemberList<number>>();
   expectTypeOf<JobHappening>().toEqualTypeOf<JobEvent>();
   expectTypeOf<QueueHappening>().toEqualTypeOf<QueueChange>();

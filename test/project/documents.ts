@@ -2,13 +2,13 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { root } from './program.js';
 
-/** A page in Markdown, its path relative to the folder of its package. */
+/** A Markdown page, with its path relative to the package root. */
 export interface Document {
   readonly file: string;
   readonly text: string;
 }
 
-/** The README, and every page below docs/, of this package or of another one. */
+/** Returns the README and every page under docs/ of the package in `folder`. */
 export function manual(folder: string = root): Document[] {
   return [document('README.md', folder), ...documentsBelow('docs', folder)];
 }

@@ -11,7 +11,7 @@ interface Flags {
 
 const schema = z.object({ port: z.string().transform(Number) });
 
-/** Each field is declared by the name of the method that fills it. The compiler tests it: `npm run check`. */
+/** Each field's type is named after the method that returns it. `npm run check` verifies the types. */
 class Service {
   readonly mutex: api.Mutex;
   readonly rwLock: api.RwLock;
@@ -50,7 +50,7 @@ class Service {
   }
 }
 
-it('`config: Config<Flags>` and all other fields are declared by the names of their methods', async () => {
+it('the result of every factory method has a type of the same name, such as `config: Config<Flags>`', async () => {
   await using conclave = await api.connect('memory:');
   const service = new Service(conclave);
   const gives = Object.getOwnPropertyNames(Object.getPrototypeOf(api.Conclave.prototype));

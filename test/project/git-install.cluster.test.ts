@@ -5,8 +5,8 @@ import { Consumer } from './consumer.js';
 import { root, run } from './program.js';
 
 /**
- * The package from git, where no `dist` is: npm clones, installs the devDependencies and builds. This takes half a
- * minute of a whole core, so it is no part of `npm test`.
+ * Installs the package from git, which has no `dist`: npm clones it, installs the devDependencies and builds
+ * it. This uses a full core for 30 seconds, so it is not part of `npm test`.
  */
 const consumer = new Consumer();
 const clone = join(consumer.folder, 'clone');
@@ -18,7 +18,7 @@ beforeAll(async () => {
 
 afterAll(() => consumer.remove());
 
-/** All that git would take if it were committed now. */
+/** Commits a copy of the working tree, without ignored files, to a new repository. */
 async function commitWorkingTree(): Promise<void> {
   const listed = await run('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
     cwd: root,
@@ -36,7 +36,7 @@ async function commitWorkingTree(): Promise<void> {
 describe('the package installed from a git URL', () => {
   it("runs the README's first program", async () => consumer.runFirstProgram());
 
-  it('has a command that explains itself', async () => {
+  it('provides a CLI that prints its help', async () => {
     expect(await consumer.npx('conclave', '--help')).toContain('lock');
   });
 });

@@ -17,7 +17,10 @@ function citationsIn(source: string): { page: string; id: string; code: string }
 const guarantee = /^(?:- |\| )\*\*.+?\*\*(?: <!-- id: (\S+) -->)?/gm;
 const section = /^## .+(?:\n<!-- id: (\S+) -->)?/gm;
 
-/** The id of each match, or its text if it has none: that can never be cited, so the test reports it. */
+/**
+ * Returns the id of each match. A match without an id yields its text, which cannot be cited, so the test
+ * reports it.
+ */
 function idsIn(page: string, pattern: RegExp): string[] {
   return [...page.matchAll(pattern)].map(([text, id]) => id ?? text);
 }

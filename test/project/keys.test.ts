@@ -32,8 +32,8 @@ import { root } from './program.js';
 
 useVirtualClock();
 
-// Golden: clients of different versions, and programs in other languages, share these keys. Whoever changes a line here
-// changes it for them, too, and needs a new version number in the values, or a new place.
+// Golden tests: clients of different versions, and programs in other languages, share these keys. A change
+// here affects all of them, and requires a new format version in the values or a new key.
 
 const lease = 0x7d3a5c90b1e4fn;
 
@@ -106,7 +106,7 @@ const layout = {
   'and its guard': priorityKeys('/q', 7).guard,
 };
 
-it('the layout of the keys is what it has always been', () => {
+it('the key layout is unchanged', () => {
   expect(layout).toEqual({
     session: 'conclave/session/0007d3a5c90b1e4f',
     'asked for': 'conclave/session/0007d3a5c90b1e4f/ask/7d3a5c90b1e4f-1',
@@ -174,7 +174,7 @@ it('docs/reference/keys.md shows this layout', () => {
   for (const key of Object.values(layout)) expect(documented).toContain(` ${key}\n`);
 });
 
-it('the value of a ticket is what it has always been, and what docs/reference/keys.md shows', () => {
+it('the value of a ticket is unchanged, and matches docs/reference/keys.md', () => {
   const holder = { name: 'host-7:4711', host: 'host-7', pid: 4711, ns: 'conclave' };
   const value = encodeTicket(holder, 1_789_473_600_000);
   expect(value).toBe(
@@ -183,7 +183,7 @@ it('the value of a ticket is what it has always been, and what docs/reference/ke
   expect(JSON.parse(documentedValues()[0] ?? '')).toEqual(JSON.parse(value));
 });
 
-it('what is said to a session is what it has always been, and what docs/reference/keys.md shows', () => {
+it('the value of a session message is unchanged, and matches docs/reference/keys.md', () => {
   const by = { name: 'ops', host: 'host-8', pid: 815, ns: 'conclave' };
   const value = encodeMessage({ by, reason: 'deploy', deadlineMs: 10_000, at: 1_789_473_600_000 });
   expect(value).toBe(
@@ -192,7 +192,7 @@ it('what is said to a session is what it has always been, and what docs/referenc
   expect(JSON.parse(documentedValues()[3] ?? '')).toEqual(JSON.parse(value));
 });
 
-it('an outcome of a barrier is what it has always been, and what docs/reference/keys.md shows', () => {
+it('the value of a barrier outcome is unchanged, and matches docs/reference/keys.md', () => {
   const party = { ticket: ticketName(lease, 6), holder: 'host-7:4711' };
   const tripped = encodeOutcome({ kind: 'tripped', parties: [party] });
   const broken = encodeOutcome({ kind: 'broken', by: party });
@@ -211,7 +211,7 @@ function documentedValues(): string[] {
   return [...documented].map(([, json = '']) => json);
 }
 
-it('a ticket says what it wants where that matters', () => {
+it('a ticket records its mode or weight if it has one', () => {
   const holder = { name: 'me', host: 'host-7', pid: 4711, ns: 'conclave' };
   const start =
     '{"v":1,"holder":{"name":"me","host":"host-7","pid":4711,"ns":"conclave"},"since":1789473600000,';
@@ -220,7 +220,7 @@ it('a ticket says what it wants where that matters', () => {
   expect(encodeTicket(holder, 1_789_473_600_000, { weight: 3 })).toBe(`${start}"weight":3}`);
 });
 
-/** Everything in the store, with the session's lease called LEASE. */
+/** Returns all keys and values, with the session's lease id replaced by LEASE. */
 async function stored(conclave: Conclave): Promise<Record<string, string>> {
   const { kvs } = await conclave.store.get(prefix(''));
   const named = (text: string): string => text.replace(/[0-9a-f]{10,16}/, 'LEASE');
@@ -233,7 +233,7 @@ async function stored(conclave: Conclave): Promise<Record<string, string>> {
   );
 }
 
-it('each kind of lock puts what docs/reference/keys.md says, and leaves what it says', async () => {
+it('each kind of lock writes and leaves behind the keys in docs/reference/keys.md', async () => {
   await using conclave = await connect('memory:');
   const semaphore = conclave.semaphore('s', { limit: 5 });
   const holds = [
@@ -270,7 +270,7 @@ it('each kind of lock puts what docs/reference/keys.md says, and leaves what it 
   ]);
 });
 
-it('barriers, gates and latches put what docs/reference/keys.md says, and leave what it says', async () => {
+it('barriers, gates and latches write and leave behind the keys in docs/reference/keys.md', async () => {
   await using conclave = await connect('memory:');
   await conclave.gate('g').close();
   await conclave.gate({ path: '/g' }).close({ whileAlive: true });
@@ -291,7 +291,7 @@ it('barriers, gates and latches put what docs/reference/keys.md says, and leave 
   stop.abort();
   await second;
   const leaving = pass?.leave();
-  // It may go with the next commit.
+  // The write may be batched into the next commit.
   await eventually(
     async () => expect(Object.keys(await stored(conclave)).join()).toContain('/leave/'),
     5_000,
@@ -305,7 +305,7 @@ it('barriers, gates and latches put what docs/reference/keys.md says, and leave 
     'conclave/cyclic-barrier/c/in/LEASE-1': '{"parties":3} (leased)',
     'conclave/cyclic-barrier/c/left': 'LEASE-2',
     'conclave/double-barrier/d/in/LEASE-4': '{"parties":2} (leased)',
-    // Only the first number is called so here: that of the outcome.
+    // Only the first hex number in a key becomes LEASE. Here that is the number of the outcome.
     [`conclave/double-barrier/d/leave/LEASE/in/${/in\/(.*)-/.exec(pass?.key ?? '')?.[1]}-5`]:
       '{"entered":"LEASE-3"} (leased)',
   });
@@ -329,7 +329,7 @@ it('barriers, gates and latches put what docs/reference/keys.md says, and leave 
 });
 
 // limits.md: limits
-it('a process that holds a lock has put its session and its ticket, and nothing else', async () => {
+it('a process that holds a lock has written only its session key and its ticket', async () => {
   const conclave = await connect({ endpoints: ['memory:'], namespace: 'team/shop', holder: 'me' });
   const hold = await conclave.mutex('orders/42').acquire();
   const { kvs } = await conclave.store.get(prefix(''));
@@ -351,7 +351,7 @@ it('a process that holds a lock has put its session and its ticket, and nothing 
 });
 
 it.each(['a', 'a/b', '%2F', ' ', 'ü', '日本', '.', '..', 'x'.repeat(512)])(
-  'the name %j survives its encoding',
+  'the name %j round-trips through its encoding',
   (name) => {
     const encoded = encodeName(name);
     expect(encoded).not.toContain('/');
@@ -359,7 +359,7 @@ it.each(['a', 'a/b', '%2F', ' ', 'ü', '日本', '.', '..', 'x'.repeat(512)])(
   },
 );
 
-it('names and namespaces that would end up elsewhere are refused', () => {
+it('rejects names and namespaces that would produce wrong keys', () => {
   expect(() => encodeName('')).toThrow(TypeError);
   expect(() => encodeName('\ud800')).toThrow(TypeError);
   expect(() => encodeName('x'.repeat(513))).toThrow(RangeError);
@@ -367,7 +367,7 @@ it('names and namespaces that would end up elsewhere are refused', () => {
   for (const namespace of ['', '/a', 'a/']) expect(() => checkNamespace(namespace)).toThrow(TypeError);
 });
 
-it('each part of a queue puts what docs/reference/keys.md says, and leaves what it says', async () => {
+it('a queue writes and leaves behind the keys in docs/reference/keys.md', async () => {
   await using conclave = await connect('memory:');
   const jobs = conclave.queue('q', { maxRunning: 5 });
   await jobs.enqueue('x', { id: 'dead' });
@@ -416,7 +416,7 @@ it('each part of a queue puts what docs/reference/keys.md says, and leaves what 
   await delivery.ack();
 });
 
-it('counters and ids are decimal text, and stay', async () => {
+it('counters and ids are stored permanently as decimal strings', async () => {
   await using conclave = await connect('memory:');
   await conclave.counter('c').add(-5);
   await conclave.ids('i', { block: 10 }).next();

@@ -5,7 +5,7 @@ import { allDocuments, manual } from './documents.js';
 import { deadLinks, relativeLinks } from './links.js';
 import { root } from './program.js';
 
-it('every link from page to page leads somewhere, to its heading too', () => {
+it('every relative link points to an existing file and heading', () => {
   const documents = allDocuments();
   expect(documents.flatMap(relativeLinks).length).toBeGreaterThan(30);
   expect(deadLinks(documents, (path) => existsSync(join(root, path)))).toEqual([]);
@@ -20,12 +20,12 @@ it('docs/README.md, from which the site is built, lists every page of docs/', ()
   expect(unlisted).toEqual(['README.md']);
 });
 
-it('every page of docs/ that a source file names is there', () => {
+it('every page of docs/ that a source file mentions exists', () => {
   const folders = ['src', 'test', 'scripts', 'bench', 'examples'];
   const sources = folders.flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile() && /\.(ts|js|json)$/.test(entry.name))
-      // These speak of the pages of the released version.
+      // These files refer to the pages of released versions.
       .filter(({ parentPath }) => !parentPath.endsWith('released'))
       .map((entry) => join(entry.parentPath, entry.name)),
   );
@@ -36,9 +36,9 @@ it('every page of docs/ that a source file names is there', () => {
   expect(named.filter((each) => !existsSync(join(root, each.split(' ')[0] ?? '')))).toEqual([]);
 });
 
-it('every file that a page names is there', () => {
+it('every file that a page mentions exists', () => {
   const named = allDocuments()
-    .filter(({ file }) => file !== 'CHANGELOG.md') // tells of what was
+    .filter(({ file }) => file !== 'CHANGELOG.md') // may mention removed files
     .flatMap(({ file, text }) =>
       [...text.matchAll(/`((?:src|test|docs|scripts|bench|examples)\/[\w./-]+\.\w+)`/g)].map(
         ([, path = '']) => ({ file, path }),
@@ -48,7 +48,7 @@ it('every file that a page names is there', () => {
   expect(named.filter(({ path }) => !existsSync(join(root, path)))).toEqual([]);
 });
 
-it('finds links that lead nowhere, and none in code', () => {
+it('finds dead links, and ignores code', () => {
   const a = [
     '# One `thing`, and [another](b.md)',
     '[this](#one-thing-and-another) [that](b.md#two-1) [file](../c.ts) [web](https://example.org/x)',

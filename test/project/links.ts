@@ -1,14 +1,14 @@
 import { posix } from 'node:path';
 import type { Document } from './documents.js';
 
-/** The text without its code, in which `a[0](b)` would look like a link. */
+/** Strips code from the text, because `a[0](b)` would look like a link. */
 function prose(text: string): string {
   return text
     .replace(/^( *)(`{3,}|~{3,})[^]*?^ *\2 *$/gm, '')
     .replace(/`[^`\n]*`/g, (code) => code.replace(/[[\]()]/g, ''));
 }
 
-/** What the links to our own files say: `page.md#heading`. */
+/** Returns the targets of all relative links, such as `page.md#heading`. */
 export function relativeLinks({ text }: Document): string[] {
   const inline = [...prose(text).matchAll(/\]\(<?([^)\s>]+)>?(?: "[^"]*")?\)/g)];
   const references = [...prose(text).matchAll(/^ *\[[^\]]+\]: *(\S+)/gm)];
@@ -29,7 +29,7 @@ function anchorsOf(text: string): string[] {
   });
 }
 
-/** The links that lead nowhere, as `FILE: LINK`. */
+/** Returns the dead links, formatted as `FILE: LINK`. */
 export function deadLinks(documents: readonly Document[], exists: (path: string) => boolean): string[] {
   const anchors = new Map(documents.map(({ file, text }) => [file, anchorsOf(text)]));
   const leadsSomewhere = (from: string, link: string): boolean => {

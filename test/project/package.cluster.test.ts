@@ -7,7 +7,7 @@ import { manual } from './documents.js';
 import { deadLinks, relativeLinks } from './links.js';
 import { root, run } from './program.js';
 
-/** The package as its users get it: packed, installed, and used. */
+/** A project that installs and uses the packed package, as a user would. */
 const consumer = new Consumer();
 let tarball: Tarball;
 let packed: string[] = [];
@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterAll(() => consumer.remove());
 
 describe('the tarball', () => {
-  it('holds the library, its sources, its manual and its papers, and nothing else', () => {
+  it('contains only the library, its sources, the manual, examples, deployment files and top-level documents', () => {
     const papers = ['LICENSE', 'README.md', 'CHANGELOG.md', 'CONTRIBUTING.md'];
     expect(packed).toEqual(expect.arrayContaining([...papers, 'dist/index.js', 'docs/guide/locks.md']));
     const folders = /^(dist|src|deploy|docs|examples)\//;
@@ -28,21 +28,21 @@ describe('the tarball', () => {
     expect(packed.filter((path) => /\.test\./.test(path))).toEqual([]);
   });
 
-  // What people wait for in each build of an image. Find out what has grown before you raise it.
-  it('stays within its budget of size', () => {
+  // Users download the package in every image build. Find out what has grown before you raise the budget.
+  it('stays within its size budget', () => {
     expect(tarball.size).toBeLessThan(2_000_000);
     expect(tarball.unpackedSize).toBeLessThan(8_000_000);
   });
 
-  it('has a manual whose links lead to files that are installed, too', () => {
+  it('has a manual that links only to files in the package', () => {
     const pages = manual(join(consumer.folder, 'node_modules/conclave'));
     expect(relativeLinks(pages[0]!).length).toBeGreaterThan(20);
     const isThere = (path: string): boolean => packed.some((each) => `${each}/`.startsWith(`${path}/`));
     expect(deadLinks(pages, isThere)).toEqual([]);
   });
 
-  // `--force` only keeps npm from asking whether there is such a version already.
-  it('is what npm would publish, without correcting anything', { timeout: 60_000 }, async () => {
+  // `--force` only keeps npm from checking whether this version is already published.
+  it('passes npm publish --dry-run without corrections', { timeout: 60_000 }, async () => {
     const publish = 'npm publish --dry-run --ignore-scripts --force 2>&1';
     const said = await run('sh', ['-c', publish], { cwd: root, timeoutMs: 60_000 });
     const warnings = said.split('\n').filter((line) => line.startsWith('npm warn'));
@@ -51,11 +51,11 @@ describe('the tarball', () => {
     expect(said).toContain('+ conclave@');
   });
 
-  it('is clean for publint', async () => {
+  it('passes publint', async () => {
     await consumer.node(join(root, 'node_modules/publint/src/cli.js'), 'run', tarball.path, '--strict');
   });
 
-  // The rule left out holds that `require` cannot load an ES module; Node can, since 20.19 and 22.12.
+  // The ignored rule assumes that `require` cannot load an ES module. Node can since 20.19 and 22.12.
   it('has types that resolve for every importer (attw)', { timeout: 60_000 }, async () => {
     const attw = join(root, 'node_modules/@arethetypeswrong/cli/dist/index.js');
     const strictly = ['--profile', 'strict', '--ignore-rules', 'cjs-resolves-to-esm'];
@@ -63,7 +63,7 @@ describe('the tarball', () => {
   });
 });
 
-describe('a TypeScript consumer that checks its libraries', () => {
+describe('a TypeScript consumer that type-checks its libraries', () => {
   const program = `
     import { connect, type Hold } from 'conclave';
 
@@ -80,7 +80,7 @@ describe('a TypeScript consumer that checks its libraries', () => {
     );
   `;
 
-  // Node's types bring an AsyncDisposable of their own; in the other set ours must bring it.
+  // Node's types declare `AsyncDisposable`. With the browser's types, the package has to provide it.
   it.each([
     ['with the types of Node', ['ES2022'], ['node']],
     ['with the types of a browser', ['ES2022', 'DOM'], []],
@@ -91,7 +91,7 @@ describe('a TypeScript consumer that checks its libraries', () => {
   it.each([
     ['as TypeScript finds them', { module: 'commonjs' }],
     ['as Node 10 found them', { module: 'commonjs', moduleResolution: 'node10', ignoreDeprecations: '6.0' }],
-  ])('becomes CommonJS that runs, with packages found %s', { timeout: 60_000 }, async (_, options) => {
+  ])('compiles to working CommonJS, with packages resolved %s', { timeout: 60_000 }, async (_, options) => {
     const text = `
       import { connect, type Conclave } from 'conclave';
       import { type ClientOptions, World } from 'conclave/testing';
@@ -125,7 +125,7 @@ describe('a TypeScript consumer that checks its libraries', () => {
     skipLibCheck: false,
   };
 
-  /** Dependencies may bring other ones; those of the oldest Node we support are the ones to fit. */
+  /** Links the types of the oldest supported Node version, replacing any that a dependency installed. */
   function useOurNodeTypes(): void {
     const place = join(consumer.folder, 'node_modules/@types/node');
     rmSync(place, { recursive: true, force: true });
@@ -139,24 +139,24 @@ describe('the installed package', () => {
     await consumer.runFirstProgram();
   });
 
-  it('has a command that explains itself', async () => {
+  it('provides a CLI that prints its help', async () => {
     expect(await consumer.npx('conclave', '--help')).toContain('lock');
   });
 
-  it('loads neither etcd3 nor gRPC nor a parser of schedules before it needs them', async () => {
+  it('does not load etcd3, gRPC or a cron parser before it needs them', async () => {
     const loaded = await filesLoadedBy('conclave');
     expect(loaded.some((path) => path.includes('/conclave/dist/index.js'))).toBe(true);
     expect(loaded.filter((path) => lateComers.test(path))).toEqual([]);
   });
 
-  it('loads none of its other entries, and installs nothing for them', async () => {
+  it('does not load its other entry points, or install their peer dependencies', async () => {
     const others = /\/conclave\/dist\/(ui|overview|otel|nestjs|node-cron|outbox|thread|server|cli|testing)\//;
     expect((await filesLoadedBy('conclave')).filter((path) => others.test(path))).toEqual([]);
     const peers = ['@opentelemetry', '@nestjs', 'node-cron', 'preact'];
     expect(peers.filter((name) => existsSync(join(consumer.folder, 'node_modules', name)))).toEqual([]);
   });
 
-  it('serves its page, also from a bundle', async () => {
+  it('serves the dashboard, including from a bundle', async () => {
     const program = `
       import { connect } from 'conclave';
       import { createUi } from 'conclave/ui';
@@ -171,13 +171,13 @@ describe('the installed package', () => {
       expect(await consumer.node(file)).toContain('<title>Conclave');
   });
 
-  it('is watched by a probe that sees ES modules and CommonJS', async () => {
+  it('is checked by a load tracker that sees both ES modules and CommonJS', async () => {
     const loaded = await filesLoadedBy('etcd3');
     expect(loaded.some((path) => path.includes('/node_modules/etcd3/'))).toBe(true);
     expect(loaded.some((path) => path.includes('/node_modules/@grpc/'))).toBe(true);
   });
 
-  it('loads a parser of schedules for a schedule by cron', async () => {
+  it('loads the cron parser only for a cron schedule', async () => {
     const schedule = (when: string): string => `
       import { connect } from 'conclave';
       const conclave = await connect('memory:');
@@ -190,7 +190,10 @@ describe('the installed package', () => {
 
   const lateComers = /\/node_modules\/(etcd3|@grpc|@?protobufjs|croner|cron-parser|cron)\//;
 
-  /** ES modules as the loader meets them, CommonJS modules as they lie in its cache afterwards. */
+  /**
+   * Lists the files that an import loads: ES modules through a loader hook, and CommonJS modules from
+   * `require.cache`.
+   */
   function filesLoadedBy(specifier: string): Promise<string[]> {
     return filesLoadedWhile(`await import('${specifier}');`);
   }

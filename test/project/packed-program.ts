@@ -5,7 +5,7 @@ import { Consumer } from './consumer.js';
 import { root } from './program.js';
 import { snippetsOf } from './snippets.js';
 
-/** The program of a page, in an empty folder with the packed package, to be run as many processes. */
+/** Runs any number of instances of a manual page's program, in an empty folder with the packed package. */
 export class PackedProgram implements AsyncDisposable {
   readonly #consumer = new Consumer();
   readonly #running: ConclaveProgram[] = [];
@@ -21,7 +21,7 @@ export class PackedProgram implements AsyncDisposable {
     );
   }
 
-  /** @param other the folder of the package that the program needs besides */
+  /** @param other the folder of an additional package that the program needs */
   async install(other: string): Promise<void> {
     const { folder } = this.#consumer;
     await this.#consumer.installPacked();

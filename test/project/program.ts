@@ -3,12 +3,13 @@ import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** The folder of `package.json`, without a slash at its end. */
+/** The folder that contains `package.json`, without a trailing slash. */
 export const root: string = fileURLToPath(new URL('../..', import.meta.url)).replace(/\/$/, '');
 
 /**
- * A new folder for programs: inside the package, so that its own name leads to `dist`; put on the PATH, `conclave` is its
- * program, or that of another package. Whoever asks for it removes it.
+ * Creates a folder for test programs. It is inside the package, so importing `conclave` resolves to `dist`.
+ * It contains a `conclave` executable for the PATH, which runs the CLI of `folderOfPackage`. The caller must
+ * remove the folder.
  */
 export function programFolder(folderOfPackage: string = root): string {
   const parent = join(root, '.cache', 'snippets');
@@ -26,7 +27,10 @@ export interface ProgramOptions {
   readonly timeoutMs?: number;
 }
 
-/** Runs a program to its end. Resolves to what it printed; rejects, with all of it, if it failed or took too long. */
+/**
+ * Runs a program to completion. Resolves with its stdout, or rejects with all its output if it fails or times
+ * out.
+ */
 export function run(program: string, args: readonly string[], options: ProgramOptions): Promise<string> {
   const { cwd, env = {}, timeoutMs = 30_000 } = options;
   const settings = {

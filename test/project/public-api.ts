@@ -14,7 +14,7 @@ const entries = {
   'conclave/outbox': 'src/outbox/index.ts',
 };
 
-/** A source file: what it declares, and where it has other names from. */
+/** A source file, with the names that it declares and the names that it imports or re-exports. */
 interface Module {
   readonly path: string;
   readonly file: ts.SourceFile;
@@ -25,13 +25,13 @@ interface Module {
 interface Name {
   readonly path: string;
   readonly name: string;
-  /** Not there at run time. */
+  /** Whether the name exists only as a type. */
   readonly isType: boolean;
 }
 
 /**
- * What programs can use of this package: of each entry the names with their signatures and options, then what shows through them
- * without being exported itself. Read from the sources, so that nothing needs to be built.
+ * Returns a report of the public API. It lists the exports of each entry point with their signatures and
+ * options, followed by the unexported types that they refer to. It reads the sources, so no build is needed.
  */
 export function publicApi(): string {
   const modules = new Map<string, Module>();
@@ -40,7 +40,7 @@ export function publicApi(): string {
     modules.set(path, module);
     return module;
   };
-  /** To where it is declared; undefined if that is outside of the package. */
+  /** Resolves a name to its declaration. Returns undefined if it is declared outside the package. */
   const find = (name: Name): Name | undefined => {
     const module = moduleAt(name.path);
     if (module.declared.has(name.name)) return name;
@@ -69,7 +69,7 @@ export function publicApi(): string {
     return [`== ${entry}`, ...found.map((name) => (name ? tell(name) : ''))];
   });
   const inner = new Map<string, string>();
-  // Grows on the way: each of them may mention others.
+  // The array grows during the loop, because each name may refer to others.
   for (const name of mentioned) {
     if (!told.has(`${name.path} ${name.name}`)) inner.set(`${name.name} ${name.path}`, tell(name));
   }
@@ -96,7 +96,7 @@ function readModule(path: string): Module {
   return { path, file, declared, borrowed };
 }
 
-/** What else is said about a declaration stands in the API reference. */
+/** Reduces a doc comment to its `@deprecated` or `@hidden` tag. The rest belongs in the API reference. */
 function tagOnly(comment: string): string {
   const [tag] = /@(deprecated|hidden)/.exec(comment) ?? [];
   return tag === undefined ? '' : `/** ${tag} */\n`;
@@ -109,7 +109,7 @@ function declaredBy(statement: ts.Statement): string[] {
   return name === undefined ? [] : [name.getText()];
 }
 
-/** The names that a module has from others of this package. */
+/** Returns the names that a statement imports or re-exports from another module of this package. */
 function namesFrom(
   statement: ts.ImportDeclaration | ts.ExportDeclaration,
   path: string,
@@ -130,14 +130,17 @@ function namesFrom(
   });
 }
 
-/** Without private and protected members, those that are `@hidden`, and the constructor if only the type is exported. */
+/**
+ * Removes private, protected and `@hidden` members from a class, and its constructor if only the type is
+ * exported.
+ */
 function withoutInside(statement: ts.Statement, isType: boolean): ts.Statement {
   if (!ts.isClassDeclaration(statement)) return statement;
   const isUsable = (member: ts.ClassElement): boolean => {
     const inner = ts.ModifierFlags.Private | ts.ModifierFlags.Protected;
     if ((ts.getCombinedModifierFlags(member) & inner) !== 0) return false;
     if (member.name && ts.isPrivateIdentifier(member.name)) return false;
-    // TypeScript declares a method of such a name once more, as a property.
+    // TypeScript declares a method with a computed name a second time, as a property.
     if (ts.isPropertyDeclaration(member) && ts.isComputedPropertyName(member.name)) return false;
     if (ts.getJSDocTags(member).some(({ tagName }) => tagName.text === 'hidden')) return false;
     return !isType || !ts.isConstructorDeclaration(member);

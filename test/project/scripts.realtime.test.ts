@@ -8,7 +8,7 @@ import { root, run } from './program.js';
 const folder = mkdtempSync(join(tmpdir(), 'conclave-scripts-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** A file of vitest's JSON report with tests of these statuses. */
+/** Returns a file entry of vitest's JSON report, with one test per status. */
 function file(status: 'passed' | 'failed', ...tests: string[]): object {
   return { status, assertionResults: tests.map((each) => ({ fullName: each, status: each })) };
 }
@@ -28,12 +28,12 @@ const skipping = report('skipping.json', file('passed', 'passed', 'skipped', 'to
 const bad = report('bad.json', file('failed', 'passed', 'failed'));
 const broken = report('broken.json', file('failed'), file('passed', 'passed'));
 
-describe('the last line of several runs', () => {
-  it('is their sum', async () => {
+describe('the summary line of several runs', () => {
+  it('adds up their results', async () => {
     expect(await summary(good, good)).toBe('6 passed, 0 failed\n');
   });
 
-  it('names skipped tests only if there are any', async () => {
+  it('mentions skipped tests only if there are any', async () => {
     expect(await summary(good, skipping)).toBe('4 passed, 0 failed, 2 skipped\n');
   });
 
@@ -51,16 +51,16 @@ describe('the last line of several runs', () => {
   });
 });
 
-describe('the versions of etcd that are not installed', () => {
+describe('the etcd versions that are not installed', () => {
   const building = (env: Record<string, string>): Promise<string> =>
     run(process.execPath, [join(root, 'scripts/build-etcd.js')], { cwd: folder, env });
 
-  it('are left out without Go, which is said for each', async () => {
+  it('are skipped without Go, with a message for each', async () => {
     const said = await building({ PATH: folder, XDG_CACHE_HOME: folder });
     expect(said).toMatch(/^(etcd 3\.\d+\.\d+: not built: needs Go\n){2}$/);
   });
 
-  it('are built once', async () => {
+  it('are built only once', async () => {
     for (const release of Object.values(releases)) {
       const built = join(folder, 'conclave', 'etcd', release);
       mkdirSync(built, { recursive: true });

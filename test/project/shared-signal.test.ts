@@ -2,8 +2,8 @@ import { getEventListeners } from 'node:events';
 import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 
-/** Everything that takes a signal and goes on until it aborts. */
-it('one signal for the shutdown of a program ends any number of calls, and Node sees one listener #project-1', async () => {
+/** Covers the calls that accept a signal and run until it aborts. */
+it('one shutdown signal aborts any number of calls, and has a single listener #project-1', async () => {
   await using world = await World.open();
   const client = await world.client();
   const other = await world.client();

@@ -5,12 +5,14 @@ import { manual } from './documents.js';
 import { programFolder, root, run } from './program.js';
 import { isPrinted, snippetsOf, type Snippet } from './snippets.js';
 
-/** Every snippet of the README and of docs/, of this package or of another one. */
+/** Returns every snippet in the README and docs/ of the package in `folder`. */
 export function documentedSnippets(folder: string = root): Snippet[] {
   return manual(folder).flatMap(({ file, text }) => snippetsOf(file, text));
 }
 
-/** What Node runs: TypeScript loses its types, decorators are those of NestJS, and `await using` becomes what Node 20 knows. */
+/**
+ * Transpiles a TypeScript snippet for Node 20, including `await using` and the decorators that NestJS uses.
+ */
 export function asJavaScript({ language, code }: Snippet): string {
   if (language !== 'ts') return code;
   const compilerOptions = {
@@ -23,8 +25,8 @@ export function asJavaScript({ language, code }: Snippet): string {
 }
 
 /**
- * Runs a snippet with the built package as `conclave`, in a folder of its own. Rejects if it fails, or prints something
- * else than its document says.
+ * Runs a snippet in its own folder, with the built package as `conclave`. Rejects if it fails or its output
+ * differs from the document.
  */
 export async function runSnippet(snippet: Snippet, endpoint = '127.0.0.1:2379'): Promise<void> {
   const folder = programFolder();

@@ -25,17 +25,17 @@ describe('a snippet', () => {
     await expect(runSnippet(js('throw new Error("boom")'))).rejects.toThrow('boom');
   });
 
-  it('fails when it prints something else', async () => {
+  it('fails when its output differs', async () => {
     await expect(runSnippet(js('console.log(1)', '2'))).rejects.toThrow('a.md:1');
   });
 
-  it('may be TypeScript with `await using`, on Node 20 too', async () => {
+  it('can be TypeScript with `await using`, even on Node 20', async () => {
     const code = `await using it = { async [Symbol.asyncDispose](): Promise<void> { console.log('gone'); } };
       console.log(typeof it as string);`;
     await runSnippet({ ...js(code, 'object\ngone'), language: 'ts' });
   });
 
-  it('may be a command', async () => {
+  it('can be a shell command', async () => {
     await runSnippet({ ...js('echo $((6 * 7)) | cat', '42'), language: 'bash' });
     await expect(runSnippet({ ...js('false | cat'), language: 'bash' })).rejects.toThrow('exit status 1');
   });

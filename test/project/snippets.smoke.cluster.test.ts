@@ -18,7 +18,7 @@ beforeAll(async () => {
 
 afterAll(() => stop());
 
-it('the snippets of the documents that need an etcd run on one', { timeout: 120_000 }, async () => {
+it('the documented snippets that need etcd run on a real etcd', { timeout: 120_000 }, async () => {
   const failures: unknown[] = [];
   for (const snippet of documentedSnippets().filter((each) => intentOf(each) === 'run on etcd'))
     await runSnippet(snippet, endpoint).catch((error: unknown) => failures.push(error));

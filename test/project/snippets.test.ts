@@ -12,14 +12,14 @@ function only(text: string): Snippet {
 }
 
 describe('the documents', () => {
-  it('say of every snippet whether it is run, or why not', () => {
+  it('mark every snippet as run, or give a reason why it is not', () => {
     const unsaid = documented.filter((snippet) => intentOf(snippet) === 'unsaid');
     expect(unsaid.map((snippet) => `${snippet.file}:${snippet.line}`)).toEqual([]);
   });
 });
 
 describe('a snippet', () => {
-  it('is found with its comments, its line and its output', () => {
+  it('is parsed with its comments, line number and output', () => {
     const text = ['# Title', '', '<!-- first program -->', '<!-- run -->', '', `${fence}ts`, 'f();', fence];
     const printed = ['', `${fence}text`, 'done', fence, ''];
     expect(only([...text, ...printed].join('\n'))).toEqual({
@@ -32,7 +32,7 @@ describe('a snippet', () => {
     });
   });
 
-  it('is found within a list', () => {
+  it('is found inside a list item', () => {
     const item = [
       '1. Do this:',
       '   <!-- run -->',
@@ -44,14 +44,14 @@ describe('a snippet', () => {
     expect(only(item.join('\n'))).toMatchObject({ code: 'if true; then\n  ls; fi', comments: ['run'] });
   });
 
-  it('does not take a comment or an output from beyond a paragraph', () => {
+  it('ignores a comment or an output block that a paragraph separates from it', () => {
     const apart = ['<!-- run -->', 'Text.', `${fence}js`, 'f();', fence, 'More.', `${fence}text`, 'x', fence];
     const snippet = only(apart.join('\n'));
     expect(snippet.output).toBeUndefined();
     expect(intentOf(snippet)).toBe('unsaid');
   });
 
-  it('needs a reason not to be run', () => {
+  it('requires a reason to be marked as not run', () => {
     expect(intentOf({ ...only(`${fence}js\n${fence}`), comments: ['not run: it never ends'] })).toBe(
       'not run',
     );
@@ -67,7 +67,7 @@ describe('a snippet', () => {
     ['token … held', 'token\nheld', false],
     ['(a.b)', '(a.b)', true],
     ['a.b', 'axb', false],
-  ])('that promises %j and prints %j: %j', (expected, actual, verdict) => {
+  ])('that documents %j and prints %j matches: %j', (expected, actual, verdict) => {
     expect(isPrinted(expected, actual)).toBe(verdict);
   });
 });

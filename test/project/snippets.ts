@@ -1,17 +1,17 @@
 /**
- * The code in our documents, and what is said about it in HTML comments, which a reader does not see:
+ * A code block in the documentation. HTML comments, which readers do not see, control how it is tested:
  *
- * - `<!-- run -->`: the test runs it; it needs no etcd.
- * - `<!-- run: etcd -->`: the test runs it with an etcd in the place of `127.0.0.1:2379`.
+ * - `<!-- run -->`: the test runs it, without etcd.
+ * - `<!-- run: etcd -->`: the test runs it, replacing `127.0.0.1:2379` with the address of a test etcd.
  * - `<!-- not run: REASON -->`
- * - `<!-- first program -->`, beside `run`: also run against the packed package.
+ * - `<!-- first program -->`, together with `run`: the test also runs it against the packed package.
  *
- * A `text` block right after a block that is run is what it prints. There, a line `...` stands for any lines, and `…`
- * for anything within a line.
+ * A `text` block directly after a runnable block is its expected output. In that block, a line `...` matches
+ * any lines, and `…` matches any text within a line.
  */
 export interface Snippet {
   readonly file: string;
-  /** Of the opening fence, from 1. */
+  /** The 1-based line number of the opening fence. */
   readonly line: number;
   readonly language: Language;
   readonly code: string;
@@ -37,7 +37,7 @@ interface Block {
   readonly info: string;
   readonly body: string;
   readonly comments: readonly string[];
-  /** Nothing but blank lines lies between this block and the one before. */
+  /** Whether only blank lines separate this block from the previous one. */
   readonly follows: boolean;
 }
 
@@ -87,7 +87,7 @@ export function intentOf({ comments }: Snippet): Intent {
   return comments.some((comment) => /^not run: \S/.test(comment)) ? 'not run' : 'unsaid';
 }
 
-/** Whether a program printed what its document says. */
+/** Whether a program's output matches the documented output. */
 export function isPrinted(expected: string, actual: string): boolean {
   const pattern = expected.trim().split('\n').map(linePattern).join('');
   return new RegExp(`^${pattern}$`).test(`${actual.trim()}\n`);

@@ -13,7 +13,7 @@ const file = 'docs/getting-started/tutorial.md';
 const page = readFileSync(join(root, file), 'utf8');
 const snippets = snippetsOf(file, page);
 
-/** Does what a reader does, in the order of the page. Only ports and pids differ. */
+/** Follows the tutorial step by step, as a reader would. Only ports and pids differ. */
 async function followTutorial(startEtcd: () => Promise<string>): Promise<void> {
   const folder = programFolder();
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));

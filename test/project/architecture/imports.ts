@@ -2,7 +2,7 @@ import { posix } from 'node:path';
 import type ts from 'typescript';
 import { complaint, parse, type Source, syntax, walk } from './source.js';
 
-/** A folder of `src`, or a file at its root, is a layer. */
+/** Each folder of `src`, and each file at its root, is a layer. */
 type Layers = Readonly<Record<string, readonly string[]>>;
 
 const primitives = ['lock', 'election', 'barrier', 'queue', 'membership', 'config', 'counter', 'rate'];
@@ -10,7 +10,7 @@ const foundation = ['hold', 'line', 'session', 'store', 'base'];
 const roots = ['connect.ts', 'first-answer.ts', 'conclave.ts', 'deprecated.ts', 'primitives.ts'];
 const library = [...roots, ...primitives, ...foundation];
 
-/** What each layer may import besides itself. A layer that is not listed may not exist. */
+/** The other layers that each layer may import. Every layer must be listed. */
 const mayImport: Layers = {
   base: [],
   store: ['base'],
@@ -38,7 +38,7 @@ const mayImport: Layers = {
   cli: ['index.ts', 'server', 'overview', 'ui'],
 };
 
-/** Layers that most programs never need, and who loads them: with import(), when it is asked to. */
+/** Layers that most applications never need, and the layers that may load them on demand with `import()`. */
 const loadedBy: Layers = {
   thread: ['connect.ts'],
   server: ['cli'],
@@ -52,11 +52,17 @@ const grpcPackages = /^(etcd3|@grpc|@protobufjs|protobufjs)(\/|$)/;
 interface Import {
   readonly node: ts.Node;
   readonly specifier: string;
-  /** `value` loads the module with the importer, `dynamic` when it runs, `type` never. */
+  /**
+   * When the module is loaded: with the importer (`value`), when the expression runs (`dynamic`), or never
+   * (`type`).
+   */
   readonly kind: 'value' | 'type' | 'dynamic';
 }
 
-/** Arrows up, to a sibling or to a package that belongs elsewhere; and cycles. */
+/**
+ * Reports imports of a higher layer, a sibling layer or a package reserved for another layer, and import
+ * cycles.
+ */
 export function importViolations(sources: readonly Source[]): string[] {
   const files = sources.map((source) => ({ path: source.path, imports: importsOf(parse(source)) }));
   const arrows = files.flatMap(({ path, imports }) => imports.flatMap((each) => wrong(path, each)));
@@ -127,7 +133,7 @@ function kindOf(node: ts.Node): Import['kind'] {
   return 'value';
 }
 
-/** The file of `src` an import names, or nothing for a package or a module of Node. */
+/** Resolves an import to a file in `src`. Returns undefined for a package or a Node built-in. */
 function target(from: string, { specifier }: Import): string | undefined {
   if (!specifier.startsWith('.')) return undefined;
   return posix.normalize(posix.join(posix.dirname(from), specifier)).replace(/\.js$/, '.ts');
@@ -168,7 +174,10 @@ function wrongFile(path: string, to: string, { kind }: Import): string | undefin
   return `loads ${to}: only ${loaders.join(' and ')} may, and with import() when it is asked to`;
 }
 
-/** Each cycle once, from its first file in the order of the alphabet. Types count: a cycle of types cannot be read in order either. */
+/**
+ * Reports each cycle once, starting at its alphabetically first file. Type imports count, because they also
+ * prevent reading the files in order.
+ */
 function cycles(graph: ReadonlyMap<string, readonly string[]>): string[] {
   const found = new Set<string>();
   const done = new Set<string>();

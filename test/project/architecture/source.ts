@@ -1,9 +1,15 @@
 import ts from 'typescript';
 
-/** A plain copy: each look into the module itself runs a getter, and there are 170,000 nodes to ask. */
+/**
+ * A plain copy of the module. Each property access on the original runs a getter, and there are 170,000 nodes
+ * to check.
+ */
 export const syntax: typeof ts = { ...ts };
 
-/** A file of `src`, its path relative to that folder. Checks take these, so a test can feed them small bad ones. */
+/**
+ * A file in `src`, with its path relative to that folder. The checks accept these, so tests can pass in small
+ * invalid files.
+ */
 export interface Source {
   readonly path: string;
   readonly text: string;
@@ -12,10 +18,10 @@ export interface Source {
 const parsed = new WeakMap<Source, ts.SourceFile>();
 const options = {
   languageVersion: ts.ScriptTarget.ESNext,
-  jsDocParsingMode: ts.JSDocParsingMode.ParseNone, // a sixth of the time
+  jsDocParsingMode: ts.JSDocParsingMode.ParseNone, // saves a sixth of the parse time
 };
 
-/** Parses each source once, however many checks look at it: parsing takes longer than all of them. */
+/** Parses a source file and caches the result, because parsing takes longer than all checks together. */
 export function parse(source: Source): ts.SourceFile {
   const file =
     parsed.get(source) ?? ts.createSourceFile(source.path, source.text, options, true, ts.ScriptKind.TS);
@@ -23,7 +29,7 @@ export function parse(source: Source): ts.SourceFile {
   return file;
 }
 
-/** A violation as a line a reader can click on. */
+/** Formats a violation with a clickable `file:line` location. */
 export function complaint(node: ts.Node, text: string): string {
   const file = node.getSourceFile();
   const { line } = file.getLineAndCharacterOfPosition(node.getStart(file));

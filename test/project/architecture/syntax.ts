@@ -1,7 +1,7 @@
 import type ts from 'typescript';
 import { complaint, parse, type Source, syntax, walk } from './source.js';
 
-/** Raw time and chance: simulation cannot replace them. */
+/** Direct sources of time and randomness, which the simulation cannot replace. */
 const rawGlobals = new Set([
   'setTimeout',
   'setInterval',
@@ -26,7 +26,7 @@ const mayListen = /^(base\/when-aborted\.ts$|testing\/|cli\/|ui\/page\/)/;
 
 const vagueNames = /(^|\/)(utils?|types?|helpers?)\.ts$/;
 
-/** What no file of `src` may contain, whatever it imports. */
+/** Reports syntax that is forbidden in `src`. */
 export function syntaxViolations(source: Source): string[] {
   const file = parse(source);
   const found = file.statements.flatMap(topLevelAwaits);
@@ -41,7 +41,7 @@ export function syntaxViolations(source: Source): string[] {
   return found;
 }
 
-/** A module that awaits cannot be loaded by `require`. */
+/** Reports top-level `await`, which prevents `require` from loading a module. */
 function topLevelAwaits(node: ts.Node): string[] {
   if (syntax.isFunctionLike(node)) return [];
   const here = isAwait(node) ? [complaint(node, 'awaits at the top level')] : [];
@@ -71,7 +71,10 @@ function wrong(node: ts.Node): string | undefined {
   return undefined;
 }
 
-/** Each listener of its own makes a signal dearer for all that share it: `whenAborted` has one for all. */
+/**
+ * Reports `addEventListener`. Each listener makes a shared signal slower, so `whenAborted` registers only one
+ * per signal.
+ */
 function listening(node: ts.Node): string | undefined {
   if (!syntax.isPropertyAccessExpression(node) || node.name.text !== 'addEventListener') return undefined;
   return 'calls addEventListener instead of whenAborted';
@@ -98,7 +101,10 @@ function raw(node: ts.Node): string | undefined {
   return undefined;
 }
 
-/** `import { createHash } from 'node:crypto'`: the one thing there that leaves nothing to chance. */
+/**
+ * Whether only `createHash` is imported. It is deterministic, so it is the one allowed import from
+ * `node:crypto`.
+ */
 function isChecksum(moduleName: ts.Node): boolean {
   const { parent } = moduleName;
   const bindings = syntax.isImportDeclaration(parent) ? parent.importClause?.namedBindings : undefined;
@@ -130,7 +136,7 @@ function isModuleName(node: ts.StringLiteral): boolean {
   );
 }
 
-/** A name after a dot or before a colon belongs to an object, not to the global scope; a type is no use at all. */
+/** Whether an identifier refers to a value in scope, rather than to a property or a type. */
 function isReference(node: ts.Identifier): boolean {
   const { parent } = node;
   if (syntax.isPropertyAccessExpression(parent)) return parent.expression === node;

@@ -1,4 +1,4 @@
-// A peer of the bench whose queue is careless from the second time on that somebody works. Its address says how.
+// A benchmark peer whose queue misbehaves from the second call of `work` on. Its address selects the fault.
 import { setTimeout as delay } from 'node:timers/promises';
 
 export function open(fault) {

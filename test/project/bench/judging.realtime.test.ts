@@ -5,7 +5,7 @@ import { afterAll, expect, it } from 'vitest';
 import { root } from '../program.js';
 import { mentioning } from '../../support/mentioning.js';
 
-/** The bench is plain JavaScript without declarations. */
+/** Loads a benchmark module, which is plain JavaScript without type declarations. */
 const load = async <T>(file: string): Promise<T> => (await import(join(root, 'bench', file))) as T;
 
 interface Side {
@@ -19,14 +19,14 @@ type NewSide = new (command: string[], server: object) => Side;
 const folder = mkdtempSync(join(tmpdir(), 'conclave-bench-test-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-it('no figure comes of a lock that two had at a time', async () => {
+it('the benchmark rejects a lock that had two concurrent holders', async () => {
   const { LockSide } = await load<{ LockSide: NewSide }>('comparison/lock-side.js');
   const noServer = { address: '', folder, cpuMs: () => 0, commits: () => 0 };
   const worker = join(root, 'bench/peers/worker.js');
   const side = new LockSide([process.execPath, worker, '../../test/project/bench/unlocked'], noServer);
   const task = { use: 'lock', name: 'one', tasks: 1, times: 20, forMs: 60_000 };
 
-  await side.measure({ ...task, sessions: 1 }, 1); // alone, it is right
+  await side.measure({ ...task, sessions: 1 }, 1); // a single session passes
   await expect(side.measure({ ...task, sessions: 2 }, 1)).rejects.toThrow(mentioning(40, 'updates'));
   await side.close();
 });
@@ -36,19 +36,19 @@ async function careless(fault: string): Promise<Side> {
   const noServer = { address: fault, cpuMs: () => 0, requests: () => 0 };
   const worker = join(root, 'bench/queue/worker.js');
   const side = new QueueSide([process.execPath, worker, '../../../test/project/bench/careless'], noServer);
-  await side.measure(queueTask, 1); // right the first time
+  await side.measure(queueTask, 1); // the first run is correct
   return side;
 }
 
 const queueTask = { use: 'work', atATime: 1, perCall: 1, waiting: 5, forMs: 10, warmUp: 0 };
 
-it('no figure comes of a queue that loses a job', async () => {
+it('the benchmark rejects a queue that loses a job', async () => {
   const side = await careless('loses a job');
   await expect(side.measure(queueTask, 1)).rejects.toThrow(/\d+ jobs/);
   await side.close();
 });
 
-it('of a queue that gives one out twice the page says so', async () => {
+it('the benchmark reports a queue that delivers a job twice', async () => {
   const side = await careless('gives one out twice');
   expect(side.faults).toEqual([]);
   await side.measure(queueTask, 1);
@@ -56,7 +56,7 @@ it('of a queue that gives one out twice the page says so', async () => {
   await side.close();
 });
 
-it('figures come between their marks, and the rest of the page stays', async () => {
+it('the benchmark writes figures between their markers, and leaves the rest of the page unchanged', async () => {
   const { fillIn } = await load<{ fillIn: (text: string, parts: Record<string, string>) => string }>(
     'comparison/page.js',
   );

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { root, run } from '../program.js';
 import { tables } from './table.js';
 
-it('the bench plays each scenario of queues with all who are there', { timeout: 180_000 }, async () => {
+it('the benchmark runs every queue scenario with all available peers', { timeout: 180_000 }, async () => {
   const said = await run(process.execPath, ['bench/main.js', 'queue', '--tiny'], {
     cwd: root,
     timeoutMs: 170_000,

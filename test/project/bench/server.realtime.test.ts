@@ -6,7 +6,7 @@ import { expect, it, vi } from 'vitest';
 import { root } from '../program.js';
 import { patience } from '../../support/rig/patience.js';
 
-/** Starts a server of the bench, says where its data is, and stays. */
+/** Starts a benchmark server, prints its data directory and keeps running. */
 const program = `
   import { Server } from ${JSON.stringify(join(root, 'bench/comparison/server.js'))};
   const listen = (folder, port) => ['-e', \`require('net').createServer().listen(\${port}, '127.0.0.1')\`];
@@ -15,7 +15,7 @@ const program = `
   setInterval(() => {}, 1_000);
 `;
 
-it('nothing is left of a server when the bench is killed with its whole group', async () => {
+it("a server's data is removed when the benchmark's process group is killed", async () => {
   const bench = spawn(process.execPath, ['--input-type=module', '-e', program], { detached: true });
   const [folder] = (await once(bench.stdout, 'data')).map(String) as [string];
   expect(existsSync(folder)).toBe(true);

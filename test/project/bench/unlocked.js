@@ -1,4 +1,4 @@
-// A peer of the bench whose lock lets everybody in.
+// A benchmark peer whose lock provides no mutual exclusion.
 const session = { lock: (name, work) => work() };
 
 export function open() {

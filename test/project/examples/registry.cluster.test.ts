@@ -37,7 +37,7 @@ it('the registry lists instances, the client sends requests to them, and a kille
   await until(
     () => /^(?![+-]|hello).*web-1/m.test(client.stdout + client.stderr),
     'a request to web-1 fails',
-  ); // It stays listed until its lease expires.
+  ); // The instance stays listed until its lease expires.
   await client.printed('- web-1');
 
   await using again = example('instance.js', 'web-1');

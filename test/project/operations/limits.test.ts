@@ -7,11 +7,11 @@ import { idOf } from '../tables.js';
 import { documentedTable } from './document.js';
 
 const names = (count: number): string[] => Array.from({ length: count }, (_, i) => `n${i}`);
-/** A text of so many bytes, as JSON: two of them are its quotes. */
+/** Returns a string whose JSON encoding, including its two quotes, has this many bytes. */
 const json = (bytes: number): string => 'x'.repeat(bytes - 2);
 const hourly = { everyMs: 3_600_000 };
 
-/** Each limit, by the id of its row: takes or makes `count`, or rejects. */
+/** For each limit, keyed by row id, a function that performs an operation of size `count`. */
 const uses: Readonly<Record<string, (client: Conclave, count: number) => unknown>> = {
   'name-bytes': (client, count) => client.mutex(`${'ü'.repeat(80)}${'x'.repeat(count - 480)}`).tryAcquire(),
   'multi-lock-names': (client, count) => client.multiLock(names(count)).tryAcquire(),
@@ -26,7 +26,7 @@ const uses: Readonly<Record<string, (client: Conclave, count: number) => unknown
 };
 
 // limits.md: limits
-it('each limit of docs/reference/limits.md is one: that much is taken, and one more is refused', async () => {
+it('each limit in docs/reference/limits.md is exact: the limit is accepted, and one more is rejected', async () => {
   await using world = await World.open();
   world.allowKeys('k/');
   const client = await world.client();
@@ -50,7 +50,7 @@ it('each limit of docs/reference/limits.md is one: that much is taken, and one m
 });
 
 // limits.md: limits
-it('a TTL below two seconds, or of half seconds, is refused', async () => {
+it('rejects a TTL that is below two seconds or not a multiple of one second', async () => {
   await using world = await World.open();
   for (const sessionTtlMs of [1_000, 1_999, 2_500])
     expect(await outcome((async () => world.client({ sessionTtlMs }))())).toBeInstanceOf(RangeError);

@@ -20,7 +20,7 @@ afterAll(async () => {
 });
 
 // migration.md: from-etcd3
-it('a lock of etcd3 and a mutex of Conclave do not exclude each other, whatever they are called', async () => {
+it('an etcd3 lock and a Conclave mutex do not exclude each other, even with the same name or key', async () => {
   const theirs = await etcd3.lock('jobs').ttl(60).acquire();
   const mine = await conclave.mutex('jobs').tryAcquire();
   const onTheirKey = await conclave.mutex({ path: 'jobs' }).tryAcquire();
@@ -31,7 +31,7 @@ it('a lock of etcd3 and a mutex of Conclave do not exclude each other, whatever 
 });
 
 // migration.md: from-etcd3
-it('an election of etcd3 and one of Conclave on its path have one leader, in the order in which they came', async () => {
+it('an etcd3 election and a Conclave election on the same path elect one leader at a time, in arrival order', async () => {
   const election = conclave.election({ path: 'election/scheduler' });
   const untilTwo = (): Promise<void> =>
     vi.waitFor(async () => expect(await election.candidates()).toHaveLength(2), patience);

@@ -3,18 +3,18 @@ import { type Conclave, toText } from '../../../src/index.js';
 import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
 
-/** What a program of a later format may have written there. */
+/** A value in a future format. */
 const later = JSON.stringify({ v: 2, holder: { name: 'later', host: 'h', pid: 1, ns: 'conclave' } });
 const ticket = '7d3a5c90b1e4f-1';
 const formats = /format 2\D+1\b/;
 
-/** Of the error: which format was found, and which this version reads. */
+/** Matches an error that names both the format found and the format that this version reads. */
 const both = {
   code: 'CONFLICT',
   message: expect.stringMatching(formats) as string,
 };
 
-/** Puts it at `key`, and gives what becomes of `work` to `check`; then nothing of it is left. */
+/** Writes `value` to `key`, runs `work`, and removes the key. Returns the result or error of `work`. */
 async function planted(
   key: string,
   work: (client: Conclave, world: World) => Promise<unknown>,
@@ -36,26 +36,26 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
 }
 
 // upgrades.md: upgrades
-describe('what a newer version has written', () => {
-  it('keeps its place in the line of a mutex: order alone counts there', async () => {
+describe('a value written by a newer version', () => {
+  it('keeps its position in the wait queue of a mutex, where only the order matters', async () => {
     const waited = await planted(`conclave/lock/m/${ticket}`, (client) =>
       client.mutex('m').acquire({ timeoutMs: 1_000 }),
     );
     expect(waited).toMatchObject({ code: 'WAIT_TIMEOUT' });
   });
 
-  it('is not described to who inspects a mutex, or several', async () => {
+  it('makes inspect reject for a mutex or a multi-lock', async () => {
     const key = `conclave/lock/m/${ticket}`;
     expect(await planted(key, (client) => client.mutex('m').inspect())).toMatchObject(both);
     expect(await planted(key, (client) => client.multiLock(['m', 'n']).inspect())).toMatchObject(both);
   });
 
-  it('makes list reject, which would have to describe it', async () => {
+  it('makes list reject, because list would have to decode it', async () => {
     const listed = await planted(`conclave/lock/m/${ticket}`, (client) => all(client.list()));
     expect(listed).toMatchObject(both);
   });
 
-  it('lets no reader pass, since nobody knows whether it reads; a writer waits behind it', async () => {
+  it('makes a reader reject because its mode is unknown, while a writer waits behind it', async () => {
     const key = `conclave/rw/l/${ticket}`;
     expect(await planted(key, (client) => client.rwLock('l').read.acquire())).toMatchObject(both);
     expect(await planted(key, (client) => client.rwLock('l').inspect())).toMatchObject(both);
@@ -63,21 +63,21 @@ describe('what a newer version has written', () => {
     expect(writer).toMatchObject({ code: 'WAIT_TIMEOUT' });
   });
 
-  it('lets nobody take permits behind it, since nobody knows how many it takes', async () => {
+  it('makes a semaphore acquisition behind it reject, because its weight is unknown', async () => {
     const acquired = await planted(`conclave/semaphore/s/t/${ticket}`, (client) =>
       client.semaphore('s', { limit: 5 }).acquire(),
     );
     expect(acquired).toMatchObject(both);
   });
 
-  it('leads an election if it stands first there, and others wait for it', async () => {
+  it('leads an election if it is the first ticket, and other candidates wait for it', async () => {
     const campaigned = await planted(`conclave/election/e/${ticket}`, (client) =>
       client.election('e').campaign('x', { timeoutMs: 1_000 }),
     );
     expect(campaigned).toMatchObject({ code: 'WAIT_TIMEOUT' });
   });
 
-  it('keeps a gate closed, and anybody can open it', async () => {
+  it('keeps a gate closed, and any client can open the gate', async () => {
     const passed = await planted('conclave/gate/g', async (client, world) => {
       const closed = await outcome(client.gate('g').wait({ timeoutMs: 0 }));
       await client.gate('g').open();
@@ -87,10 +87,10 @@ describe('what a newer version has written', () => {
     expect(passed).toMatchObject({ code: 'WAIT_TIMEOUT' });
   });
 
-  it('is no party of a barrier of this version: who comes after it is refused', async () => {
+  it('does not count as a barrier party, and makes later arrivals reject', async () => {
     for (const folder of ['cyclic-barrier', 'double-barrier']) {
       const met = await planted(`conclave/${folder}/b/in/${ticket}`, (client, world) => {
-        world.allowKeys(`conclave/${folder}/b/left`); // removed with the last ticket, which is not ours to remove
+        world.allowKeys(`conclave/${folder}/b/left`); // removed together with the last ticket, which this client does not own
         return folder === 'cyclic-barrier'
           ? client.cyclicBarrier('b', { parties: 2 }).wait()
           : client.doubleBarrier('b', { parties: 2 }).enter();
@@ -99,7 +99,7 @@ describe('what a newer version has written', () => {
     }
   });
 
-  it('is a job that is given back, for workers that can read it', async () => {
+  it('in a job makes receive reject, and the job returns to the queue for workers that can read it', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', { id: 'new' });
@@ -112,7 +112,7 @@ describe('what a newer version has written', () => {
     expect(await queue.inspect()).toMatchObject({ ready: 1, running: [], dead: 0 });
   });
 
-  it('is a job that a worker reports, and it goes on with the others', async () => {
+  it('in a job is reported by a worker, which continues with other jobs', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     await queue.enqueue('x', { id: 'new' });
@@ -132,7 +132,7 @@ describe('what a newer version has written', () => {
     await world.run(working);
   });
 
-  it('is a schedule that is reported instead of listed, and not fired, or a dead letter that is listed with the reason', async () => {
+  it('in a schedule never fires and makes schedules() reject, and in a dead-letter job is listed with the format error', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
     const key = 'conclave/queue/q/schedule/nightly';
@@ -150,7 +150,7 @@ describe('what a newer version has written', () => {
     expect(dead).toMatchObject([{ id: 'x', error }]);
   });
 
-  it('is a member that is told apart as unreadable, and takes nothing from the others', async () => {
+  it('in a group is listed as unreadable, and does not affect other members', async () => {
     const roll = await planted(`conclave/group/g/new/${ticket}`, async (client) => {
       await client.group('g').join('here', { id: 'old' });
       return client.group('g').members();
@@ -158,7 +158,7 @@ describe('what a newer version has written', () => {
     expect(roll).toMatchObject({ members: [{ id: 'old' }], unreadable: [{ id: 'new', error: both }] });
   });
 
-  it('is a plan of shards that nobody of this version follows', async () => {
+  it('in a shard plan makes run reject', async () => {
     const ran = await planted('conclave/shards/g', (client) =>
       client
         .group('g')
@@ -169,7 +169,7 @@ describe('what a newer version has written', () => {
   });
 });
 
-it('what is written by the same format is read, whatever else it says', async () => {
+it('reads a value in the same format, and ignores its unknown fields', async () => {
   const value = JSON.stringify({ ...(JSON.parse(later) as object), v: 1, colour: 'red' });
   const seen = await planted(`conclave/lock/m/${ticket}`, (client) => client.mutex('m').inspect(), value);
   expect(seen).toMatchObject({ holder: { holder: { name: 'later' } } });

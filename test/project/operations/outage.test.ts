@@ -4,7 +4,7 @@ import { World } from '../../../src/testing/index.js';
 import { outcome } from '../../lock/observe.js';
 
 // runbooks.md: runbooks
-it('after an outage that has cost every session locks are to be had again, leaders lead and workers work, without a restart', async () => {
+it('locks, elections and workers recover without a restart from an outage that expires every session', async () => {
   await using world = await World.open();
   const clients = await Promise.all([1, 2, 3].map(() => world.client()));
   const stop = new AbortController();
@@ -43,11 +43,11 @@ it('after an outage that has cost every session locks are to be had again, leade
 });
 
 // guarantees.md: guarded-writes
-it('a lock alone lets a late write through, and the token keeps it out', async () => {
+it('a lock alone does not prevent a stale write, but its fencing token does', async () => {
   await using world = await World.open();
   world.allowKeys('db/');
   const [late, next] = [await world.client(), await world.client()];
-  /** A database that is reached by another way than the lock. */
+  /** Simulates a database that is reachable independently of the lock. */
   const plain = (value: string): Promise<unknown> => world.store.put('db/plain', value);
   const fenced = (value: string, token: bigint): Promise<unknown> =>
     world.store.txn({
@@ -73,7 +73,7 @@ it('a lock alone lets a late write through, and the token keeps it out', async (
   world.resume(late);
 });
 
-/** Ends as a careful function does: when it is told to. */
+/** Resolves when the signal aborts, as a well-behaved callback does. */
 function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((end) => signal.addEventListener('abort', () => end()));
 }

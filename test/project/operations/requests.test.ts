@@ -6,12 +6,12 @@ import { documentedTable } from './document.js';
 
 interface Scene {
   readonly world: World;
-  /** Its session is open. */
+  /** A client whose session is already open. */
   readonly one: Conclave;
   readonly other: Conclave;
 }
 
-/** What an operation needs before it can be counted, and the operation. */
+/** Performs the setup, and returns the operation to measure. */
 type Operation = (scene: Scene) => Promise<() => Promise<unknown>>;
 
 const operations: Readonly<Record<string, Operation>> = {
@@ -64,13 +64,13 @@ const operations: Readonly<Record<string, Operation>> = {
   },
 };
 
-/** Made by the other client of the scene. */
+/** The revisions that the other client creates during an operation. */
 const byOthers: Readonly<Record<string, number>> = {
   'acquire-contended': 1,
 };
 
 // limits.md: costs
-it('each operation costs what docs/reference/limits.md says', async () => {
+it('each operation costs the requests and revisions in docs/reference/limits.md', async () => {
   const rows = documentedTable('cost-table');
   expect(rows.map(idOf)).toEqual(['open-session', ...Object.keys(operations)]);
   for (const row of rows) {
@@ -106,7 +106,7 @@ function isRequest({ method }: { readonly method: string }): boolean {
 }
 
 // limits.md: costs
-it('a process has one session, and one watch on a lock however many of its tasks wait for it', async () => {
+it('a process uses one session and one watch per lock, regardless of how many tasks wait for the lock', async () => {
   await using world = await World.open();
   const [holder, client] = [await world.client(), await world.client()];
   const hold = await holder.mutex('m').acquire();

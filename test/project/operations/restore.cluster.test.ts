@@ -14,10 +14,10 @@ import { freePorts } from '../../support/rig/ports.js';
 const folder = mkdtempSync(join(tmpdir(), 'conclave-restore-'));
 const snapshot = join(folder, 'snapshot.db');
 const sessionTtlMs = 60_000;
-/** The lock was held when the snapshot was saved. */
+/** The hold that was active when the snapshot was saved. */
 let hold: Hold;
 let lease: bigint;
-/** The largest token that was given after that. */
+/** The largest token issued after the snapshot. */
 let latestToken: bigint;
 
 beforeAll(async () => {
@@ -32,7 +32,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** An etcd that was restored from the snapshot, for as long as `work` takes. */
+/** Restores an etcd from the snapshot, and runs it for the duration of `work`. */
 async function restored(
   { version, flags }: { version: 'installed' | '3.5'; flags: readonly string[] },
   work: (conclave: Conclave) => Promise<void>,
@@ -57,7 +57,7 @@ async function restored(
 
 // guarantees.md: etcd-restore
 // upgrades.md: upgrades
-it('after a restore what was released is held again until its lease ends, and tokens begin below those given since', async () => {
+it('after a restore, a released lock is held again until its lease ends, and tokens restart below those already issued', async () => {
   await restored({ version: 'installed', flags: [] }, async (conclave) => {
     expect((await conclave.mutex('m').inspect()).holder).toMatchObject({ key: hold.key });
     await conclave.store.lease.revoke(lease);
@@ -70,7 +70,7 @@ it('after a restore what was released is held again until its lease ends, and to
 
 // guarantees.md: etcd-restore
 // upgrades.md: upgrades
-it('after a restore with --bump-revision tokens go on above all that were given before', async (context) => {
+it('after a restore with --bump-revision, new tokens exceed all earlier ones', async (context) => {
   const reason = lacks('3.5');
   if (reason !== undefined) context.skip(reason);
   const flags = ['--bump-revision=1000000000', '--mark-compacted'];

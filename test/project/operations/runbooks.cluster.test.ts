@@ -25,13 +25,13 @@ afterAll(async () => {
 });
 
 // etcd-setup.md: etcd-setup
-it('etcd starts with the flags that are recommended, and serves', async () => {
+it('etcd starts and serves requests with the recommended flags', async () => {
   expect(flags).toHaveLength(3);
   await conclave.mutex('m').run((hold) => expect(hold.isHeld()).toBe(true));
 });
 
 // etcd-setup.md: etcd-setup
-it('the doctor finds no problem with an etcd that was set up like that', async () => {
+it('the doctor finds no problems in an etcd with the recommended flags', async () => {
   const { status, stdout } = await program(['doctor', '--ttl', '15s'], {
     CONCLAVE_ENDPOINTS: cluster.endpoints.join(','),
   });
@@ -39,7 +39,7 @@ it('the doctor finds no problem with an etcd that was set up like that', async (
 });
 
 // etcd-setup.md: etcd-setup
-it('who holds, who waits and a queue go on while etcd is compacted and defragmented', async () => {
+it('a holder, a waiter and a queue keep working through a compaction and a defragmentation', async () => {
   const other = await connect({ endpoints: cluster.endpoints, sessionTtlMs: 60_000 });
   try {
     const hold = await conclave.mutex('busy').acquire();
@@ -66,7 +66,7 @@ it('who holds, who waits and a queue go on while etcd is compacted and defragmen
 });
 
 // limits.md: limits
-it('a request that is too large for etcd is refused as such, and nothing is done', async () => {
+it('a request that is too large for etcd fails with INVALID_REQUEST and has no effect', async () => {
   const put = outcome(conclave.store.put('large', 'x'.repeat(1.5 * 1024 * 1024)));
   expect(await put).toMatchObject({ code: 'INVALID_REQUEST' });
   expect((await conclave.store.get('large')).kvs).toEqual([]);
@@ -74,7 +74,7 @@ it('a request that is too large for etcd is refused as such, and nothing is done
 });
 
 // runbooks.md: runbooks
-it('an etcd that is over its quota serves again after the commands of docs/operations/runbooks.md, and the hold from before still stands', async () => {
+it('the commands in docs/operations/runbooks.md recover an etcd that is over quota, and an existing hold survives', async () => {
   await using full = await Cluster.start({ flags: ['--quota-backend-bytes=4000000'] });
   const client = await connect({ endpoints: full.endpoints, sessionTtlMs: 60_000 });
   const folder = programFolder();
@@ -103,7 +103,7 @@ it('an etcd that is over its quota serves again after the commands of docs/opera
   }
 });
 
-/** Writes one key over and over, until etcd takes no more. */
+/** Writes one key repeatedly until etcd rejects the write. */
 async function fill(client: Conclave): Promise<void> {
   for (let i = 0; i < 100; i++) {
     const error = await outcome(client.store.put('ballast', 'x'.repeat(500_000)));

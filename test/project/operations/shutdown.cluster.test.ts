@@ -25,7 +25,7 @@ afterAll(async () => {
 });
 
 // shutdown.md: shutdown
-it('the program of docs/guide/shutdown.md ends by itself after a SIGTERM, and gives back by delete, before its lease is revoked', async () => {
+it('the program in docs/guide/shutdown.md exits on its own after SIGTERM, and deletes its ticket before its lease is revoked', async () => {
   const { header } = await conclave.store.get('any');
   const program = join(folder, 'program.mjs');
   const endpoint = cluster.endpoints[0] ?? '';
@@ -50,7 +50,10 @@ it('the program of docs/guide/shutdown.md ends by itself after a SIGTERM, and gi
   expect((await conclave.election('scheduler').leader())?.value).toBeUndefined();
 });
 
-/** What was deleted since then, and when, up to the end of the first session. */
+/**
+ * Returns the revision at which each key was deleted, from `startRevision` until the first session key is
+ * deleted.
+ */
 async function deletions(startRevision: bigint): Promise<Map<string, bigint>> {
   const found = new Map<string, bigint>();
   for await (const notice of conclave.store.watch(prefix('conclave/'), { startRevision, exclude: ['put'] })) {

@@ -5,14 +5,14 @@ import { idOf } from '../tables.js';
 import { documentedTable } from './document.js';
 
 interface Symptom {
-  /** Makes the queue stand still. */
+  /** Makes the queue stall. */
   readonly cause: (world: World, client: Conclave) => Promise<unknown>;
   readonly shows: Partial<QueueState> | Readonly<Record<string, unknown>>;
 }
 
 const queueOf = (client: Conclave): Queue => client.queue('q', { attempts: 2 });
 
-/** By the id of their row. */
+/** The symptoms, keyed by row id. */
 const symptoms: Readonly<Record<string, Symptom>> = {
   paused: {
     cause: async (world, client) => {
@@ -70,7 +70,7 @@ const symptoms: Readonly<Record<string, Symptom>> = {
       await queueOf(client).enqueue('x');
       await world.run(queueOf(worker).receive());
       world.crash(worker);
-      world.allowKeys('conclave/queue/q/active/'); // nobody looks after the queue
+      world.allowKeys('conclave/queue/q/active/'); // no process runs the queue's maintenance
       await world.advance(20_000);
     },
     shows: { ready: 0, running: [{ isOrphan: true }] },
@@ -85,7 +85,7 @@ const symptoms: Readonly<Record<string, Symptom>> = {
 };
 
 // runbooks.md: runbooks
-it('a queue that does not move shows why, in each of the ways of docs/operations/runbooks.md', async () => {
+it('inspect reveals each cause of a stuck queue that docs/operations/runbooks.md lists', async () => {
   const rows = documentedTable('stuck-queue-table');
   expect(rows.map(idOf)).toEqual(Object.keys(symptoms));
   for (const { cause, shows } of Object.values(symptoms)) {

@@ -6,12 +6,12 @@ import { documentedTable } from './document.js';
 
 const lock = 'm';
 
-/** A cell like `2.3 s`, in milliseconds. */
+/** Converts a cell such as `2.3 s` to milliseconds. */
 function toMs(cell = ''): number {
   return Number(/^([\d.]+) s$/.exec(cell)?.[1]) * 1_000;
 }
 
-/** When its session was last renewed: the time of the latest renewal it has sent. */
+/** Returns the time at which the client sent its latest lease renewal. */
 function lastRenewal(world: World, client: Conclave): number {
   return Math.max(
     ...world
@@ -21,7 +21,7 @@ function lastRenewal(world: World, client: Conclave): number {
   );
 }
 
-/** Holds the lock, with a session that has been renewed just now. */
+/** Acquires the lock, and returns right after the session's next renewal. */
 async function justRenewed(world: World, client: Conclave): Promise<Hold> {
   const hold = await client.mutex(lock).acquire();
   const before = world.now();
@@ -29,7 +29,7 @@ async function justRenewed(world: World, client: Conclave): Promise<Hold> {
   return hold;
 }
 
-/** When the hold is told of its loss, counted from the last renewal, if nothing gets through any more. */
+/** Partitions a holder, and returns the time from its last renewal until its signal aborts. */
 async function toldAfter(sessionTtlMs: number): Promise<number> {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs });
@@ -42,7 +42,7 @@ async function toldAfter(sessionTtlMs: number): Promise<number> {
   return (lostAt ?? NaN) - renewedAt;
 }
 
-/** Whether it still holds after a pause that begins just before a renewal was due. */
+/** Whether a hold survives a pause that starts just before a renewal is due. */
 async function survives(sessionTtlMs: number, pauseMs: number): Promise<boolean> {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs });
@@ -58,7 +58,10 @@ async function survives(sessionTtlMs: number, pauseMs: number): Promise<boolean>
   return isHeld;
 }
 
-/** As `survives`, for ten pauses. With 0 ms between them the event loop turns once: answers are read only after the next one. */
+/**
+ * Like `survives`, but for ten consecutive pauses. With 0 ms between pauses, the event loop turns only once,
+ * so responses are not read until after the next pause.
+ */
 async function survivesInARow(sessionTtlMs: number, pauseMs: number, betweenMs = 0): Promise<boolean> {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs });
@@ -75,7 +78,7 @@ async function survivesInARow(sessionTtlMs: number, pauseMs: number, betweenMs =
   return hold.isHeld();
 }
 
-/** How long after a crash the next one has it. */
+/** Returns the time from a holder's crash until the next waiter acquires the lock. */
 async function replacedAfter(sessionTtlMs: number, meanwhile?: (world: World) => void): Promise<number> {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs });
@@ -90,7 +93,7 @@ async function replacedAfter(sessionTtlMs: number, meanwhile?: (world: World) =>
 }
 
 // ttl.md: ttl
-it('a hold is told of its loss, survives pauses, and is replaced as the table of docs/operations/ttl.md says', async () => {
+it('loss detection, pause tolerance and takeover times match the table in docs/operations/ttl.md', async () => {
   const rows = documentedTable('ttl-table');
   expect(rows.length).toBeGreaterThan(3);
   for (const row of rows) {
@@ -106,7 +109,7 @@ it('a hold is told of its loss, survives pauses, and is replaced as the table of
 });
 
 // ttl.md: ttl
-it('pauses in a row cost no hold if each is as long as the table of docs/operations/ttl.md says, or half as long without time between them', async () => {
+it('a hold survives repeated pauses of the length in docs/operations/ttl.md, or of half that length back to back', async () => {
   for (const row of documentedTable('ttl-table')) {
     const [ttl, , , pause] = row.map(toMs) as [number, number, number, number];
     expect(await survivesInARow(ttl, pause - 20, 50)).toBe(true);
@@ -125,7 +128,7 @@ it.each([
   [200, 'expired'],
   [300, 'stalled'],
 ])(
-  'a pause that ends %i ms after the deadline ends the hold at the first look: %s',
+  'a pause that ends %i ms after the deadline invalidates the hold on the first check: %s',
   async (lateMs, reason) => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 15_000 });
@@ -140,7 +143,7 @@ it.each([
 );
 
 // ttl.md: ttl
-it('a process that ends in order keeps nobody waiting, whatever the TTL', async () => {
+it('a graceful shutdown hands over the lock immediately, regardless of the TTL', async () => {
   for (const [ttl] of documentedTable('ttl-table')) {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: toMs(ttl) });
@@ -156,7 +159,7 @@ it('a process that ends in order keeps nobody waiting, whatever the TTL', async 
 });
 
 // ttl.md: ttl
-it("a change of etcd's leader makes the takeover from a crashed process wait for another TTL", async () => {
+it('an etcd leader change delays the takeover from a crashed process by another TTL', async () => {
   const ttl = 10_000;
   const took = await replacedAfter(ttl, (world) => world.leaderChange());
   expect(took).toBeGreaterThan(ttl * 1.4);
@@ -164,7 +167,7 @@ it("a change of etcd's leader makes the takeover from a crashed process wait for
 });
 
 // versions.md: versions
-it('a process that was frozen for a minute has lost what it held, and takes it anew', async () => {
+it('a process that was frozen for a minute has lost its lock, and can acquire it again', async () => {
   await using world = await World.open();
   const client = await world.client();
   const hold = await client.mutex(lock).acquire();

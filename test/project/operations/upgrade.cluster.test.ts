@@ -23,33 +23,33 @@ afterAll(async () => {
 });
 
 // upgrades.md: upgrades
-it('who holds, who waits and a queue go on while etcd is upgraded member by member, from 3.4 to 3.5', async () => {
+it('a holder, a waiter and a queue keep working through a rolling upgrade of etcd from 3.4 to 3.5', async () => {
   const hold = await holder.mutex('m').acquire();
   let isIn = false;
   const waiting = other.mutex('m').acquire();
   waiting.then(
     () => (isIn = true),
-    () => {}, // awaited in the end
+    () => {}, // awaited at the end of the test
   );
   await vi.waitFor(async () => expect((await holder.mutex('m').inspect()).waiters).toHaveLength(1), patience);
   const stop = new AbortController();
   const done: unknown[] = [];
   const working = other.queue('q').work(({ value }) => void done.push(value), { signal: stop.signal });
 
-  working.catch(() => {}); // awaited in the end
+  working.catch(() => {}); // awaited at the end of the test
 
   const put: string[] = [];
   for (const version of path.slice(1)) {
     for (const member of [0, 1, 2]) {
       await cluster.upgrade(member, version);
       put.push(`${version}, member ${member}`);
-      // By an id, so that a call whose answer is lost may be made again.
+      // The id makes it safe to retry a call whose response was lost.
       await vi.waitFor(() => holder.queue('q').enqueue(put.at(-1), { id: put.length.toString() }), patience);
-      // In doubt for a moment, if another member leads now.
+      // The hold may be briefly in doubt after a leader change.
       await vi.waitFor(() => expect(hold.isHeld()).toBe(true), patience);
       expect(isIn).toBe(false);
     }
-    // Before the members agree on that, the next version refuses to start.
+    // The next version refuses to start until the members agree on the cluster version.
     for (const member of cluster.endpoints)
       await vi.waitFor(async () => expect(await agreedIn(member)).toBe(`${version}.0`), patience);
   }
@@ -62,7 +62,7 @@ it('who holds, who waits and a queue go on while etcd is upgraded member by memb
   await working;
 });
 
-/** What all members support, as far as this one has heard. */
+/** Returns the cluster version that this member reports. */
 async function agreedIn(member: string): Promise<string> {
   const answer = await fetch(`${member}/version`);
   const { etcdcluster } = (await answer.json()) as { readonly etcdcluster: string };

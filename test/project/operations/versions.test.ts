@@ -8,7 +8,7 @@ import { idOf } from '../tables.js';
 import { documentedTable } from './document.js';
 
 // versions.md: versions
-it('the versions that are said to be tested are those that the tests run on', () => {
+it('the versions documented as tested are the versions that the tests use', () => {
   const rows = documentedTable('version-table');
   const testedWith = new Map(rows.map(([what, , tested]) => [what, tested]));
   expect(testedWith.get('etcd 3.5')).toBe(releases['3.5']);
@@ -21,9 +21,9 @@ it('the versions that are said to be tested are those that the tests run on', ()
 });
 
 // versions.md: versions
-it('the doctor knows of the same bugs as docs/operations/versions.md, and of none in what is recommended', () => {
+it('the doctor reports the same bugs as docs/operations/versions.md, and none for the recommended versions', () => {
   const bugs = documentedTable('etcd-bug-table')
-    .filter((row) => idOf(row) !== 'watch-progress') // of no interest to primitives
+    .filter((row) => idOf(row) !== 'watch-progress') // does not affect the primitives
     .map(([what = '', mended = '']) => ({
       since: Number(/\b3\.4\.(\d+)/.exec(what)?.[1] ?? 0),
       mended: new Map(mended.split(', ').map((version) => splitVersion(version))),
@@ -47,7 +47,7 @@ it('the doctor knows of the same bugs as docs/operations/versions.md, and of non
   }
 });
 
-/** `3.4.36` as the line and the patch. */
+/** Splits a version such as `3.4.36` into its release line and patch number. */
 function splitVersion(version: string): [line: string, patch: number] {
   const [major, minor, patch] = version.split('.');
   return [`${major}.${minor}`, Number(patch)];

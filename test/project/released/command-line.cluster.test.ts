@@ -9,10 +9,13 @@ import { commandLines, record } from './command-lines.js';
 import { fieldsOf, missingFrom } from './fields.js';
 import { current, releases } from './released.js';
 
-/** With `CONCLAVE_RECORD=COMMIT`, that release runs instead of the current program, and what it adds is recorded. */
+/**
+ * With `CONCLAVE_RECORD=COMMIT`, the tests run that release instead of the current CLI, and record the fields
+ * that it adds.
+ */
 const recording = releases.find(({ commit }) => commit === process.env['CONCLAVE_RECORD']);
 
-/** `follow N CMD` ends CMD by a signal once it has printed N lines. */
+/** `follow N CMD` terminates CMD with a signal once it has printed N lines. */
 const follow = `#!/bin/bash
 lines=$1; shift
 told=$(mktemp)

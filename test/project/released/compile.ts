@@ -3,10 +3,10 @@ import ts from 'typescript';
 import { compilerOptions } from './declarations.js';
 
 /**
- * Compiles a program with the package in this folder as `conclave`. Gives what the compiler objects to, each with the line,
- * and with the last comment before it.
+ * Compiles a program against the package in `folder`, imported as `conclave`. Returns the compiler's errors,
+ * each with its source line and the nearest preceding comment.
  *
- * @param edit changes declarations before they are read
+ * @param edit transforms declaration files before the compiler reads them
  */
 export function objections(
   program: string,

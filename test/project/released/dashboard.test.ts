@@ -43,7 +43,7 @@ it.each(releasesSince('eed2243'))(
   },
 );
 
-/** Serves what a release has stored, and lists the status, content type and fields of each response. */
+/** Serves the data that a release stored, and lists the status, content type and fields of each response. */
 async function responsesOf(library: Package, release: Release): Promise<string[]> {
   await using old = await OldStore.open(release, library);
   const { world, client } = old;

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import ts from 'typescript';
 import type { Package } from './released.js';
 
-/** Strictest: whoever compiles with less has less to complain about. */
+/** The strictest options. Code that compiles with them also compiles with more lenient ones. */
 export const compilerOptions: ts.CompilerOptions = {
   module: ts.ModuleKind.NodeNext,
   moduleResolution: ts.ModuleResolutionKind.NodeNext,
@@ -15,18 +15,18 @@ export const compilerOptions: ts.CompilerOptions = {
   noEmit: true,
 };
 
-/** A name that programs can import. */
+/** A name that applications can import. */
 export interface Export {
   /** The name in the declarations, which may differ from `exportedAs`. */
   readonly name: string;
   readonly exportedAs: string;
   readonly entry: string;
-  /** It is there at run time, too. */
+  /** Whether the name also exists at run time. */
   readonly isValue: boolean;
   readonly symbol: ts.Symbol;
 }
 
-/** What the declarations of a built package say. */
+/** The type declarations of a built package. */
 export class Declarations {
   readonly checker: ts.TypeChecker;
   readonly exports: ReadonlyMap<ts.Symbol, Export>;
@@ -49,7 +49,7 @@ export class Declarations {
     this.exports = new Map(exported);
   }
 
-  /** What a name in the declarations stands for. */
+  /** Resolves a name in the declarations to its symbol. */
   symbolOf(name: ts.Node): ts.Symbol {
     const symbol = this.checker.getSymbolAtLocation(name);
     if (symbol === undefined) throw new Error(`unknown: ${name.getText()}`);
@@ -64,14 +64,15 @@ export class Declarations {
     return `import type { ${(specifier.propertyName ?? name).text} as ${name.text} } from ${from};`;
   }
 
-  /** Declared by the package, and not by Node or the language. */
+  /** Whether the declaration belongs to the package, rather than to Node or the language. */
   isOwn(declaration: ts.Node): boolean {
     return declaration.getSourceFile().fileName.startsWith(this.#dist);
   }
 
   /**
-   * Programs can use this member or signature. Not if it is private, or names a class that is not exported, if only by way of
-   * other types that are not: such ones are the inside of the package, and show because its other parts need them.
+   * Whether applications can use this member or signature. They cannot if it is private, or if it refers to
+   * an unexported class, directly or through other unexported types. Such members are internal, and are
+   * declared only because other parts of the package need them.
    */
   isUsable(declaration: ts.Declaration): boolean {
     const hidden = ts.ModifierFlags.Private | ts.ModifierFlags.Protected;
@@ -96,7 +97,7 @@ export class Declarations {
   }
 }
 
-/** The names of types within a piece of a declaration. */
+/** Returns the type names that occur in a part of a declaration. */
 export function namesIn(node: ts.Node): ts.Identifier[] {
   const names: ts.Identifier[] = [];
   const visit = (each: ts.Node): void => {

@@ -11,7 +11,7 @@ import { current, type Package, releasesSince } from './released.js';
 
 const bytes = Uint8Array.from({ length: 256 }, (_, index) => index);
 
-it.each(releasesSince('eed2243'))('conclave dev continues the --data file of %s', async (_, release) => {
+it.each(releasesSince('eed2243'))('conclave dev resumes from the --data file of %s', async (_, release) => {
   const folder = mkdtempSync(join(tmpdir(), 'conclave-released-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'dev.etcd');
@@ -21,7 +21,7 @@ it.each(releasesSince('eed2243'))('conclave dev continues the --data file of %s'
     await store.put('k/bytes', bytes);
     const { header } = await store.put('k/text', 'first');
     await store.compact(header.revision);
-    // From 1 MiB on, the file is rewritten without its compacted history.
+    // Once the file reaches 1 MiB, it is rewritten without its compacted history.
     await store.put('filler', 'x'.repeat(1_100_000));
     await eventually(() => expect(readFileSync(file, 'utf8').includes('{"pair":')).toBe(true));
     const compacted = (await store.remove('filler')).header.revision;

@@ -1,14 +1,18 @@
 import ts from 'typescript';
 import type { Declarations } from './declarations.js';
 
-/** Programs write values of a type and hand them over, or get and read them, or both. */
+/**
+ * Whether applications create values of a type and pass them in, or receive and read them. A type can have
+ * both directions.
+ */
 export type Direction = 'written' | 'read';
 
 const opposite = { written: 'read', read: 'written' } as const;
 
 /**
- * Finds out which of the exported types programs write, and which they read: from what functions and methods take and give.
- * Of a class nothing is written: programs hand back what they got.
+ * Determines which exported types applications write and which they read, from the parameters and results of
+ * functions and methods. A class is never written, because applications only pass back instances that they
+ * received.
  */
 export class Directions {
   readonly #declarations: Declarations;
@@ -24,7 +28,10 @@ export class Directions {
     }
   }
 
-  /** What no function takes or gives is read: it is there for programs to name. */
+  /**
+   * Whether a type has this direction. A type that no function accepts or returns counts as read, since it is
+   * exported for annotations.
+   */
   has(symbol: ts.Symbol, direction: Direction): boolean {
     return this.#found.get(symbol)?.has(direction) ?? direction === 'read';
   }

@@ -18,10 +18,10 @@ describe.each(releasesSince())('the entry points of %s', (_, release) => {
   });
 });
 
-/** In the declarations of a type: a file, what stands there, and what stands there instead. */
+/** An edit to the declarations of a type, which replaces `from` with `to` in a file. */
 type Change = readonly [what: string, type: string, file: string, from: string, to: string];
 
-describe('that program', () => {
+describe('the generated program', () => {
   const losses: readonly Change[] = [
     ['a name', 'import', 'index', 'CyclicBarrier, Trip', 'CyclicBarrier'],
     ['a name at run time', 'FailJob', 'index', 'FailJob', 'type FailJob'],

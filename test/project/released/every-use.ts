@@ -8,8 +8,9 @@ type Generic = { readonly typeParameters?: ts.NodeArray<ts.TypeParameterDeclarat
 const helpers = ['declare function given<T>(): T;', 'declare function takes<T>(value: T): void;'];
 
 /**
- * A program that uses all that a package declares: each name, member, argument and option, in each way that its declaration
- * allows. Another package that compiles it offers no less.
+ * Generates a program that uses every name, member, argument and option of a package, in every way that its
+ * declaration allows. If the program compiles against another version, that version offers at least the same
+ * API.
  */
 export function everyUse(declarations: Declarations): string {
   return new Uses(declarations).program();
@@ -18,7 +19,7 @@ export function everyUse(declarations: Declarations): string {
 class Uses {
   readonly #declarations: Declarations;
   readonly #directions: Directions;
-  /** Types that the package does not export, but names in what it does. */
+  /** Unexported types that exported declarations refer to. */
   readonly #unexported = new Map<string, string>();
   #functions = 0;
 
@@ -77,7 +78,10 @@ class Uses {
     return [takes(this.#text((type ?? initializer)!) + (questionToken ? ' | undefined' : ''), it)];
   }
 
-  /** It can be used as its bases, and has the members that it inherits, whatever it has made of them. */
+  /**
+   * Checks that a type is assignable to its base, and that inherited members keep their signatures even if
+   * overridden.
+   */
   #baseUses(base: ts.ExpressionWithTypeArguments, inherits: boolean): string[] {
     const symbol = this.#declarations.symbolOf(base.expression);
     const declaration = symbol.declarations!.find(
@@ -94,7 +98,7 @@ class Uses {
     return [...asBase, '{', ...aliases, ...this.#members(declaration), '}'];
   }
 
-  /** Writes an object with all it may have, and one with no more than it must have. */
+  /** Writes one object with all properties, and one with only the required properties. */
   #writings({ name, symbol }: Export, declaration: ts.InterfaceDeclaration): string[] {
     const properties = this.#declarations.checker.getDeclaredTypeOfSymbol(symbol).getProperties();
     const written = (some: readonly ts.Symbol[]): string => {
@@ -134,7 +138,7 @@ class Uses {
     // A copy of an unresolved conditional type is not assignable to the original.
     if (ts.isConditionalTypeNode(declaration.type)) return this.#within(declaration, [`it: ${it}`], []);
     const isWord = parts.every(({ flags }) => flags & ts.TypeFlags.Literal);
-    // There may be more words, and more kinds of what is read; those that there were are there.
+    // A later version may add literals, or variants of a type that is read, but must keep the existing ones.
     if (isWritten || isWord) return this.#within(declaration, [], [takes(it, given(text))]);
     const kinds = parts.map((part) => this.#wordsOf(part));
     if (kinds.some((words) => words.length === 0))
@@ -147,7 +151,7 @@ class Uses {
     return this.#within(declaration, [`it: ${it}`], readings);
   }
 
-  /** The properties by which programs tell it from others, with their values. */
+  /** Returns the discriminant properties of a type, with their values. */
   #wordsOf(type: ts.Type): [string, string][] {
     const { checker } = this.#declarations;
     return type.getProperties().flatMap((property): [string, string][] => {
@@ -156,7 +160,7 @@ class Uses {
     });
   }
 
-  /** Calls it with all arguments and options, and with no more than it needs. */
+  /** Calls a function once with all arguments and options, and once with only the required arguments. */
   #calls(callee: string, signature: ts.SignatureDeclaration, result?: string): string[] {
     const parameters = [...signature.parameters];
     const needed = parameters.filter(({ questionToken, initializer }) => !questionToken && !initializer);
@@ -179,7 +183,7 @@ class Uses {
     );
   }
 
-  /** Options are written on the spot: then the compiler objects to those that it does not know. */
+  /** Writes options as an object literal, so that the compiler reports unknown properties. */
   #argument(node: ts.TypeNode): string {
     const { checker } = this.#declarations;
     const type = checker.getNonNullableType(checker.getTypeAtLocation(node));
@@ -196,14 +200,17 @@ class Uses {
     return `{ ${values.join(', ')} }`;
   }
 
-  /** As a function, so that type parameters have a place to stand. */
+  /** Wraps the body in a function, which declares the type parameters. */
   #within({ typeParameters }: Generic, parameters: readonly string[], body: readonly string[]): string[] {
     const types = typeParameters ? `<${typeParameters.map((each) => this.#text(each)).join(', ')}>` : '';
     if (types === '' && parameters.length === 0) return [...body];
     return [`function use${++this.#functions}${types}(${parameters.join(', ')}) {`, ...body, '}'];
   }
 
-  /** A piece of a declaration as it stands. What it names is imported, or copied if it cannot be. */
+  /**
+   * Returns the source text of a node. The types that it refers to are imported, or copied if they cannot be
+   * imported.
+   */
   #text(node: ts.Node): string {
     for (const name of namesIn(node)) {
       const foreign = this.#declarations.foreignImportOf(name);
@@ -228,7 +235,7 @@ function takes(type: string, value: string): string {
   return `takes<${type}>(${value});`;
 }
 
-/** The parameters of a generic type or function, handed on. */
+/** Returns the type parameters of a generic type or function as a list of type arguments. */
 function argumentsOf({ typeParameters }: Generic): string {
   return typeParameters ? `<${typeParameters.map(({ name }) => name.text).join(', ')}>` : '';
 }

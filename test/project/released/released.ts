@@ -106,7 +106,7 @@ function unpack(commit: string): string {
   try {
     renameSync(fresh, folder);
   } catch (error) {
-    // Another test file was faster.
+    // Another test file unpacked it first.
     rmSync(fresh, { recursive: true });
     if (!existsSync(folder)) throw error;
   }

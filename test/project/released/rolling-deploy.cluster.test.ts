@@ -6,7 +6,7 @@ import { Cluster } from '../../support/rig/cluster.js';
 import { patience } from '../../support/rig/patience.js';
 import { current, oldest, type Package, releases } from './released.js';
 
-/** Far more than anything here takes. */
+/** A timeout far above any expected wait. */
 const patient = { timeoutMs: 30_000 };
 const sessionTtlMs = 60_000;
 
@@ -17,7 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.dispose());
 
-/** Both versions are loaded side by side: all that one knows of the other, it reads in etcd. */
+/** Both versions are loaded side by side, and communicate only through etcd. */
 const deploys = releases.flatMap((release) => [
   [`${release.commit}-then-current`, { release, one: release, other: current }] as const,
   [`current-then-${release.commit}`, { release, one: current, other: release }] as const,
@@ -39,12 +39,12 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await Promise.all([first.close(), second.close()]);
   });
 
-  /** Several tasks of each at a time. */
+  /** Runs several tasks concurrently on each of the two clients. */
   function crowd<T>(task: (client: Conclave, index: number) => Promise<T>): Promise<T[]> {
     return Promise.all(Array.from({ length: 12 }, (_, index) => task(index % 2 ? first : second, index)));
   }
 
-  it('a mutex has one holder, and tokens grow', async () => {
+  it('a mutex has one holder at a time, and tokens increase', async () => {
     const tokens: bigint[] = [];
     let inside = 0;
     await crowd((client) =>
@@ -58,7 +58,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => (a < b ? -1 : 1)));
   });
 
-  it('readers share, a writer is alone, and nobody passes it', async () => {
+  it('readers share a lock, a writer is exclusive, and no reader overtakes a waiting writer', async () => {
     const reader = await first.rwLock('rw').read.acquire();
     await (await second.rwLock('rw').read.acquire()).release();
     const writing = second.rwLock('rw').write.acquire();
@@ -72,7 +72,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await downgraded.release();
   });
 
-  it('permits stay within the limit, which either changes', async () => {
+  it('permits stay within the limit, which either version can change', async () => {
     const hold = await first.semaphore('s', { limit: 3 }).acquire({ permits: 2 });
     expect(await second.semaphore('s').tryAcquire({ permits: 2 })).toBeUndefined();
     const waiting = second.semaphore('s', { limit: 3 }).acquire({ permits: 2 });
@@ -82,7 +82,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await hold.release();
   });
 
-  it('several locks at once exclude each of them', async () => {
+  it('a multi-lock excludes other holders of each of its locks', async () => {
     const both = await first.multiLock(['a', 'b']).acquire();
     expect(await second.mutex('b').tryAcquire()).toBeUndefined();
     const waiting = second.multiLock(['b', 'c']).acquire();
@@ -114,7 +114,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect(seen.filter((value) => value !== undefined)).toEqual(['first', 'first, busy', 'second']);
   });
 
-  it('barriers have parties of both, and end for all in the same way', async () => {
+  it('barriers accept parties of both versions, and all parties see the same outcome', async () => {
     const trips = await crowd((client) => client.cyclicBarrier('c', { parties: 12 }).wait(patient));
     expect(trips.map(({ index }) => index).sort((a, b) => a - b)).toEqual(trips.map((_, index) => index));
     expect(new Set(trips.map(({ round }) => round)).size).toBe(1);
@@ -123,7 +123,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect(inside).toBe(12);
 
     const dying = await first.withSession();
-    // One after the other: a round only breaks if the survivor has seen the party that dies.
+    // Arrive sequentially, because a round only breaks if the survivor has seen the party that dies.
     const ends: Promise<unknown>[] = [];
     for (const client of [dying, second]) {
       ends.push(
@@ -141,7 +141,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await dying.close();
   });
 
-  it('latches count both, and gates hold up both', async () => {
+  it('latches count the arrivals of both versions, and gates block both', async () => {
     const counted = await crowd((client, index) =>
       client.latch('l', { count: 6 }).arrive(`host/${index >> 1}`),
     );
@@ -154,7 +154,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await waiting;
   });
 
-  it('jobs that one puts are done by the other, tried again, given up or cancelled', async () => {
+  it('jobs that one version enqueues are completed, retried, dead-lettered or canceled by the other', async () => {
     const queue = first.queue('q');
     const stop = new AbortController();
     const working = second.queue('q').work(
@@ -185,7 +185,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await working;
   });
 
-  it('jobs keep their order, whichever version puts and takes them, and count for the `maxSize` of both', async () => {
+  it('jobs keep their order whichever version enqueues and claims them, and count toward `maxSize` in both', async () => {
     const queues = [first, second].map((client) => client.queue('ordered', { maxSize: 12 }));
     for (let i = 0; i < 12; i++) await queues[i % 2]!.enqueue(i);
     for (const queue of queues)
@@ -199,7 +199,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect(taken).toEqual(taken.map((_, i) => i));
   });
 
-  it('jobs of a group take turns, also when they are delayed or tried again later', async () => {
+  it('jobs of a group run one at a time, even if they are delayed or retried', async () => {
     const stop = new AbortController();
     let running = 0;
     const working = [first, second].map((client) =>
@@ -225,7 +225,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await Promise.all(working);
   });
 
-  it('a schedule that both name puts one job at each instant, and both tell what happens', async () => {
+  it("a schedule that both versions create enqueues one job per occurrence, and the queue's events report it", async () => {
     const told: string[] = [];
     const telling = (async () => {
       for await (const event of second.queue('scheduled').events()) {
@@ -245,7 +245,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect(await second.queue('scheduled').schedules()).toEqual([]);
   });
 
-  it("Go's queues pass items on", async () => {
+  it('Go-compatible queues pass items between the versions', async () => {
     await first.queue({ path: `/${namespace}/q` }).enqueue('x');
     expect(toText(await second.queue({ path: `/${namespace}/q` }).dequeue(patient))).toBe('x');
   });
@@ -279,7 +279,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await Promise.all(running);
   });
 
-  it('configuration, counters and ids lose nothing', async () => {
+  it('configuration values, counters and ids lose no updates', async () => {
     const [mine, theirs] = [first, second].map((client) => client.config('limits', { fallback: 0 }));
     await Promise.all([mine!.ready(), theirs!.ready()]);
     await crowd((client) => client.config('limits', { fallback: 0 }).update((value) => value + 1));
@@ -290,7 +290,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect(new Set(ids).size).toBe(12);
   });
 
-  it('a holder is asked by the other one, and robbed', async () => {
+  it("a holder receives the other version's release request, and can be force-released by it", async () => {
     const hold = await first.mutex('asked').acquire();
     await second.requestRelease('mutex', 'asked', { reason: 'deploy' });
     await aborted(hold.releaseRequested);
@@ -301,7 +301,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await (await second.mutex('asked').acquire()).release();
   });
 
-  it('what a killed process had passes to the other version', async () => {
+  it("a killed process's lock, leadership and job pass to the other version", async () => {
     const options = { endpoints: cluster.endpoints, namespace, sessionTtlMs };
     await using process = await Client.connect(options, one.folder);
     const { key, fencingToken } = await process.acquire('killed');
@@ -365,7 +365,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect([await completeNext(), await completeNext()]).toEqual(['hold', 'after hold']);
   });
 
-  it('steps and errors pass from attempt to attempt, and an ack enqueues the next job', async () => {
+  it('steps and errors carry over between attempts, and an ack enqueues the next job', async () => {
     await first.queue('steps').enqueue('x', { id: 'order' });
     for (const [client, name] of [
       [first, 'charge'],
@@ -390,7 +390,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await next.ack();
   });
 
-  it('replace changes a waiting job of the other version, and runs a running one once more', async () => {
+  it('replace updates a waiting job of the other version, and reruns a running job', async () => {
     const [mine, theirs] = [first.queue('latest'), second.queue('latest')];
     const latest = { id: 'index', replace: true };
     await mine.enqueue(1, { ...latest, delayMs: 3_600_000 });
@@ -406,7 +406,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect(await mine.inspect()).toMatchObject({ ready: 0, delayed: 0, held: 0, running: [] });
   });
 
-  it('one lists, changes, force-releases and clears the jobs of the other', async () => {
+  it('one version lists, changes, force-releases and clears the jobs of the other', async () => {
     const [queue, operator] = [first.queue('operated'), second.queue('operated')];
     await queue.enqueueAll(['a', 'b'].map((id) => ({ id, value: 'x', delayMs: 3_600_000 })));
     expect((await operator.jobs({ state: 'delayed' })).jobs.map(({ id }) => id)).toEqual(['a', 'b']);
@@ -481,7 +481,7 @@ describe(`${oldest.commit}, which has no flows, replace or error history:`, () =
     await Promise.all([old.close(), young.close()]);
   });
 
-  it('jobs wait for others that a worker of the released version does, and it can cancel them', async () => {
+  it('jobs wait for dependencies that a worker of the released version runs, and that version can cancel them', async () => {
     const stop = new AbortController();
     const done: string[] = [];
     const working = old.queue('flow').work(({ id }) => void done.push(id), { signal: stop.signal });
@@ -506,7 +506,7 @@ describe(`${oldest.commit}, which has no flows, replace or error history:`, () =
     await working;
   });
 
-  it('the latest call for a job counts, also while a worker of the released version runs it', async () => {
+  it('the latest replace wins, even while a worker of the released version runs the job', async () => {
     const latest = { id: 'index', replace: true };
     await young.queue('latest').enqueue(1, latest);
     const running = await old.queue('latest').receive(patient);
@@ -517,7 +517,7 @@ describe(`${oldest.commit}, which has no flows, replace or error history:`, () =
     await next.ack();
   });
 
-  it('the errors of a job are kept, though a worker of the released version takes it in between', async () => {
+  it("a job's errors are kept even if a worker of the released version runs an attempt in between", async () => {
     const job = { id: 'failing', attempts: 4, backoff: { minMs: 0, maxMs: 0 } };
     await young.queue('errors').enqueue('x', job);
     for (const client of [young, old, young, old]) {

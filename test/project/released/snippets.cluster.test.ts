@@ -44,7 +44,7 @@ afterAll(() => cluster.dispose());
 
 it('the programs of the released manuals run on the current package, and print what the manuals show', async () => {
   const distinct = new Map(released.map((snippet) => [identityOf(snippet), snippet]));
-  // The tests of the current manual run those that it still contains.
+  // Skip snippets that the current manual still contains, because its tests run them.
   for (const snippet of documentedSnippets()) distinct.delete(identityOf(snippet));
   const endpoint = cluster.endpoints[0]!.replace('http://', '');
   const failures: unknown[] = [];

@@ -31,7 +31,7 @@ function isStored(pattern: string, release: Release): boolean {
 }
 
 describe.each(releasesSince())('while processes of %s still run, the current version', (_, release) => {
-  it('sees who holds what, and waits for them', async () => {
+  it('sees their holds, and waits for them', async () => {
     await using old = await OldStore.open(release);
     const { client, world } = old;
     const seen: string[] = [];
@@ -63,7 +63,7 @@ describe.each(releasesSince())('while processes of %s still run, the current ver
     expect((await world.run(waiting)).fencingToken).toBeGreaterThan(holder!.fencingToken);
   });
 
-  it('knows the leader, the members and the owners of shards, and comes after them', async () => {
+  it('sees the leader, the members and the shard owners, and takes over from them', async () => {
     await using old = await OldStore.open(release);
     const { client, world } = old;
     expect(await client.election('boss').leader()).toMatchObject({ value: 'living' });
@@ -85,7 +85,7 @@ describe.each(releasesSince())('while processes of %s still run, the current ver
     await world.run(running);
   });
 
-  it('joins the rounds of barriers in which they wait', async () => {
+  it('joins the barrier rounds in which they wait', async () => {
     await using old = await OldStore.open(release);
     const clients = [old.client, await old.world.client()];
     const parties = { parties: 3 };
@@ -97,7 +97,7 @@ describe.each(releasesSince())('while processes of %s still run, the current ver
 });
 
 describe.each(releasesSince())('when the processes of %s are gone, the current version', (_, release) => {
-  it('does their jobs in order, those that wait, ran or are due later, and fires their schedules', async () => {
+  it('runs their waiting, interrupted and delayed jobs in order, and fires their schedules', async () => {
     await using old = await OldStore.open(release);
     const { client, world } = old;
     const queue = client.queue('jobs');
@@ -132,7 +132,7 @@ describe.each(releasesSince())('when the processes of %s are gone, the current v
     expect(await queue.waitFor('stopping')).toEqual({ state: 'cancelled' });
   });
 
-  it('knows how jobs have ended, and retries dead letters', async () => {
+  it('reads the outcomes of finished jobs, and retries dead-letter jobs', async () => {
     await using old = await OldStore.open(release);
     const { client, world } = old;
     const queue = client.queue('jobs');
@@ -158,7 +158,7 @@ describe.each(releasesSince())('when the processes of %s are gone, the current v
     expect(ids).toEqual(['crashed', 'failed']);
   });
 
-  it('keeps a queue paused, finds what a crashed worker had, and keeps to the number that may run', async () => {
+  it("keeps a queue paused, recovers a crashed worker's job, and respects maxRunning", async () => {
     await using old = await OldStore.open(release);
     const { client, world } = old;
     const paused = client.queue('paused');
@@ -176,7 +176,7 @@ describe.each(releasesSince())('when the processes of %s are gone, the current v
     expect(await world.run(limited.receive())).toMatchObject({ id: 'two' });
   });
 
-  it("takes the items of Go's queues in order", async () => {
+  it('dequeues the items of Go-compatible queues in order', async () => {
     await using old = await OldStore.open(release);
     const queue = old.client.queue({ path: '/go/queue' });
     const prioritized = old.client.queue({ path: '/go/priorities' }, { prioritized: true });
@@ -185,7 +185,7 @@ describe.each(releasesSince())('when the processes of %s are gone, the current v
     expect(items.map(toText)).toEqual(['first', 'second', 'sooner', 'later']);
   });
 
-  it('waits as long as they had said after a crash', async () => {
+  it("honors a crashed holder's lock delay", async () => {
     await using old = await OldStore.open(release);
     let isHeld = false;
     const waiting = old.client.mutex('delayed', { lockDelayMs: 60_000 }).acquire();
@@ -196,7 +196,7 @@ describe.each(releasesSince())('when the processes of %s are gone, the current v
     expect(isHeld).toBe(true);
   });
 
-  it('opens their gates, ends their latches, and begins new rounds of their barriers', async () => {
+  it('opens their gates, completes their latches, and starts new rounds of their barriers', async () => {
     await using old = await OldStore.open(release);
     const { client, world } = old;
     await old.endOldProcesses();
@@ -226,7 +226,7 @@ describe.each(releasesSince())('when the processes of %s are gone, the current v
     expect(kvs.map(({ key }) => toText(key)).filter((key) => key.includes('barrier'))).toEqual([]);
   });
 
-  it('goes on with their numbers and their configuration', async () => {
+  it('continues their counters and ids, and reads their configuration', async () => {
     await using old = await OldStore.open(release);
     const { client } = old;
     expect(await client.counter('visits').add(1)).toBe(-4n);
@@ -244,162 +244,162 @@ describe.each(releasesSince())('when the processes of %s are gone, the current v
   });
 });
 
-describe.each(releasesSince('eed2243'))(
-  'from the features that %s has, the current version',
-  (_, release) => {
-    it('continues a flow: a job starts when its last dependency completes', async () => {
-      await using old = await OldStore.open(release);
-      const queue = old.client.queue('flow');
-      expect(await queue.get('charge')).toEqual({ state: 'completed', result: { receipt: 7 } });
-      expect(await queue.get('ship')).toMatchObject({ state: 'held' });
-      expect(await drain(old, queue, ({ id }) => id)).toEqual(['pack', 'ship', 'mail']);
+describe.each(releasesSince('eed2243'))('with the features of %s, the current version', (_, release) => {
+  it('continues a flow: a job starts when its last dependency completes', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('flow');
+    expect(await queue.get('charge')).toEqual({ state: 'completed', result: { receipt: 7 } });
+    expect(await queue.get('ship')).toMatchObject({ state: 'held' });
+    expect(await drain(old, queue, ({ id }) => id)).toEqual(['pack', 'ship', 'mail']);
+  });
+
+  it('starts a job whose dependency completed while no process maintained the queue', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('unmaintained');
+    expect(await queue.inspect()).toMatchObject({ ready: 0, held: 1 });
+    expect(await drain(old, queue, ({ id }) => id)).toEqual(['second']);
+  });
+
+  it('applies the stored dependentsIfFailed, and resumes a flow when its dead-letter job is retried', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('failing flow');
+    const ran = await drain(old, queue, async (job) => {
+      if (job.value === 'fails') await job.fail('no');
+      return job.id;
     });
+    expect(ran).toEqual(['fail', 'run', 'after run']);
+    expect(await queue.get('after fail')).toMatchObject({ state: 'dead' });
+    expect(await queue.get('after hold')).toMatchObject({ state: 'held' });
+    await queue.deadLetters.retry('hold');
+    expect(await drain(old, queue, ({ id }) => id)).toEqual(['hold', 'after hold']);
+  });
 
-    it('starts a job whose dependency completed while no process maintained the queue', async () => {
-      await using old = await OldStore.open(release);
-      const queue = old.client.queue('unmaintained');
-      expect(await queue.inspect()).toMatchObject({ ready: 0, held: 1 });
-      expect(await drain(old, queue, ({ id }) => id)).toEqual(['second']);
+  it('returns the stored result of a step without repeating it, and keeps the errors of earlier attempts', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('steps');
+    expect(await queue.get('order')).toMatchObject({
+      errors: [{ attempt: 1, error: 'Error: out of paper' }],
     });
+    const results = await drain(old, queue, async (job) => [
+      job.attempt,
+      await job.step('charge', () => 'repeated'),
+      await job.step('print', () => 'repeated'),
+      await job.step('ship', () => 'new'),
+    ]);
+    expect(results).toEqual([[3, { receipt: 7 }, undefined, 'new']]);
+  });
 
-    it('applies the stored dependentsIfFailed, and resumes a flow when its dead letter is retried', async () => {
-      await using old = await OldStore.open(release);
-      const queue = old.client.queue('failing flow');
-      const ran = await drain(old, queue, async (job) => {
-        if (job.value === 'fails') await job.fail('no');
-        return job.id;
-      });
-      expect(ran).toEqual(['fail', 'run', 'after run']);
-      expect(await queue.get('after fail')).toMatchObject({ state: 'dead' });
-      expect(await queue.get('after hold')).toMatchObject({ state: 'held' });
-      await queue.deadLetters.retry('hold');
-      expect(await drain(old, queue, ({ id }) => id)).toEqual(['hold', 'after hold']);
+  it('runs the pending next run of a replaced job, and uses the latest value of a waiting job', async () => {
+    await using old = await OldStore.open(release);
+    expect(await drain(old, old.client.queue('next run'), ({ value }) => value)).toEqual([1, 3]);
+    expect(await drain(old, old.client.queue('replaced'), ({ value }) => value)).toEqual([
+      'changed',
+      'latest',
+    ]);
+  });
+
+  it('honors the stored options of jobs, and the maxSize of their queue', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('options', { maxSize: 3 });
+    await expect(queue.enqueue('x')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+    const ran = await drain(old, queue, async ({ id, attempt, signal }) => {
+      if (id === 'slow') await aborted(signal);
+      return `${id} ${attempt}`;
     });
+    expect(ran).toEqual(['slow 1', 'postponed 1']);
+    expect(await queue.get('slow')).toMatchObject({ state: 'dead' });
+    expect(await queue.get('expiring')).toMatchObject({ state: 'dead', reason: 'expired' });
+    expect(await queue.get('cancelled')).toEqual({ state: 'cancelled' });
+    expect(await queue.enqueue('x', { id: 'cancelled' })).toMatchObject({ created: true });
+  });
 
-    it('returns the stored result of a step without repeating it, and keeps the errors of earlier attempts', async () => {
-      await using old = await OldStore.open(release);
-      const queue = old.client.queue('steps');
-      expect(await queue.get('order')).toMatchObject({
-        errors: [{ attempt: 1, error: 'Error: out of paper' }],
-      });
-      const results = await drain(old, queue, async (job) => [
-        job.attempt,
-        await job.step('charge', () => 'repeated'),
-        await job.step('print', () => 'repeated'),
-        await job.step('ship', () => 'new'),
-      ]);
-      expect(results).toEqual([[3, { receipt: 7 }, undefined, 'new']]);
+  it('keeps the overlap of a schedule, and the set that it belongs to', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('sets');
+    await old.endOldProcesses();
+    await queue.schedule('yearly', { cron: '0 0 1 1 *', timeZone: 'UTC' }, 'x');
+    await old.world.advance(200_000);
+    expect(await queue.inspect()).toMatchObject({ ready: 1 });
+    await queue.scheduleAll('billing', []);
+    expect((await queue.schedules()).map(({ name }) => name)).toEqual(['yearly']);
+  });
+
+  it('passes the stored trace context of a job to the propagator', async () => {
+    await using old = await OldStore.open(release);
+    const carriers: unknown[] = [];
+    propagation.setGlobalPropagator({
+      fields: () => [],
+      inject: () => {},
+      extract: (context, carrier) => (carriers.push(carrier), context),
     });
-
-    it('runs the pending next run of a replaced job, and the latest value of one that waits', async () => {
-      await using old = await OldStore.open(release);
-      expect(await drain(old, old.client.queue('next run'), ({ value }) => value)).toEqual([1, 3]);
-      expect(await drain(old, old.client.queue('replaced'), ({ value }) => value)).toEqual([
-        'changed',
-        'latest',
-      ]);
+    const instrumentation = instrument();
+    onTestFinished(() => {
+      instrumentation.disable();
+      propagation.disable();
     });
+    await (await old.world.run(old.client.queue('traced').receive())).ack();
+    expect(carriers).toEqual([{ traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }]);
+  });
 
-    it('honours the stored options of jobs, and the maxSize of their queue', async () => {
-      await using old = await OldStore.open(release);
-      const queue = old.client.queue('options', { maxSize: 3 });
-      await expect(queue.enqueue('x')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
-      const ran = await drain(old, queue, async ({ id, attempt, signal }) => {
-        if (id === 'slow') await aborted(signal);
-        return `${id} ${attempt}`;
-      });
-      expect(ran).toEqual(['slow 1', 'postponed 1']);
-      expect(await queue.get('slow')).toMatchObject({ state: 'dead' });
-      expect(await queue.get('expiring')).toMatchObject({ state: 'dead', reason: 'expired' });
-      expect(await queue.get('cancelled')).toEqual({ state: 'cancelled' });
-      expect(await queue.enqueue('x', { id: 'cancelled' })).toMatchObject({ created: true });
+  it('counts the stored tokens of a rate limiter and of a queue until they expire', async () => {
+    await using old = await OldStore.open(release);
+    const { client, world } = old;
+    await old.endOldProcesses();
+    const limiter = client.rateLimiter('api', { max: 5, perMs: 500_000 });
+    expect(await world.run(limiter.tryTake({ tokens: 3 }))).toBe(false);
+    expect(await world.run(limiter.tryTake({ tokens: 2 }))).toBe(true);
+
+    const started: string[] = [];
+    const stop = new AbortController();
+    await client.queue('rated').enqueue('x', { id: 'second' });
+    const options = { rate: { max: 1, perMs: 500_000 }, signal: stop.signal };
+    const working = client.queue('rated').work(({ id }) => void started.push(id), options);
+    await world.advance(400_000);
+    expect(started).toEqual([]);
+    await world.advance(210_000);
+    expect(started).toEqual(['second']);
+    stop.abort();
+    await world.run(working);
+  });
+
+  it('removes the rows of an outbox checkpoint without enqueuing them again', async () => {
+    await using old = await OldStore.open(release);
+    const queue = old.client.queue('outbox');
+    let rows: OutboxRow[] = [1, '2', 3n, 4].map((id) => ({ id, value: `row ${id}` }));
+    const stop = new AbortController();
+    const relaying = relayOutbox({
+      name: 'shop.outbox',
+      queue,
+      read: () => rows,
+      remove: (ids) => (rows = rows.filter(({ id }) => !ids.includes(id))),
+      signal: stop.signal,
     });
+    await old.world.advance(5_000);
+    stop.abort();
+    await old.world.run(relaying);
+    expect(rows).toEqual([]);
+    expect(await drain(old, queue, ({ value }) => value)).toEqual(['row 1', 'row 2', 'row 3', 'row 4']);
+  });
 
-    it('keeps the overlap of a schedule, and the set that it belongs to', async () => {
-      await using old = await OldStore.open(release);
-      const queue = old.client.queue('sets');
-      await old.endOldProcesses();
-      await queue.schedule('yearly', { cron: '0 0 1 1 *', timeZone: 'UTC' }, 'x');
-      await old.world.advance(200_000);
-      expect(await queue.inspect()).toMatchObject({ ready: 1 });
-      await queue.scheduleAll('billing', []);
-      expect((await queue.schedules()).map(({ name }) => name)).toEqual(['yearly']);
-    });
+  it('continues the run log of a node-cron task', async () => {
+    await using old = await OldStore.open(release);
+    const coordinator = runCoordinator(old.client);
+    expect(await coordinator.shouldRun('daily report:2023-11-14T02:00:00.000Z')).toBe(false);
+    expect(await coordinator.shouldRun('daily report:2023-11-15T02:00:00.000Z')).toBe(true);
+    expect(
+      (await coordinator.runs('daily report')).map(({ instant, holder }) => [instant, holder.name]),
+    ).toEqual([
+      ['2023-11-15T02:00:00.000Z', 'client-1'],
+      ['2023-11-14T02:00:00.000Z', 'living'],
+      ['2023-11-13T02:00:00.000Z', 'dead'],
+    ]);
+  });
+});
 
-    it('passes the stored trace context of a job to the propagator', async () => {
-      await using old = await OldStore.open(release);
-      const carriers: unknown[] = [];
-      propagation.setGlobalPropagator({
-        fields: () => [],
-        inject: () => {},
-        extract: (context, carrier) => (carriers.push(carrier), context),
-      });
-      const instrumentation = instrument();
-      onTestFinished(() => {
-        instrumentation.disable();
-        propagation.disable();
-      });
-      await (await old.world.run(old.client.queue('traced').receive())).ack();
-      expect(carriers).toEqual([{ traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }]);
-    });
-
-    it('counts the stored tokens of a rate limiter and of a queue until they expire', async () => {
-      await using old = await OldStore.open(release);
-      const { client, world } = old;
-      await old.endOldProcesses();
-      const limiter = client.rateLimiter('api', { max: 5, perMs: 500_000 });
-      expect(await world.run(limiter.tryTake({ tokens: 3 }))).toBe(false);
-      expect(await world.run(limiter.tryTake({ tokens: 2 }))).toBe(true);
-
-      const started: string[] = [];
-      const stop = new AbortController();
-      await client.queue('rated').enqueue('x', { id: 'second' });
-      const options = { rate: { max: 1, perMs: 500_000 }, signal: stop.signal };
-      const working = client.queue('rated').work(({ id }) => void started.push(id), options);
-      await world.advance(400_000);
-      expect(started).toEqual([]);
-      await world.advance(210_000);
-      expect(started).toEqual(['second']);
-      stop.abort();
-      await world.run(working);
-    });
-
-    it('removes the rows of an outbox checkpoint without enqueuing them again', async () => {
-      await using old = await OldStore.open(release);
-      const queue = old.client.queue('outbox');
-      let rows: OutboxRow[] = [1, '2', 3n, 4].map((id) => ({ id, value: `row ${id}` }));
-      const stop = new AbortController();
-      const relaying = relayOutbox({
-        name: 'shop.outbox',
-        queue,
-        read: () => rows,
-        remove: (ids) => (rows = rows.filter(({ id }) => !ids.includes(id))),
-        signal: stop.signal,
-      });
-      await old.world.advance(5_000);
-      stop.abort();
-      await old.world.run(relaying);
-      expect(rows).toEqual([]);
-      expect(await drain(old, queue, ({ value }) => value)).toEqual(['row 1', 'row 2', 'row 3', 'row 4']);
-    });
-
-    it('continues the run log of a node-cron task', async () => {
-      await using old = await OldStore.open(release);
-      const coordinator = runCoordinator(old.client);
-      expect(await coordinator.shouldRun('daily report:2023-11-14T02:00:00.000Z')).toBe(false);
-      expect(await coordinator.shouldRun('daily report:2023-11-15T02:00:00.000Z')).toBe(true);
-      expect(
-        (await coordinator.runs('daily report')).map(({ instant, holder }) => [instant, holder.name]),
-      ).toEqual([
-        ['2023-11-15T02:00:00.000Z', 'client-1'],
-        ['2023-11-14T02:00:00.000Z', 'living'],
-        ['2023-11-13T02:00:00.000Z', 'dead'],
-      ]);
-    });
-  },
-);
-
-/** Ends the old processes, works on the queue for two minutes, and returns the handler's results in order. */
+/**
+ * Expires the old processes' sessions, runs a worker for two minutes, and returns the handler's results in
+ * order.
+ */
 async function drain(old: OldStore, queue: Queue, handler: (job: Delivery) => unknown): Promise<unknown[]> {
   await old.endOldProcesses();
   const results: unknown[] = [];

@@ -26,7 +26,10 @@ function leasesOf(keys: readonly StoredKey[]): Set<bigint> {
   return new Set(keys.flatMap(({ lease }) => (lease === undefined ? [] : [BigInt(lease)])));
 }
 
-/** A store in which all of it is there, each key with its revisions and its lease, and a client of the present version. */
+/**
+ * A World loaded with the keys of a release, including their revisions and leases, and a client of the
+ * current version.
+ */
 export class OldStore implements AsyncDisposable {
   readonly world: World;
   readonly client: Conclave;
@@ -38,12 +41,12 @@ export class OldStore implements AsyncDisposable {
     this.#sessions = sessions;
   }
 
-  /** @param library the version of the world and of the client */
+  /** @param library the package version that provides the World and the client */
   static async open(release: Release, library: Package = current): Promise<OldStore> {
     const { put } = library.load('conclave');
     const { World } = library.load('conclave/testing');
     const stored = storedBy(release);
-    const world = await World.open({ seed: 2 }); // that of store.js is 1: its sessions have other ids
+    const world = await World.open({ seed: 2 }); // store.js uses seed 1, so session ids do not collide
     world.allowKeys('');
     const { store } = world;
     for (const id of leasesOf(stored.keys)) await store.lease.grant({ ttlSeconds: 600, id });
@@ -58,7 +61,9 @@ export class OldStore implements AsyncDisposable {
     return new OldStore(world, await world.client(), sessions);
   }
 
-  /** The processes of the released version are gone, and with them what hung on their leases. */
+  /**
+   * Simulates the exit of the release's processes by revoking their leases, which deletes the attached keys.
+   */
   async endOldProcesses(): Promise<void> {
     for (const id of this.#sessions) await this.world.store.lease.revoke(id);
     this.#sessions.clear();

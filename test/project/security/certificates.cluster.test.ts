@@ -40,22 +40,22 @@ function showing(name: keyof typeof identities, options: ConnectOptions = {}): P
 }
 
 describe('with --client-cert-auth and authentication', () => {
-  it.each(Object.entries(uses))('a certificate is a login without a password: %s', async (_, use) => {
+  it.each(Object.entries(uses))('a certificate authenticates without a password: %s', async (_, use) => {
     await use(await showing('carl', { namespace: 'carl' }));
   });
 
-  it('the user of the common name may do what its roles say, and no more', async () => {
+  it("the common name's user can do only what its roles allow", async () => {
     await expect(showing('carl', { namespace: 'paul' })).rejects.toThrow(AuthError);
   });
 
-  it('a user with a password goes before the common name', async () => {
+  it('a username and password take precedence over the common name', async () => {
     const login = { username: 'paul', password: 'paul' };
     await (await showing('carl', { namespace: 'paul', ...login })).mutex('m').run(() => {});
     await expect(showing('carl', { namespace: 'carl', ...login })).rejects.toThrow(AuthError);
     await (await showing('', { namespace: 'paul', ...login })).mutex('m').run(() => {});
   });
 
-  it('a password of a user that has none is an AuthError that says what to do, and is not tried for long', async () => {
+  it('a password for a passwordless user fails promptly with an AuthError that says what to do', async () => {
     const login = { username: 'carl', password: 'x', dialTimeoutMs: 60_000 };
     await expect(showing('carl', { namespace: 'carl', ...login })).rejects.toMatchObject({
       code: 'AUTH',
@@ -63,14 +63,11 @@ describe('with --client-cert-auth and authentication', () => {
     });
   });
 
-  it.each(['unknown', ''] as const)(
-    'a common name that is no user (%j) is refused everything',
-    async (name) => {
-      await expect(showing(name)).rejects.toThrow(AuthError);
-    },
-  );
+  it.each(['unknown', ''] as const)('a common name that is not a user (%j) is rejected', async (name) => {
+    await expect(showing(name)).rejects.toThrow(AuthError);
+  });
 
-  it('certificates of both sides are exchanged while a waiter waits, and it is granted by the new ones', async () => {
+  it('a waiter acquires its lock after the client and server certificates are rotated', async () => {
     await using proxy = await Proxy.start(etcd.cluster.endpoints[0]!);
     const { authority, server } = certificates;
     const current = { ...identities.carl };
@@ -88,7 +85,7 @@ describe('with --client-cert-auth and authentication', () => {
       .toBe(1);
 
     await using next = await Certificates.create(authority);
-    copyFileSync(next.server.certFile, server.certFile); // etcd reads them at each handshake
+    copyFileSync(next.server.certFile, server.certFile); // etcd reads them on every handshake
     copyFileSync(next.server.keyFile, server.keyFile);
     Object.assign(current, await next.issue('carl'));
     const before = asked;

@@ -18,8 +18,8 @@ const codeOf = (promise: Promise<unknown>): Promise<unknown> =>
     (error: unknown) => (isConclaveError(error) ? error.code : error),
   );
 
-describe('a permission that is withdrawn', () => {
-  it('ends what is asked for after that with AuthError; what stands goes on, and is given back once it is granted again', async () => {
+describe('revoking access', () => {
+  it('makes later calls fail with AuthError; an existing waiter survives, and acquires the lock once access is restored', async () => {
     await etcd.user('ann', { readwrite: ['ann/'] });
     const ann = await etcd.as('ann');
     const other = await etcd.as('ann');
@@ -53,7 +53,7 @@ describe('a permission that is withdrawn', () => {
     await ann.mutex('other').run(() => {});
   });
 
-  it('of a user that is deleted: AuthError for the login, and its keys go with its lease', async () => {
+  it("by deleting the user makes its login fail with AuthError, and the user's keys expire with their lease", async () => {
     await etcd.user('bob', { readwrite: ['bob/'] });
     const bob = await etcd.as('bob', { sessionTtlMs: 2_000 });
     await bob.mutex('m').acquire();
@@ -66,8 +66,8 @@ describe('a permission that is withdrawn', () => {
   });
 });
 
-describe('authentication that is enabled under clients at work', () => {
-  it('is an AuthError with a hint for those without a login, and no event for those with one; and it can be disabled', async () => {
+describe('enabling authentication while clients are running', () => {
+  it('gives anonymous clients an AuthError with a hint, does not affect clients with credentials, and can be reverted', async () => {
     await using cluster = await Secured.start();
     await cluster.user('ann', { readwrite: ['ann/'] });
     await cluster.cluster.etcdctl('auth', 'disable');

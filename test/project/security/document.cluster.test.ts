@@ -21,7 +21,7 @@ let folder: string;
 let login: Readonly<Record<string, string>> = {};
 const clients: Conclave[] = [];
 
-/** Runs a block of docs/operations/security.md as it stands there. */
+/** Runs a block of commands from docs/operations/security.md verbatim. */
 async function follow(name: string): Promise<void> {
   const { code } = documentedCommands(name);
   const { authority, client } = certificates;
@@ -69,13 +69,13 @@ afterAll(async () => {
   await certificates[Symbol.asyncDispose]();
 });
 
-describe('whoever follows docs/operations/security.md', () => {
-  it('has a user for a namespace who can use everything there', async () => {
+describe('following docs/operations/security.md', () => {
+  it('creates a user that can use every primitive in its namespace', async () => {
     const billing = await as('billing');
     for (const use of Object.values(uses)) await use(billing);
   });
 
-  it('and nothing elsewhere, before that is granted', async () => {
+  it('gives that user no access outside its namespace', async () => {
     for (const namespace of ['shopping', 'other'])
       await expect(as('billing', namespace)).rejects.toThrow(AuthError);
     for (const use of Object.values(usesOfPath)) {
@@ -84,7 +84,7 @@ describe('whoever follows docs/operations/security.md', () => {
     }
   });
 
-  it('has a path besides, once it is granted', async () => {
+  it('gives that user access to an additional path once it is granted', async () => {
     await follow('path');
     const billing = await as('billing');
     await usesOfPath['mutex']!(billing, '/legacy/lock');
@@ -94,7 +94,7 @@ describe('whoever follows docs/operations/security.md', () => {
     await usesOfPath['gate']!(billing, '/legacy/gate');
   });
 
-  it('has an observer who sees everything and can do nothing', async () => {
+  it('creates an observer that can read everything and change nothing', async () => {
     const billing = await as('billing');
     const hold = await billing.mutex('seen').acquire();
     await billing.election('e').campaign('leads');
@@ -124,7 +124,7 @@ describe('whoever follows docs/operations/security.md', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('has a user that needs a certificate alone', async () => {
+  it('creates a user that needs only a certificate', async () => {
     await follow('certificate');
     const { cert, key } = await certificates.issue('shipping');
     const tls = { ca: certificates.authority.cert, cert, key };

@@ -17,7 +17,7 @@ export function documentedCommands(name: string): Snippet {
   return found;
 }
 
-/** Reads a table of permissions: what is used, and the prefixes that it needs. */
+/** Reads a permission table, which maps each feature to the key prefixes that it needs. */
 export function documentedNeeds(id: string): ReadonlyMap<string, readonly string[]> {
   return new Map(
     tableIn(file, id).map(([use = '', needs = '']) => [

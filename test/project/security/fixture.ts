@@ -6,18 +6,18 @@ import { Cluster, type ClusterOptions } from '../../support/rig/cluster.js';
 
 export const rootPassword = 'root of all';
 
-/** Hashes of passwords are made to be slow; here they are not the point. */
+/** Password hashing is deliberately slow, which these tests do not need. */
 const cheapHashes = '--bcrypt-cost=4';
 
 type Auth = Etcd3['auth'];
 
-/** What a role may do, below these prefixes; what does not end with "/" is a single key. */
+/** The key prefixes that a role may access. An entry without a trailing "/" is a single key. */
 export interface Permissions {
   readonly readwrite?: readonly string[];
   readonly read?: readonly string[];
 }
 
-/** An etcd with authentication, and clients of it. */
+/** An etcd cluster with authentication enabled, and its clients. */
 export class Secured implements AsyncDisposable {
   readonly cluster: Cluster;
   readonly #root: Etcd3;
@@ -38,7 +38,7 @@ export class Secured implements AsyncDisposable {
     });
   }
 
-  /** Users and roles, as root. */
+  /** Manages users and roles as root. */
   get admin(): Auth {
     return this.#root.auth;
   }
@@ -48,7 +48,7 @@ export class Secured implements AsyncDisposable {
     return new Secured(cluster, options.certificates);
   }
 
-  /** A user whose name is its password, with a role of that name. */
+  /** Creates a user whose password is its name, and a role with the same name. */
   async user(name: string, { readwrite = [], read = [] }: Permissions): Promise<void> {
     const auth = this.admin;
     await auth.userAdd({ name, password: name });
@@ -58,7 +58,7 @@ export class Secured implements AsyncDisposable {
     await auth.userGrantRole({ user: name, role: name });
   }
 
-  /** Lets a role do this below a prefix; without a "/" at its end it is a single key. */
+  /** Grants a role access to a prefix, or to a single key if there is no trailing "/". */
   async grant(role: string, permType: 'Read' | 'Readwrite', prefix: string): Promise<void> {
     const perm = { permType, ...rangeOf(prefix) } as Parameters<Auth['roleGrantPermission']>[0]['perm'];
     await this.admin.roleGrantPermission({ name: role, ...(perm && { perm }) });
@@ -72,18 +72,18 @@ export class Secured implements AsyncDisposable {
     return this.own(await connect({ endpoints: this.cluster.endpoints, sessionTtlMs: 60_000, ...options }));
   }
 
-  /** After `etcdctl auth disable`. */
+  /** Re-enables authentication after `etcdctl auth disable`. */
   async enable(): Promise<void> {
     await this.cluster.etcdctl('auth', 'enable', '--user=');
   }
 
-  /** Is closed with the rest. */
+  /** Registers a client to be closed on disposal. */
   own(conclave: Conclave): Conclave {
     this.#clients.push(conclave);
     return conclave;
   }
 
-  /** With its password, in the namespace of its name unless said otherwise. */
+  /** Connects as a user. The password and the namespace default to the username. */
   async as(username: string, options: ConnectOptions = {}): Promise<Conclave> {
     return this.connect({ namespace: username, username, password: username, ...options });
   }

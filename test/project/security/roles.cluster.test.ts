@@ -16,7 +16,10 @@ afterAll(() => etcd[Symbol.asyncDispose]());
 
 let users = 0;
 
-/** A namespace of which a user may use only these parts, and the use of it in the name of that user. */
+/**
+ * Runs `use` as a new user that may access only the given prefixes, inside its namespace (`below`) and
+ * `elsewhere`.
+ */
 async function useWith(
   { below, elsewhere = [] }: { readonly below: readonly string[]; readonly elsewhere?: readonly string[] },
   use: (conclave: Conclave) => Promise<void>,
@@ -24,25 +27,25 @@ async function useWith(
   const user = `user${++users}`;
   await etcd.user(user, { readwrite: [...below.map((part) => `${user}/${part}`), ...elsewhere] });
   const conclave = await etcd.as(user);
-  // What may not be removed is not waited for.
+  // Do not wait for keys that the user is not allowed to delete.
   await use(conclave).finally(() => conclave.close({ drainTimeoutMs: 0 }));
 }
 
 const withoutEach = (needs: readonly string[]): (readonly string[])[] =>
   needs.map((missing) => needs.filter((need) => need !== missing));
 
-describe('with a role for the prefix of its namespace alone', () => {
-  it.each(Object.entries(uses))('a client can use all of: %s', async (_, use) => {
+describe('with a role for only the namespace prefix', () => {
+  it.each(Object.entries(uses))('a client can use every operation of: %s', async (_, use) => {
     await using conclave = await etcd.as('tenant');
     await use(conclave);
   });
 
-  it.each(Object.entries(usesOfPath))('%s on a path beside the namespace is refused', async (what, use) => {
+  it.each(Object.entries(usesOfPath))('%s on a path outside the namespace is rejected', async (what, use) => {
     await using conclave = await etcd.as('tenant');
     await expect(use(conclave, `/beside/${what}`)).rejects.toThrow(AuthError);
   });
 
-  it('another namespace is refused when it connects, with a message that says where', async () => {
+  it('connecting to another namespace fails with a message that names the denied key', async () => {
     for (const namespace of ['other', 'tenant2', 'tenan'])
       await expect(etcd.as('tenant', { namespace })).rejects.toMatchObject({
         code: 'AUTH',
@@ -50,7 +53,7 @@ describe('with a role for the prefix of its namespace alone', () => {
       });
   });
 
-  it('the store below is refused everything elsewhere, to read, to write and to watch', async () => {
+  it('the store client cannot read, write or watch keys outside the namespace', async () => {
     await using conclave = await etcd.as('tenant');
     const { store } = conclave;
     await etcd.user('neighbour', { readwrite: ['neighbour/'] });
@@ -60,11 +63,11 @@ describe('with a role for the prefix of its namespace alone', () => {
     await Promise.all(attempts.map((attempt) => expect(attempt).rejects.toThrow(AuthError)));
   });
 
-  it('etcd before 3.4.42 does not look into a transaction within a transaction: no role holds against that', async () => {
+  it('etcd before 3.4.42 does not check permissions in a nested transaction, which bypasses every role', async () => {
     await using conclave = await etcd.as('tenant');
     const key = 'elsewhere/forged';
     const nested = conclave.store.txn({ then: [txn({ then: [put(key, 'by the tenant')] })] });
-    // Whoever runs this on a version that is mended sees it fail, and docs/operations/security.md wants a look.
+    // This fails on an etcd that has the fix. In that case, review docs/operations/security.md.
     await expect(nested).resolves.toMatchObject({ succeeded: true });
     expect(await etcd.cluster.etcdctl('get', '--print-value-only', key)).toBe('by the tenant\n');
   });
@@ -73,40 +76,35 @@ describe('with a role for the prefix of its namespace alone', () => {
 describe('docs/operations/security.md', () => {
   const needs = documentedNeeds('permission-table');
 
-  it('says of each use what it needs, except of those that need all', () => {
+  it('lists the prefixes of every feature, except those that need the whole namespace', () => {
     expect([...needs.keys(), 'list'].sort()).toEqual(Object.keys(uses).sort());
   });
 
-  it.each([...needs])('names enough for: %s', async (what, below) => {
+  it.each([...needs])('lists sufficient prefixes for: %s', async (what, below) => {
     await useWith({ below }, uses[what]!);
   });
 
-  it.each([...needs])('names no more than is needed for: %s', async (what, below) => {
+  it.each([...needs])('lists no unnecessary prefixes for: %s', async (what, below) => {
     for (const less of withoutEach(below))
       await expect(useWith({ below: less }, uses[what]!), `with ${less.join()}`).rejects.toThrow(AuthError);
   });
 
   const pathNeeds = documentedNeeds('path-permission-table');
 
-  it('says of each use of a path what it needs', () => {
+  it('lists the prefixes of every feature that accepts a path', () => {
     expect([...pathNeeds.keys()].sort()).toEqual(Object.keys(usesOfPath).sort());
   });
 
-  it.each([...pathNeeds])(
-    'names enough for, and no more than is needed for a path: %s',
-    async (what, given) => {
-      const use = (path: string) => (conclave: Conclave) => usesOfPath[what]!(conclave, path);
-      const on = (path: string, some: readonly string[]): Parameters<typeof useWith>[0] => ({
-        below: some.filter((need) => need.startsWith('<ns>/')).map((need) => need.slice('<ns>/'.length)),
-        elsewhere: some
-          .filter((need) => !need.startsWith('<ns>/'))
-          .map((need) => need.replace('<path>', path)),
-      });
-      await useWith(on('/p/enough', given), use('/p/enough'));
-      for (const less of withoutEach(given))
-        await expect(useWith(on('/p/less', less), use('/p/less')), `with ${less.join()}`).rejects.toThrow(
-          AuthError,
-        );
-    },
-  );
+  it.each([...pathNeeds])('lists exactly the necessary prefixes for a path: %s', async (what, given) => {
+    const use = (path: string) => (conclave: Conclave) => usesOfPath[what]!(conclave, path);
+    const on = (path: string, some: readonly string[]): Parameters<typeof useWith>[0] => ({
+      below: some.filter((need) => need.startsWith('<ns>/')).map((need) => need.slice('<ns>/'.length)),
+      elsewhere: some.filter((need) => !need.startsWith('<ns>/')).map((need) => need.replace('<path>', path)),
+    });
+    await useWith(on('/p/enough', given), use('/p/enough'));
+    for (const less of withoutEach(given))
+      await expect(useWith(on('/p/less', less), use('/p/less')), `with ${less.join()}`).rejects.toThrow(
+        AuthError,
+      );
+  });
 });

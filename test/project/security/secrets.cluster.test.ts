@@ -20,7 +20,7 @@ const names = [
 
 let certificates: Certificates;
 let etcd: Secured;
-/** Everything that was said: errors with all that hangs on them, and diagnostics. */
+/** All captured output: errors with all their properties, and diagnostics messages. */
 const said: string[] = [];
 const hear = (message: unknown, name: string | symbol): void =>
   void said.push(`${String(name)} ${show(message)}`);
@@ -56,7 +56,7 @@ async function fails(attempt: Promise<unknown>): Promise<void> {
   said.push(`${String(error)} ${show(error)} ${JSON.stringify(error)}`);
 }
 
-it('neither errors nor diagnostics tell passwords, tokens, keys of certificates, or values', async () => {
+it('errors and diagnostics do not leak passwords, tokens, private keys or values', async () => {
   const ann = await connecting();
   const refusing = await refusingEndpoint('https');
   const { host } = new URL(refusing);
@@ -85,13 +85,13 @@ it('neither errors nor diagnostics tell passwords, tokens, keys of certificates,
   const everything = said.join('\n');
   const [, keyText = ''] = certificates.client.key.split('\n');
   expect(said.length).toBeGreaterThan(15);
-  expect(everything).toContain('permission denied'); // it does tell what it should
+  expect(everything).toContain('permission denied'); // the useful details are still reported
   for (const secret of [password, wrongPassword, value, keyText]) expect(everything).not.toContain(secret);
-  // A simple token: sixteen letters, a dot, an index.
+  // An etcd simple token consists of 16 letters, a dot and an index.
   expect(everything).not.toMatch(/\b[A-Za-z]{16}\.\d+\b/);
 });
 
-it('etcd before 3.4.42 lets anybody see and prolong leases, without a login; not end one that has keys', async () => {
+it('etcd before 3.4.42 lets anonymous clients list and renew leases, but not revoke a lease that has keys', async () => {
   const tls = { ca: certificates.authority.cert };
   const root = await connecting({ username: 'root', password: 'root of all', namespace: 'root' });
   const own = await root.withSession();

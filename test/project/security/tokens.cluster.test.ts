@@ -14,7 +14,7 @@ import { Secured } from './fixture.js';
 
 const tokenTtlMs = 5_000;
 
-/** The server forgets a token (or, of signed ones, refuses it) after its time; only time shows it. */
+/** Waits until etcd has dropped a simple token or rejects a signed one. There is no event to wait for. */
 const tokensExpire = (): Promise<void> => delay(tokenTtlMs + 2_000);
 
 type Kind = 'simple tokens' | 'signed tokens';
@@ -43,7 +43,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** A user of its own, in a namespace of its own, that counts logins and requests. */
+/** Creates a user with its own namespace, and a client that counts logins and requests. */
 async function client(etcd: Secured, user: string) {
   await etcd.user(user, { readwrite: [`${user}/`] });
   return another(etcd, user);
@@ -63,7 +63,7 @@ function another(etcd: Secured, user: string) {
 }
 
 it.concurrent.each(kinds)(
-  'with %s of 5 s a session and a waiter outlive many of them, and the waiter is told by its watch',
+  'with %s that expire after 5 s, a session and a waiter outlive several tokens, and the watch notifies the waiter',
   async (kind) => {
     const etcd = clusters[kind];
     const holding = await client(etcd, 'long');
@@ -82,7 +82,7 @@ it.concurrent.each(kinds)(
     await hold.release();
     const next = await acquired;
     expect(next.isHeld()).toBe(true);
-    expect(waiting.transport.calls.slice(calls)).toEqual(['txn']); // a look, without another login
+    expect(waiting.transport.calls.slice(calls)).toEqual(['txn']); // one read, and no new login
     expect(waiting.transport.watchCommands.filter((kind) => kind === 'create')).toHaveLength(created);
     await next.commit([]);
     await next.release();
@@ -90,7 +90,7 @@ it.concurrent.each(kinds)(
 );
 
 it.concurrent.each(kinds)(
-  'with %s of 5 s a client that was idle for longer goes on without an error',
+  'with %s that expire after 5 s, a client that was idle for longer continues without an error',
   async (kind) => {
     const etcd = clusters[kind];
     const { conclave, seen } = await client(etcd, 'idle');
@@ -104,7 +104,7 @@ it.concurrent.each(kinds)(
 );
 
 it.concurrent.each(kinds)(
-  'with %s of 5 s a watch on a stream that is older is created, and those beside it miss nothing',
+  'with %s that expire after 5 s, a watch can be added to an older stream, and existing watches miss no events',
   async (kind) => {
     const etcd = clusters[kind];
     const { conclave, transport } = await client(etcd, 'watcher');
@@ -118,13 +118,13 @@ it.concurrent.each(kinds)(
       expect((await watch.next()).value).toMatchObject({ kind: 'events' });
       await watch.return();
     }
-    // The late one was refused at first: it needed a stream with a token of its own.
+    // The late watch was rejected at first, and needed a stream with a new token.
     expect(transport.watchCommands.filter((kind) => kind === 'create').length).toBeGreaterThan(2);
   },
 );
 
 it.concurrent.each(kinds)(
-  'with %s of 5 s nobody notices that other users and roles are changed all the time',
+  'with %s that expire after 5 s, clients are unaffected by continuous changes to other roles',
   async (kind) => {
     const etcd = clusters[kind];
     const { conclave } = await client(etcd, 'busy');
@@ -143,14 +143,14 @@ it.concurrent.each(kinds)(
       const role = `role${round}`;
       const changes = [0, 1, 2, 3].map((n) => () => etcd.grant(role, 'Read', `place${n}/`));
       await etcd.admin.roleAdd({ name: role });
-      // One after the other, among the requests of those who use it.
+      // Apply the changes sequentially, interleaved with the client's requests.
       await Promise.all([use(), changes.reduce((before, change) => before.then(change), Promise.resolve())]);
     }
   },
 );
 
 it.concurrent.each(kinds)(
-  'with %s of 5 s a changed password is asked for when it is needed; the old one is an AuthError',
+  'with %s that expire after 5 s, a changed password is fetched on demand, and the old one causes an AuthError',
   async (kind) => {
     const etcd = clusters[kind];
     await etcd.user('rotated', { readwrite: ['rotated/'] });

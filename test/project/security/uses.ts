@@ -4,7 +4,7 @@ import type { Conclave, Place } from '../../../src/index.js';
 import { runCoordinator } from '../../../src/node-cron/index.js';
 import { relayOutbox } from '../../../src/outbox/index.js';
 
-/** Each uses all of one primitive that needs the store, as `conclave` may. Rejects if anything of it is refused. */
+/** Exercises every operation of one primitive that accesses etcd. Rejects if any of them is denied. */
 export type Use = (conclave: Conclave) => Promise<void>;
 
 async function firstOf<T>(iterable: AsyncIterable<T>): Promise<T | undefined> {
@@ -120,7 +120,7 @@ const pathPriorityQueue = async (conclave: Conclave, path: string): Promise<void
   await Promise.all([queue.dequeue(), queue.enqueue('one', 7)]);
 };
 
-/** Below the namespace. */
+/** The uses of primitives inside the namespace. */
 export const uses: Readonly<Record<string, Use>> = {
   mutex: (conclave) => lock(conclave, name),
   'mutex with lockDelayMs': async (conclave) => conclave.mutex(name, { lockDelayMs: 1_000 }).run(() => {}),
@@ -188,7 +188,7 @@ export const uses: Readonly<Record<string, Use>> = {
   },
 };
 
-/** On a path that is shared with other programs. */
+/** The uses of primitives on a path that is shared with other applications. */
 export const usesOfPath: Readonly<Record<string, (conclave: Conclave, path: string) => Promise<void>>> = {
   mutex: (conclave, path) => lock(conclave, { path }),
   election: (conclave, path) => elect(conclave, { path }),
