@@ -1,8 +1,8 @@
 import { expect } from 'vitest';
 
 /**
- * Matches an error of this class whose message names an identifier or a value, whatever the prose around it. For
- * `toThrow`, `toEqual` and `toMatchObject`.
+ * Matches an error of this class whose message contains an identifier or a value, regardless of the wording
+ * around it. Use it with `toThrow`, `toEqual` and `toMatchObject`.
  */
 export function errorMatching(type: { readonly name: string }, names: string | RegExp): Error {
   const message: unknown =

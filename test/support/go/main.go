@@ -1,19 +1,19 @@
-// A program that uses etcd's own Go client, for tests of the keys it shares with Conclave.
+// A program that uses etcd's own Go client, for interoperability tests with Conclave.
 //
 //	interop ENDPOINTS TTL lock PREFIX
 //	interop ENDPOINTS TTL elect PREFIX VALUE
 //	interop ENDPOINTS TTL observe PREFIX
 //	interop ENDPOINTS TTL recipes KEY
 //
-// It says in lines on stdout what happens to it. A holder and a leader take commands in lines on stdin:
+// It prints one line per event to stdout. A holder or leader reads one command per line from stdin:
 //
-//	write KEY VALUE   a transaction under the guard of the recipe    -> written true|false
-//	proclaim VALUE    a leader's next value                          -> proclaimed
-//	release           gives it back, by delete                       -> released
+//	write KEY VALUE   writes in a transaction with the recipe's guard -> written true|false
+//	proclaim VALUE    updates the leader's value                      -> proclaimed
+//	release           releases by deleting the key                    -> released
 //
 // For recipes see recipes.go.
 //
-// Without a command it keeps what it has until it is killed.
+// Without a command, it keeps the lock or leadership until it is killed.
 package main
 
 import (
@@ -30,7 +30,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-// What the recipes for mutexes and elections have in common once one has it.
+// The operations that an acquired mutex and a won election have in common.
 type held struct {
 	guard    clientv3.Cmp
 	proclaim func(context.Context, string) error

@@ -12,17 +12,17 @@ import (
 	recipe "go.etcd.io/etcd/client/v3/experimental/recipes"
 )
 
-// Obeys commands in lines on stdin, one after the other:
+// Reads one command per line from stdin, and runs the commands sequentially:
 //
-//	enqueue VALUE             puts into the queue                -> enqueued
-//	dequeue                   takes from it, waits if it must    -> dequeued VALUE
-//	enqueue-priority N VALUE  the same of the priority queue     -> enqueued
+//	enqueue VALUE             adds an item to the queue          -> enqueued
+//	dequeue                   removes an item, waiting if empty  -> dequeued VALUE
+//	enqueue-priority N VALUE  the same for the priority queue    -> enqueued
 //	dequeue-priority                                             -> dequeued VALUE
 //	hold                      closes the barrier                 -> held, or: held already
 //	release                   opens it                           -> released
 //	wait                      waits until it is open             -> passed
 //
-// It says "ready" when it listens.
+// It prints "ready" when it accepts commands.
 func recipes(client *clientv3.Client, key string) {
 	queue := recipe.NewQueue(client, key)
 	priorities := recipe.NewPriorityQueue(client, key)

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 const run = promisify(execFile);
 const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2'];
 
-/** A certificate with its key, as files (for etcd) and as text (for the client). */
+/** A certificate and its key, as files (for etcd) and as strings (for the client). */
 export interface Identity {
   readonly certFile: string;
   readonly keyFile: string;
@@ -15,12 +15,15 @@ export interface Identity {
   readonly key: string;
 }
 
-/** A throw-away authority with a server certificate (127.0.0.1, localhost, etcd.test) and a client certificate. */
+/** A temporary CA with a server certificate (127.0.0.1, localhost, etcd.test) and a client certificate. */
 export class Certificates implements AsyncDisposable {
   readonly #directory: string;
   readonly authority: Identity;
   readonly server: Identity;
-  /** Its common name is `root`: with auth and `--client-cert-auth` etcd takes it for that user. */
+  /**
+   * The client certificate. Its common name is `root`, so with auth and `--client-cert-auth` it authenticates
+   * as that user.
+   */
   readonly client: Identity;
 
   private constructor(directory: string, authority: Identity, server: Identity, client: Identity) {
@@ -30,7 +33,7 @@ export class Certificates implements AsyncDisposable {
     this.client = client;
   }
 
-  /** @param given an authority to sign them @default one of their own */
+  /** @param given the CA that signs the certificates @default a new CA */
   static async create(given?: Identity): Promise<Certificates> {
     const directory = await mkdtemp(join(tmpdir(), 'conclave-certificates-'));
     const authority = given ?? (await issue(directory, 'authority', '/CN=test authority'));
@@ -45,7 +48,7 @@ export class Certificates implements AsyncDisposable {
     return new Certificates(directory, authority, server, client);
   }
 
-  /** Another client certificate, of this common name; of none if it is empty. */
+  /** Issues another client certificate with this common name, or without one if the name is empty. */
   async issue(name: string): Promise<Identity> {
     const subject = name === '' ? '/O=nobody' : `/CN=${name}`;
     return issue(this.#directory, `client-${name}`, subject, this.authority, 'DNS:client');

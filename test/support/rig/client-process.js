@@ -1,5 +1,5 @@
-// A client of Conclave in a process of its own; see process-protocol.js for how it is spoken to. Uses the built package, as
-// its users do.
+// A Conclave client in a separate process. It uses the built package, as an application would. See
+// process-protocol.js for the protocol.
 import { connect, put } from '../../../dist/index.js';
 import { describe, say, serve, standStill } from './process-protocol.js';
 
@@ -45,8 +45,8 @@ const commands = {
   isHeld: ({ key }) => holds.get(key)?.isHeld() ?? false,
 
   /**
-   * Stops this process by SIGSTOP; whoever resumes it gets what the very next statements see, before any timer, socket
-   * or promise had a turn. Then writes under a guard that was taken before the stop.
+   * Pauses this process with SIGSTOP. On resume, it records the state of each hold before any timer, socket
+   * or promise callback runs. It then writes with guards that were created before the pause.
    */
   async standStill({ marks }) {
     const all = [...holds.values()];

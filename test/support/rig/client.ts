@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 
 import { guardMs } from './patience.js';
 
-/** What a command of a client process was rejected with. */
+/** The error with which a command failed in a client process. */
 export class ClientError extends Error {
   readonly code: string | undefined;
   readonly reason: string | undefined;
@@ -19,7 +19,7 @@ export class ClientError extends Error {
   }
 }
 
-/** A line a client process says by itself. Numbers of 64 bits come as text. */
+/** An event that a client process emits unprompted. 64-bit integers are encoded as strings. */
 export interface News {
   readonly event: string;
   readonly [field: string]: unknown;
@@ -36,7 +36,7 @@ interface Answer {
   readonly error?: ConstructorParameters<typeof ClientError>[0];
 }
 
-/** A program that uses the built package, in a process of its own, to be killed and stopped. See process-protocol.js. */
+/** A process that uses the built package, and that tests can kill or pause. See process-protocol.js. */
 export class Client implements AsyncDisposable {
   readonly #process: ChildProcess;
   readonly #guard: ChildProcess;
@@ -46,19 +46,19 @@ export class Client implements AsyncDisposable {
   readonly #onExit = (): void => void this.#process.kill('SIGKILL');
   #lastId = 0;
   #errors = '';
-  /** Everything it has said so far. */
+  /** All events received so far. */
   readonly news: News[] = [];
 
   private constructor() {
     this.#process = spawn(process.execPath, [join(import.meta.dirname, 'client-process.js')], {
       stdio: ['pipe', 'pipe', 'pipe'],
     });
-    // Kills it, stopped or not, when this process is gone.
+    // Kills the child, even if it is paused, when this process exits.
     this.#guard = spawn('sh', ['-c', 'read -r line; kill -9 "$0" 2>/dev/null', String(this.#process.pid)], {
       stdio: ['pipe', 'ignore', 'ignore'],
     });
     process.once('exit', this.#onExit);
-    this.#process.stdin?.on('error', () => {}); // it has been killed
+    this.#process.stdin?.on('error', () => {}); // the process was killed
     this.#process.stderr?.setEncoding('utf8').on('data', (text: string) => (this.#errors += text));
     createInterface({ input: this.#process.stdout! }).on('line', (line) => this.#hear(line));
     this.#ended = once(this.#process, 'close').then(([code, signal]) => {
@@ -72,8 +72,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * @param options for `connect`; whatever JSON can carry
-   * @param folder of another package than this one, built
+   * @param options JSON-serializable options for `connect`
+   * @param folder the folder of another built version of the package to use
    */
   static async connect(options: object, folder?: string): Promise<Client> {
     const client = new Client();
@@ -86,12 +86,12 @@ export class Client implements AsyncDisposable {
     }
   }
 
-  /** How it ended: resolves then. */
+  /** Resolves with the exit code and signal when the process exits. */
   get ended(): Promise<{ code: number | null; signal: NodeJS.Signals | null }> {
     return this.#ended;
   }
 
-  /** What it wrote to stderr. */
+  /** The process's stderr output. */
   get errors(): string {
     return this.#errors;
   }
@@ -99,7 +99,7 @@ export class Client implements AsyncDisposable {
   call<T = unknown>(command: string, args: object = {}): Promise<T> {
     const id = ++this.#lastId;
     const answer = new Promise<unknown>((resolve, reject) => this.#waiting.set(id, { resolve, reject }));
-    answer.catch(() => {}); // a test may kill the process and never ask
+    answer.catch(() => {}); // a test may kill the process without awaiting the result
     this.#process.stdin?.write(JSON.stringify({ id, command, ...args }) + '\n');
     return answer as Promise<T>;
   }
@@ -111,7 +111,7 @@ export class Client implements AsyncDisposable {
     return this.call('acquire', { place, timeoutMs });
   }
 
-  /** Resolves with the first line of this kind, said already or yet to be said. */
+  /** Resolves with the first event of this kind, whether it has already arrived or arrives later. */
   async told(event: string, timeoutMs = 60_000): Promise<News> {
     const signal = AbortSignal.timeout(timeoutMs);
     for (;;) {
@@ -125,7 +125,7 @@ export class Client implements AsyncDisposable {
     this.#process.kill(name);
   }
 
-  /** Resolves when the process has really been stopped. */
+  /** Resolves when the OS reports the process as stopped. */
   async stopped(timeoutMs: number = guardMs): Promise<void> {
     const end = performance.now() + timeoutMs;
     while (stateOf(this.#process.pid!) !== 'T') {
@@ -158,7 +158,7 @@ export class Client implements AsyncDisposable {
   }
 }
 
-/** One letter, as in `ps`: T is stopped. */
+/** Returns the one-letter process state, as in `ps`. T means stopped. */
 function stateOf(pid: number): string | undefined {
   return readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.[0];
 }

@@ -21,35 +21,35 @@ export interface ClusterOptions {
   readonly members?: 1 | 3;
   /** @default the installed one */
   readonly version?: EtcdVersion;
-  /** Further flags for every member, e.g. `--auth-token-ttl=4`. */
+  /** Additional flags for every member, such as `--auth-token-ttl=4`. */
   readonly flags?: readonly string[];
-  /** Clients speak TLS, with the server certificate of this set. @default plain text */
+  /** Serves clients over TLS with the server certificate of this set. @default plain text */
   readonly certificates?: Certificates;
-  /** With `certificates`: clients must show a certificate of the same authority. @default false */
+  /** With `certificates`, requires a client certificate from the same CA. @default false */
   readonly clientCertificates?: boolean;
-  /** Enables auth once the cluster is up, with a user `root` of this password. @default no auth */
+  /** Enables auth once the cluster is up, with this password for the user `root`. @default no auth */
   readonly rootPassword?: string;
-  /** Disks are written as in production, for faults of disks to have an effect. @default false */
+  /** Enables fsync, as in production, so that disk faults have an effect. @default false */
   readonly fsync?: boolean;
-  /** What the command of each member begins with, if they do not live elsewhere. */
+  /** The command prefix for each member. Ignored if `housing` is set. */
   readonly enter?: readonly (readonly string[])[];
-  /** Members live elsewhere than on free loopback ports. */
+  /** Runs the members on these hosts instead of on free loopback ports. */
   readonly housing?: Housing;
 }
 
-/** Where the members of a cluster live, each list in their order. */
+/** Where the members of a cluster run. Each list is in member order. */
 export interface Housing {
-  /** Where clients and peers find them, at ports 2379 and 2380. */
+  /** The hosts at which clients and peers reach the members, on ports 2379 and 2380. */
   readonly hosts: readonly string[];
-  /** What a command begins with to be run there. */
+  /** The command prefix that runs a program on each host. */
   readonly enter: readonly (readonly string[])[];
-  /** Where this process finds them. */
+  /** The endpoints at which this process reaches the members. */
   readonly endpoints: readonly string[];
 }
 
-/** A real etcd cluster on free loopback ports, in a directory of its own; unless said otherwise without fsync. */
+/** A real etcd cluster on free loopback ports, in its own directory. By default, fsync is disabled. */
 export class Cluster implements AsyncDisposable {
-  /** Client addresses in the order of the members. */
+  /** The client endpoints, in member order. */
   readonly endpoints: readonly string[];
   readonly #options: ClusterOptions;
   readonly #directory: string;
@@ -95,7 +95,10 @@ export class Cluster implements AsyncDisposable {
     process.once('exit', this.#onExit);
   }
 
-  /** Resolves when every member serves linearizable reads. A port lost to somebody else is tried again elsewhere. */
+  /**
+   * Resolves when every member serves linearizable reads. Retries on new ports if another process takes a
+   * port first.
+   */
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
     for (let attempt = 1; ; attempt++) {
       const ports = options.housing ? [] : await freePorts((options.members ?? 1) * 2);
@@ -112,22 +115,22 @@ export class Cluster implements AsyncDisposable {
     }
   }
 
-  /** The process of a member, if it runs. */
+  /** Returns the pid of a member, if it is running. */
   pid(member: number): number | undefined {
     return this.#member(member).pid;
   }
 
-  /** The last output of each member. */
+  /** The recent output of each member. */
   get log(): string {
     return this.#members.map(({ log }, i) => `== m${i}\n${log}`).join('\n');
   }
 
-  /** What members said that ended by an error of their own. */
+  /** The panics and fatal errors that members have logged. */
   get crashes(): string[] {
     return this.#members.flatMap(({ lastWords }, i) => lastWords.map((line) => `m${i}: ${line}`));
   }
 
-  /** Where a member keeps its data. */
+  /** Returns the data directory of a member. */
   directory(member: number): string {
     return this.#member(member).directory;
   }
@@ -137,7 +140,7 @@ export class Cluster implements AsyncDisposable {
     await this.#member(member).kill();
   }
 
-  /** SIGSTOP: the process lives, its sockets stay open, and nothing is answered. */
+  /** SIGSTOP. The member's sockets stay open, but it does not respond. */
   stop(member: number): void {
     this.#member(member).signal('SIGSTOP');
   }
@@ -147,14 +150,17 @@ export class Cluster implements AsyncDisposable {
     this.#member(member).signal('SIGCONT');
   }
 
-  /** SIGTERM. Resolves when the member has ended in order. */
+  /** SIGTERM. Resolves when the member has shut down gracefully. */
   async end(member: number): Promise<void> {
     const ended = this.#member(member);
     ended.signal('SIGTERM');
     await until('the member ends', guardMs, () => Promise.resolve(ended.running ? undefined : true));
   }
 
-  /** Starts a member without its data, which the others take for a new one: see `replaceMember`. Resolves when it serves. */
+  /**
+   * Restarts a member without its data, so that it joins as a new member (see `replaceMember`). Resolves when
+   * it is serving.
+   */
   async startAnew(member: number): Promise<void> {
     await this.kill(member);
     rmSync(this.directory(member), { recursive: true, force: true });
@@ -162,28 +168,34 @@ export class Cluster implements AsyncDisposable {
     await this.healthy([member]);
   }
 
-  /** Starts a killed member again, on its data and ports. Resolves when it serves. */
+  /** Restarts a member with the same data and ports. Resolves when it is serving. */
   async restart(member: number): Promise<void> {
     await this.kill(member);
     this.#member(member).start();
     await this.healthy([member]);
   }
 
-  /** Ends a member in order, and starts another version of etcd on its data and ports. Resolves when it serves. */
+  /**
+   * Shuts a member down gracefully, and starts another etcd version with the same data and ports. Resolves
+   * when it is serving.
+   */
   async upgrade(member: number, version: EtcdVersion): Promise<void> {
     await this.end(member);
     this.#member(member).replaceProgram(programOf(version));
     await this.restart(member);
   }
 
-  /** SIGKILL for all of them at once, then a start of all on their data and ports. Resolves when they serve. */
+  /**
+   * Kills all members concurrently, and restarts them with the same data and ports. Resolves when they are
+   * serving.
+   */
   async restartAll(): Promise<void> {
     await Promise.all(this.#members.map((member) => member.kill()));
     for (const member of this.#members) member.start();
     await this.healthy();
   }
 
-  /** The index of the member that all running members take for the leader. */
+  /** Waits until all running members agree on a leader, and returns its index. */
   async leader(timeoutMs: number = guardMs): Promise<number> {
     return until('the members agree on a leader', timeoutMs, async () => {
       const running = this.endpoints.filter((_, i) => this.#member(i).running);
@@ -202,7 +214,7 @@ export class Cluster implements AsyncDisposable {
     });
   }
 
-  /** Waits until these members (all, if not said) answer a linearizable read. */
+  /** Waits until these members (by default, all) serve a linearizable read. */
   async healthy(members: readonly number[] = this.endpoints.map((_, i) => i)): Promise<void> {
     const endpoints = this.endpoints.filter((_, i) => members.includes(i));
     await until(`${endpoints.join(',')} serve`, guardMs, async () => {
@@ -243,7 +255,7 @@ export class Cluster implements AsyncDisposable {
     rmSync(this.#directory, { recursive: true, force: true });
   }
 
-  /** The same, under the name `afterAll` callers like. */
+  /** An alias of `Symbol.asyncDispose`, for use in `afterAll`. */
   dispose(): Promise<void> {
     return this[Symbol.asyncDispose]();
   }
@@ -270,13 +282,16 @@ export class Cluster implements AsyncDisposable {
 function tlsFlags({ certificates, clientCertificates = false }: ClusterOptions): string[] {
   if (!certificates) return [];
   const flags = [`--cert-file=${certificates.server.certFile}`, `--key-file=${certificates.server.keyFile}`];
-  // Only then: etcd demands certificates from clients as soon as it has an authority for them.
+  // Pass the CA only in that case, because etcd requires client certificates as soon as it has a trusted CA.
   return clientCertificates
     ? [...flags, `--trusted-ca-file=${certificates.authority.certFile}`, '--client-cert-auth']
     : flags;
 }
 
-/** The values of one field of `-w fields`, which keeps 64-bit numbers exact where JSON does not. */
+/**
+ * Returns the values of one field in `-w fields` output. Unlike JSON, that format keeps 64-bit integers
+ * exact.
+ */
 function fieldsOf(output: string, name: string): string[] {
   return [...output.matchAll(new RegExp(`^"${name}" : (\\d+)$`, 'gm'))].map((match) => match[1] ?? '');
 }

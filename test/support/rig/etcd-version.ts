@@ -2,7 +2,7 @@ import type { TestContext } from 'vitest';
 
 import { isBuilt, type Line, pathOf, releases } from '../../../scripts/etcd-versions.js';
 
-/** The etcd on the PATH, or the one of a line of releases that `scripts/build-etcd.js` builds. */
+/** The etcd on the PATH, or a release line that `scripts/build-etcd.js` builds. */
 export type EtcdVersion = 'installed' | Line;
 
 export const etcdVersions: readonly EtcdVersion[] = ['installed', '3.5', '3.6'];
@@ -16,7 +16,7 @@ export function programOf(version: EtcdVersion): string {
   return version === 'installed' ? 'etcd' : pathOf(version, 'etcd');
 }
 
-/** Why it cannot be started on this machine: a reason to skip. */
+/** Returns a reason to skip if this version cannot be started on this machine. */
 export function lacks(version: EtcdVersion): string | undefined {
   if (version === 'installed' || isBuilt(version)) return undefined;
   return `needs Go, for scripts/build-etcd.js to build ${nameOf(version)}`;

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 
-/** An `etcdctl` that goes on until it is told to stop: `lock`, `elect`. */
+/** A long-running `etcdctl` command, such as `lock` or `elect`. */
 export class EtcdctlProgram implements AsyncDisposable {
   readonly #process: ChildProcess;
   readonly #ended: Promise<number | null>;
@@ -21,7 +21,7 @@ export class EtcdctlProgram implements AsyncDisposable {
     });
   }
 
-  /** What it has printed: see the subclasses. */
+  /** The output so far. The subclasses describe its format. */
   get output(): string {
     return this.#output;
   }
@@ -31,7 +31,7 @@ export class EtcdctlProgram implements AsyncDisposable {
     return this.#ended;
   }
 
-  /** Resolves with its lines when it has printed that many. */
+  /** Resolves with the output lines once there are at least `count`. */
   async lines(count: number, timeoutMs = 30_000): Promise<readonly string[]> {
     const signal = AbortSignal.timeout(timeoutMs);
     for (;;) {
@@ -41,7 +41,7 @@ export class EtcdctlProgram implements AsyncDisposable {
     }
   }
 
-  /** As Ctrl-C does: it gives back and ends. */
+  /** Sends SIGINT, as Ctrl-C does. `etcdctl` releases its hold and exits. */
   async interrupt(): Promise<void> {
     this.#process.kill('SIGINT');
     await this.#ended;
@@ -53,33 +53,36 @@ export class EtcdctlProgram implements AsyncDisposable {
   }
 }
 
-/** `etcdctl lock PATH [COMMAND...]`. Prints the key of its ticket once it holds the lock, or what its command prints. */
+/**
+ * `etcdctl lock PATH [COMMAND...]`. Once it holds the lock, it prints its ticket key or the output of its
+ * command.
+ */
 export class EtcdctlLock extends EtcdctlProgram {
-  /** @param ttl of its session, seconds */
+  /** @param ttl the session TTL in seconds */
   constructor(endpoints: readonly string[], ttl: number, path: string, ...command: readonly string[]) {
     super(endpoints, 'lock', `--ttl=${ttl}`, '--', path, ...command);
   }
 
-  /** Resolves with its key. */
+  /** Resolves with the ticket key once the lock is acquired. */
   async holds(): Promise<string> {
     const [key = ''] = await this.lines(1);
     return key;
   }
 }
 
-/** `etcdctl elect PATH VALUE`. Prints the key of its ticket, and its value, once it leads. */
+/** `etcdctl elect PATH VALUE`. Once it is the leader, it prints its ticket key and its value. */
 export class EtcdctlCandidate extends EtcdctlProgram {
   constructor(endpoints: readonly string[], path: string, value: string) {
     super(endpoints, 'elect', path, value);
   }
 
-  /** Resolves with key and value. */
+  /** Resolves with the key and value once it is the leader. */
   async leads(): Promise<readonly string[]> {
     return this.lines(2);
   }
 }
 
-/** `etcdctl elect --listen PATH`. Prints key and value of each leader. */
+/** `etcdctl elect --listen PATH`. Prints the key and value of each leader. */
 export class EtcdctlOnlooker extends EtcdctlProgram {
   constructor(endpoints: readonly string[], path: string) {
     super(endpoints, 'elect', '--listen', path);

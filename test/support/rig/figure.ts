@@ -1,4 +1,4 @@
-/** A figure for whoever reads the output of a run. */
+/** Prints a measurement to the test output. */
 export function figure(what: string, value: number | string): void {
   console.log(`figure: ${what}: ${typeof value === 'number' ? `${Math.round(value)} ms` : value}`);
 }

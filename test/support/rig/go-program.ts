@@ -9,9 +9,9 @@ import { promisify } from 'node:util';
 const run = promisify(execFile);
 const source = resolve(import.meta.dirname, '../go');
 
-/** The program of test/support/go, which uses etcd's own Go client, built into a directory of its own. */
+/** A build of the program in test/support/go, which uses etcd's own Go client, in a temporary directory. */
 export class GoBuild implements AsyncDisposable {
-  /** Why it could not be built on this machine: a reason to skip. */
+  /** A reason to skip if the program cannot be built on this machine. */
   readonly lacks: string | undefined;
   readonly #directory: string;
 
@@ -20,7 +20,11 @@ export class GoBuild implements AsyncDisposable {
     this.lacks = lacks;
   }
 
-  /** Takes a minute where nothing is cached. @throws if the program is wrong */
+  /**
+   * Builds the program, which takes about a minute with an empty cache.
+   *
+   * @throws if it fails to compile
+   */
   static async make(): Promise<GoBuild> {
     const directory = await mkdtemp(join(tmpdir(), 'conclave-go-'));
     const go = (...args: string[]): Promise<unknown> => run('go', args, { cwd: source });
@@ -42,7 +46,7 @@ export class GoBuild implements AsyncDisposable {
     }
   }
 
-  /** Runs it, with a session of this TTL. */
+  /** Starts the program with this session TTL. */
   start(endpoints: readonly string[], ttlSeconds: number, ...command: readonly string[]): GoProgram {
     return new GoProgram(this.#program, [endpoints.join(','), String(ttlSeconds), ...command]);
   }
@@ -56,25 +60,25 @@ export class GoBuild implements AsyncDisposable {
   }
 }
 
-/** A ticket as the program tells it. */
+/** A ticket, as reported by the Go program. */
 export interface GoHold {
   readonly key: string;
   readonly fencingToken: bigint;
 }
 
-/** The program, running; see test/support/go/main.go for what it says. */
+/** A running instance of the Go program. See test/support/go/main.go for its output. */
 export class GoProgram implements AsyncDisposable {
   readonly #process: ChildProcess;
   readonly #ended: Promise<unknown>;
   readonly #onExit = (): void => void this.#process.kill('SIGKILL');
   #isOver = false;
-  /** Every line that it has said. */
+  /** All output lines so far. */
   readonly said: string[] = [];
 
   constructor(program: string, args: readonly string[]) {
     this.#process = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] });
     process.once('exit', this.#onExit);
-    this.#process.stdin?.on('error', () => {}); // it has been killed
+    this.#process.stdin?.on('error', () => {}); // the process was killed
     createInterface({ input: this.#process.stdout! }).on('line', (line) => {
       this.said.push(line);
       this.#process.emit('said');
@@ -86,7 +90,7 @@ export class GoProgram implements AsyncDisposable {
     });
   }
 
-  /** Resolves with its lines once there are that many. */
+  /** Resolves with the output lines once there are at least `count`. */
   async lines(count: number, timeoutMs = 30_000): Promise<readonly string[]> {
     const signal = AbortSignal.timeout(timeoutMs);
     while (this.said.length < count) {
@@ -96,7 +100,7 @@ export class GoProgram implements AsyncDisposable {
     return this.said;
   }
 
-  /** Resolves when it holds the lock, or leads. */
+  /** Resolves when the program holds the lock or is the leader. */
   async holds(): Promise<GoHold> {
     const [line = ''] = await this.lines(1);
     const [, key, revision] = /^held (.+) (\d+)$/.exec(line) ?? [];
@@ -104,14 +108,14 @@ export class GoProgram implements AsyncDisposable {
     return { key, fencingToken: BigInt(revision) };
   }
 
-  /** Gives a command, and resolves with the answer. */
+  /** Sends a command, and resolves with the response. */
   async ask(command: string): Promise<string> {
     const before = this.said.length;
     this.#process.stdin?.write(`${command}\n`);
     return (await this.lines(before + 1))[before]!;
   }
 
-  /** SIGKILL: its lease stays until it ends. */
+  /** SIGKILL. The program's lease remains until it expires. */
   async kill(): Promise<void> {
     this.#process.kill('SIGKILL');
     await this.#ended;

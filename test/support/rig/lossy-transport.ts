@@ -9,19 +9,19 @@ import {
 } from '../../../src/store/transport.js';
 import { RecordingTransport } from './recording-transport.js';
 
-/** What is to be lost, and how often. */
+/** Specifies which responses to drop, and how often. */
 export interface Loss {
   readonly random: Random;
-  /** From 0 to 1. */
+  /** The fraction of responses to drop, from 0 to 1. */
   readonly share: number;
-  /** What a transaction is for; undefined if its answer is not to be lost. */
+  /** Classifies a transaction. Returns undefined if its response must not be dropped. */
   readonly kindOf: (request: TxnOp) => string | undefined;
 }
 
-/** Loses the answers to some transactions: they are done, and the caller is told that the connection broke. */
+/** Drops the responses to some transactions. They take effect, but the caller gets a connection error. */
 export class LossyTransport extends RecordingTransport {
   readonly #loss: Loss;
-  /** How many were lost, by what they were for. */
+  /** The number of dropped responses, by kind of transaction. */
   readonly lost: Record<string, number> = {};
 
   constructor(inner: Transport, loss: Loss) {

@@ -7,12 +7,12 @@ const guardScript = 'read -r line; kill -9 "$0"; rm -rf "$1"; rmdir "$(dirname "
 const lastWords = /^panic:|^fatal error:|"level":"(panic|fatal)"/;
 
 /**
- * One `etcd` process. A small shell holds a pipe to this process; when that breaks it kills etcd and removes its data, so
- * nothing outlives a test run that crashes or is killed.
+ * One `etcd` process. A shell holds a pipe to this process. When the pipe closes, the shell kills etcd and
+ * removes its data, so nothing outlives a test run that crashes or is killed.
  */
 export class Member {
   #program: string;
-  /** Where it keeps its data. */
+  /** The data directory. */
   readonly directory: string;
   readonly #args: readonly string[];
   readonly #enter: readonly string[];
@@ -21,7 +21,7 @@ export class Member {
   #log = '';
   readonly #lastWords: string[] = [];
 
-  /** @param enter what a command begins with to be run where the member lives; it must become the command's process */
+  /** @param enter a command prefix that runs etcd in its target environment; it must exec the command */
   constructor(program: string, directory: string, args: readonly string[], enter: readonly string[] = []) {
     this.#program = program;
     this.directory = directory;
@@ -29,12 +29,12 @@ export class Member {
     this.#args = [`--data-dir=${directory}`, ...args];
   }
 
-  /** The last output: the first thing to look at when a member does not come up. */
+  /** The recent output. Check it first if a member fails to start. */
   get log(): string {
     return this.#log;
   }
 
-  /** Lines in which it said that it ends because it cannot go on: nobody who is killed has time for one. */
+  /** The log lines that report a panic or fatal error. A killed member logs none. */
   get lastWords(): readonly string[] {
     return this.#lastWords;
   }
@@ -43,12 +43,12 @@ export class Member {
     return this.#process !== undefined;
   }
 
-  /** Of etcd itself; nothing while it does not run. */
+  /** The pid of etcd, or undefined while it is not running. */
   get pid(): number | undefined {
     return this.#process?.pid;
   }
 
-  /** @param flags of this start alone */
+  /** @param flags additional flags for this start only */
   start(flags: readonly string[] = []): void {
     if (this.#process) throw new Error('this member is running');
     const [program = this.#program, ...args] = [...this.#enter, this.#program, ...this.#args, ...flags];
@@ -69,19 +69,19 @@ export class Member {
     this.#guard.unref();
   }
 
-  /** Another program on the same data and ports, from the next start on. */
+  /** Uses another binary, with the same data and ports, from the next start on. */
   replaceProgram(program: string): void {
     this.#program = program;
   }
 
-  /** Sends a signal; false if the member does not run. */
+  /** Sends a signal. Returns false if the member is not running. */
   signal(name: NodeJS.Signals): boolean {
     const isSent = this.#process?.kill(name) ?? false;
     if (isSent && name === 'SIGSTOP') blockUntilStopped(this.pid!);
     return isSent;
   }
 
-  /** SIGKILL also ends a stopped process. Resolves when the process is gone. */
+  /** Sends SIGKILL, which also terminates a paused process. Resolves when the process is gone. */
   async kill(): Promise<void> {
     const etcd = this.#process;
     if (etcd?.pid === undefined) return;
@@ -90,7 +90,7 @@ export class Member {
     await gone;
   }
 
-  /** For the end of the process, when nothing can be awaited. */
+  /** Kills the member without waiting, for use in an exit handler. */
   killNow(): void {
     this.#process?.kill('SIGKILL');
   }
@@ -98,7 +98,7 @@ export class Member {
   #forget(etcd: ChildProcess): void {
     if (this.#process !== etcd) return;
     this.#process = undefined;
-    // Before the pid can be used again: the guard must not kill a stranger.
+    // Stop the guard before the pid can be reused, so that it cannot kill an unrelated process.
     this.#guard?.kill('SIGKILL');
     this.#guard = undefined;
   }

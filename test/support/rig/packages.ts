@@ -1,4 +1,5 @@
-// Packages that some tests need and this project does not. Each set is installed once, into a folder of its own.
+// Installs packages that some tests need but the project does not depend on. Each set is installed once, in
+// its own folder.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -9,7 +10,7 @@ const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), '
 
 export const installTimeoutMs = 600_000;
 
-/** @returns the folder of their `node_modules` */
+/** @returns the folder that contains their `node_modules` */
 export function fromNpm(...packages: readonly string[]): Promise<string> {
   const quietly = ['--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'];
   return installOnce(['npm', ...packages], (cwd) =>
@@ -19,14 +20,14 @@ export function fromNpm(...packages: readonly string[]): Promise<string> {
 
 /** @returns a folder for PYTHONPATH */
 export async function fromPyPi(...packages: readonly string[]): Promise<string> {
-  const python = await run('python3', ['--version'], { cwd: homedir() }); // what is compiled fits one version
+  const python = await run('python3', ['--version'], { cwd: homedir() }); // compiled extensions are specific to a Python version
   const install = ['-m', 'pip', 'install', '--no-compile', '--target', '.', ...packages];
   return installOnce([python.trim(), ...packages], (cwd) =>
     run('python3', install, { cwd, timeoutMs: installTimeoutMs }),
   );
 }
 
-/** @returns the folder of its jar, and of those that it needs */
+/** @returns the folder that contains the jar and its dependencies */
 export function fromMaven(group: string, artifact: string, version: string): Promise<string> {
   const pom = `<project>
     <modelVersion>4.0.0</modelVersion><groupId>test</groupId><artifactId>test</artifactId><version>1</version>
@@ -59,9 +60,9 @@ async function installOnce(
   const scratch = mkdtempSync(join(cache, '.installing-'));
   try {
     await install(scratch);
-    renameSync(scratch, folder); // in one step, so that nobody finds half of it
+    renameSync(scratch, folder); // atomic, so that no test sees a partial installation
   } catch (error) {
-    if (!existsSync(folder)) throw error; // else another test file has installed the same meanwhile
+    if (!existsSync(folder)) throw error; // otherwise another test file installed the same set concurrently
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }

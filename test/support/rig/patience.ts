@@ -1,5 +1,8 @@
-/** Far more than anything here takes: it only keeps a broken test from hanging. */
+/** Far longer than any expected wait. It only keeps a broken test from hanging. */
 export const guardMs = 60_000;
 
-/** For `vi.waitFor` on real servers: its own limit of one second is too short for a busy machine. */
+/**
+ * Options for `vi.waitFor` on real servers. Its default timeout of one second is too short for a busy
+ * machine.
+ */
 export const patience: { timeout: number; interval: number } = { timeout: 15_000, interval: 25 };

@@ -1,8 +1,8 @@
 import { createServer, type AddressInfo } from 'node:net';
 
 /**
- * Ports that were free a moment ago. All are held until all are known, so they differ; whoever uses them must still be
- * ready to find one taken.
+ * Returns ports that were free a moment ago. They are distinct, because all are bound at the same time.
+ * Callers must still handle a port that has since been taken.
  */
 export async function freePorts(count: number): Promise<number[]> {
   const servers = await Promise.all(Array.from({ length: count }, () => listening()));
@@ -11,7 +11,7 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** Where nothing of anybody listens: a connection is refused. */
+/** Returns an endpoint on which nothing listens, so connections are refused. */
 export async function refusingEndpoint(protocol: 'http' | 'https' = 'http'): Promise<string> {
   const [port] = await freePorts(1);
   return `${protocol}://127.0.0.1:${port}`;

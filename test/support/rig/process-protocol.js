@@ -1,6 +1,6 @@
-// How a process that uses the built package talks to the test that started it (client.ts). Commands come as lines of JSON
-// on stdin, `{ id, command, ...arguments }`; answers go as lines of JSON to stdout, `{ id, result }` or `{ id, error }`, and
-// news as `{ event, ... }`.
+// The protocol between a test (client.ts) and a child process that uses the built package. All messages are
+// JSON lines. Commands arrive on stdin as `{ id, command, ...arguments }`. Responses go to stdout as
+// `{ id, result }` or `{ id, error }`, and events as `{ event, ... }`.
 import { createInterface } from 'node:readline';
 
 /** @param {object} line */
@@ -17,7 +17,7 @@ export function describe(error) {
 }
 
 /**
- * Serves commands until SIGTERM; then closes, and must end by itself.
+ * Serves commands until SIGTERM, then calls `close`. The process must then exit on its own.
  *
  * @param {Record<string, (args: any) => unknown>} commands
  * @param {() => Promise<void>} close
@@ -31,24 +31,24 @@ export function serve(commands, close) {
       (error) => say({ id, error: describe(error) }),
     );
   });
-  // Nobody is left to talk to.
+  // The parent process is gone.
   input.on('close', () => process.exit(1));
 
   process.once('SIGTERM', async () => {
     await close();
     say({ event: 'closed', resources: process.getActiveResourcesInfo() });
-    // From here on only what the library left behind could keep this process alive.
+    // After this point, only a resource leaked by the library could keep the process alive.
     input.removeAllListeners('close');
     input.close();
     process.stdin.destroy();
   });
 }
 
-/** Stops this process; returns how long, once somebody has resumed it. */
+/** Pauses this process with SIGSTOP. Returns the length of the pause after the process is resumed. */
 export function standStill() {
   const stoppedAt = performance.now();
   process.kill(process.pid, 'SIGSTOP');
-  // The signal may take effect a moment later: not after this.
+  // The signal may be delivered with a short delay, so spin until it has taken effect.
   while (performance.now() < stoppedAt + 50);
   return performance.now() - stoppedAt;
 }

@@ -1,14 +1,14 @@
 import { createServer, connect, type AddressInfo, type Server, type Socket } from 'node:net';
 
 /**
- * - `pass`: forwards both ways
- * - `silent`: swallows both directions and keeps every connection open, as a network that drops packets does; neither
- *   side hears that the other one hangs up. Connections that lost bytes are reset when this mode ends
- * - `mute-requests`, `mute-answers`: the same in one direction only; the other one passes
- * - `refuse`: cuts what is open and refuses new connections
- * - `drop-response`: forwards requests, swallows answers, and resets the connection `resetAfterMs` after the first
- *   swallowed byte: the request is done and its caller cannot know
- * - `delay`: forwards both ways, each piece `delayMs` late
+ * - `pass`: forwards data in both directions.
+ * - `silent`: drops data in both directions and keeps connections open, like a network that loses packets.
+ *   Neither side sees the other disconnect. Connections that lost data are reset when this mode ends.
+ * - `mute-requests`, `mute-answers`: like `silent`, but in one direction only.
+ * - `refuse`: resets open connections and refuses new ones.
+ * - `drop-response`: forwards requests, drops responses, and resets the connection `resetAfterMs` after the
+ *   first dropped byte. The request takes effect, but the caller cannot know that.
+ * - `delay`: forwards data in both directions, delaying each chunk by `delayMs`.
  */
 export type ProxyMode =
   | 'pass'
@@ -19,7 +19,9 @@ export type ProxyMode =
   | { readonly kind: 'drop-response'; readonly resetAfterMs: number }
   | { readonly kind: 'delay'; readonly delayMs: number };
 
-/** A loopback TCP proxy before one endpoint whose faults can be switched while connections are open. */
+/**
+ * A loopback TCP proxy in front of one endpoint. Its fault mode can be changed while connections are open.
+ */
 export class Proxy implements AsyncDisposable {
   /** The address of the proxy, with the scheme of the endpoint behind it. */
   readonly endpoint: string;
@@ -31,7 +33,7 @@ export class Proxy implements AsyncDisposable {
   #mode: ProxyMode = 'pass';
   #accepted = 0;
   #swallowedBytes = 0;
-  /** Called with all that clients send, and the number of the connection: the first one is 1. */
+  /** Called with each chunk that a client sends, and the number of its connection, starting at 1. */
   onRequest: (connection: number, bytes: Buffer) => void = () => {};
 
   private constructor(target: URL, server: Server) {
@@ -50,24 +52,24 @@ export class Proxy implements AsyncDisposable {
     return this.#mode;
   }
 
-  /** Connections open now. */
+  /** The number of open connections. */
   get connections(): number {
     return this.#pairs.size;
   }
 
-  /** Connections ever accepted. */
+  /** The total number of accepted connections. */
   get accepted(): number {
     return this.#accepted;
   }
 
-  /** What was lost in modes other than `pass`, `refuse` and `delay`, both ways together: a sign that a request is under way. */
+  /** The number of bytes dropped in both directions. An increase shows that a request is in flight. */
   get swallowedBytes(): number {
     return this.#swallowedBytes;
   }
 
-  /** Takes effect at once, also for connections that are open. */
+  /** Changes the mode immediately, including for open connections. */
   async set(mode: ProxyMode): Promise<void> {
-    // Whoever missed something must not hear what came after it.
+    // A side that missed data must not receive the data that follows it.
     const isStillMute = isMuting(mode) && (mode === this.#mode || !isMuting(this.#mode));
     this.#mode = mode;
     if (!isStillMute) for (const pair of [...this.#pairs]) if (pair.damaged) this.#reset(pair);
@@ -158,11 +160,11 @@ export class Proxy implements AsyncDisposable {
 interface Pair {
   readonly client: Socket;
   readonly upstream: Socket;
-  /** Bytes, or the end, of one side never reached the other. */
+  /** Whether data or a disconnect from one side never reached the other. */
   damaged: boolean;
 }
 
-/** Whether a side may miss something without a sign. */
+/** Whether this mode drops data silently. */
 function isMuting(mode: ProxyMode): boolean {
   return mode === 'silent' || mode === 'mute-requests' || mode === 'mute-answers';
 }

@@ -11,34 +11,34 @@ import type {
   WatchMessage,
 } from '../../../src/store/transport.js';
 
-/** A transport that keeps a list of what was asked of it. */
+/** A transport that records the requests sent through it. */
 export class RecordingTransport implements Transport {
   readonly #inner: Transport;
   /** Unary methods, in the order in which they were sent. */
   readonly calls: Method[] = [];
-  /** How many of them have had no answer yet. */
+  /** The number of unary calls in flight. */
   unanswered = 0;
-  /** Called before a call is sent; may throw what it fails with. */
+  /** Called before a request is sent. If it throws, the call fails with that error. */
   onCall: (method: Method, request: object) => void = () => {};
-  /** Called when the answer to a call has come, before the caller sees it. */
+  /** Called when a response arrives, before the caller sees it. */
   onAnswer: (method: Method) => void = () => {};
-  /** Called when there will be none, before the caller sees it. */
+  /** Called when a request fails, before the caller sees the error. */
   onFailure: (method: Method, request: object, error: unknown) => void = () => {};
-  /** Called before it is sent. */
+  /** Called before a watch command is sent. */
   onWatchCommand: (command: WatchCommand) => void = () => {};
-  /** Watches created and cancelled, heartbeats asked for. */
+  /** The kinds of watch commands sent: creations, cancellations and progress requests. */
   readonly watchCommands: WatchCommand['kind'][] = [];
-  /** Creations of watches that were answered. */
+  /** The number of watch creations that etcd has responded to. */
   watchesCreated = 0;
-  /** Renewals of leases. */
+  /** The number of lease renewals sent. */
   renewals = 0;
-  /** Renewals that etcd has confirmed. */
+  /** The number of renewals that etcd has confirmed. */
   confirmedRenewals = 0;
-  /** Watches that were told that what they asked for is compacted. */
+  /** The number of watches whose requested revision was compacted. */
   compactedWatches = 0;
   /** The revision in the latest response to a progress request. */
   progressRevision = 0n;
-  /** Whom the latest stream of each kind went to. */
+  /** The endpoint of the latest stream of each kind. */
   watchEndpoint: string | undefined;
   keepAliveEndpoint: string | undefined;
 

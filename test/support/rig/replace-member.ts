@@ -1,12 +1,15 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Cluster } from './cluster.js';
 
-/** Takes a member out of its cluster, and puts another one in its place, at the same addresses. Resolves when that serves. */
+/**
+ * Removes a member from its cluster, and adds a new one at the same addresses. Resolves when the new member
+ * is serving.
+ */
 export async function replaceMember(cluster: Cluster, index: number): Promise<void> {
   const others = cluster.endpoints.filter((_, i) => i !== index);
   const ask = (...words: string[]): Promise<string> =>
     cluster.etcdctl('member', ...words, `--endpoints=${others.join(',')}`);
-  /** Id, state, name, peer address of each. */
+  /** Returns the id, state, name and peer address of each member. */
   const list = async (): Promise<string[][]> =>
     (await ask('list')).split('\n').map((line) => line.split(', '));
   const name = `m${index}`;
@@ -14,14 +17,17 @@ export async function replaceMember(cluster: Cluster, index: number): Promise<vo
   await patiently(async () => {
     if ((await list()).some(([each]) => each === id)) await ask('remove', id);
   });
-  await cluster.kill(index); // it ends by itself, some time
+  await cluster.kill(index); // it would exit on its own, but only eventually
   await patiently(async () => {
     if (!(await list()).some(([, , , each]) => each === peer)) await ask('add', name, `--peer-urls=${peer}`);
   });
   await cluster.startAnew(index);
 }
 
-/** Etcd changes nothing while it is not sure of its other members, or elects a leader. */
+/**
+ * Retries a membership change, which etcd rejects during an election or while it is unsure that its peers are
+ * healthy.
+ */
 async function patiently<T>(change: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries++) {
     try {

@@ -7,14 +7,14 @@ import { Proxy } from './proxy.js';
 import { patience } from './patience.js';
 import { checkServing } from './serving.js';
 
-describe('a cluster of three', () => {
+describe('a three-member cluster', () => {
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await Cluster.start({ members: 3 });
   });
   afterAll(() => cluster.dispose());
 
-  it('elects another leader when its leader is killed, and takes it back when it is restarted', async () => {
+  it('elects a new leader when the leader is killed, and lets the old one rejoin after a restart', async () => {
     const first = await cluster.leader();
     await cluster.kill(first);
     const second = await cluster.leader();
@@ -23,7 +23,7 @@ describe('a cluster of three', () => {
     expect(await cluster.etcdctl('put', 'k', 'v')).toBe('OK\n');
   });
 
-  it('has a member that answers nothing while it is stopped', async () => {
+  it('gets no response from a member while it is paused', async () => {
     const member = 2;
     const ask = (timeout: string): Promise<string> =>
       cluster.etcdctl(
@@ -49,7 +49,7 @@ describe('a cluster of three', () => {
 });
 
 describe('a proxy', () => {
-  /** A socket and what it received. */
+  /** Opens a socket that collects the data it receives. */
   async function open(endpoint: string): Promise<{ socket: Socket; received: () => string }> {
     let text = '';
     const socket = connect(Number(new URL(endpoint).port), '127.0.0.1');
@@ -61,7 +61,7 @@ describe('a proxy', () => {
 
   const request = 'GET /version HTTP/1.1\r\nHost: etcd\r\n\r\n';
 
-  it('passes, goes silent without a sign, and resets what lost bytes when it passes again', async () => {
+  it('forwards data, drops it in silent mode, and resets the affected connections when forwarding resumes', async () => {
     await using cluster = await Cluster.start();
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     const { socket, received } = await open(proxy.endpoint);

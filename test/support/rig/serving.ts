@@ -34,7 +34,7 @@ export async function checkServing(endpoint: string, certificates?: Certificates
     let last: IncomingHttpHeaders = {};
     const keep = (headers: IncomingHttpHeaders): void => void (last = headers);
     request.on('response', keep).on('trailers', keep);
-    request.on('error', () => {}); // may also come after the timeout
+    request.on('error', () => {}); // an error may also arrive after the timeout
     request.end(rangeRequest).resume();
     await once(request, 'close', { signal: AbortSignal.timeout(timeoutMs) });
     if (!servingStatuses.includes(last['grpc-status']))

@@ -35,7 +35,7 @@ afterAll(() => {
   reportViolation();
 });
 
-/** The call is recorded and then carried out: an exception could be swallowed by the code under test. */
+/** Records each call and then lets it proceed, because the code under test could swallow an exception. */
 function forbid(owner: object, name: string, what: string): void {
   const original = Reflect.get(owner, name) as new (...args: unknown[]) => object;
   const record = (): void => {
