@@ -7,7 +7,9 @@ import { cyclicAt, isEntry, isProposal, isWithdrawal, keysBelow } from './partie
 
 const ttlMs = 60_000;
 
-/** Clients with a session each, and the barrier of so many parties as each of them sees it. */
+/**
+ * Creates `count` clients, each with its own session and its own handle to a barrier for `parties` parties.
+ */
 async function meeting(world: World, parties: number, count: number = parties) {
   const clients: Conclave[] = [];
   for (let i = 0; i < count; i++) clients.push(await opened(world, ttlMs));
@@ -29,7 +31,7 @@ async function three(world: World, parties = 3): Promise<Members<3>> {
   return (await meeting(world, parties, 3)) as Members<3>;
 }
 
-/** The barrier works, and nothing is left of anything. */
+/** Asserts that the barrier still works and that no keys remain. */
 async function expectClean(world: World, members: readonly Member[]): Promise<void> {
   const trips = await world.run(Promise.all(members.map(({ barrier }) => barrier.wait())));
   expect(trips.map(({ index }) => index).sort()).toEqual(members.map((_, i) => i));
@@ -37,8 +39,8 @@ async function expectClean(world: World, members: readonly Member[]): Promise<vo
   expect(await keysBelow(world, cyclicAt('b'))).toEqual([]);
 }
 
-describe.each(fates)('coming to a barrier, by a request %s', (_, strike) => {
-  it('counts once, and the round trips', async () => {
+describe.each(fates)('an arrival sent in a request %s', (_, strike) => {
+  it('counts once and trips the round', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const fault = strike(world, a.client, { method: 'txn', where: isEntry });
@@ -54,7 +56,7 @@ describe.each(fates)('coming to a barrier, by a request %s', (_, strike) => {
     await expectClean(world, [a, b]);
   });
 
-  it('and given up, it counts never', async () => {
+  it('never counts if the caller aborts', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const stop = new AbortController();
@@ -77,7 +79,7 @@ describe.each(fates)('coming to a barrier, by a request %s', (_, strike) => {
 });
 
 describe.each(fates)('a proposal %s', (_, strike) => {
-  it('trips the round once, and no later one #barrier-1', async () => {
+  it('trips its own round once and does not trip a later round #barrier-1', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const first = a.wait();
@@ -97,7 +99,7 @@ describe.each(fates)('a proposal %s', (_, strike) => {
     expect(await keysBelow(world, cyclicAt('b'))).toEqual([]);
   });
 
-  it('that the round is broken breaks this one, and no later one', async () => {
+  it('breaks only the current round if it reports a lost party', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const waiting = [a.wait(), b.wait()];
@@ -114,7 +116,7 @@ describe.each(fates)('a proposal %s', (_, strike) => {
 });
 
 describe.each(fates)('a withdrawal %s', (_, strike) => {
-  it('breaks nothing, and hits no later ticket #barrier-2', async () => {
+  it('does not break the round or affect a later ticket #barrier-2', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const waiting = watched(world, b.barrier.wait());
@@ -142,7 +144,7 @@ describe.each(fates)('a withdrawal %s', (_, strike) => {
 
 describe('a round', () => {
   // guarantees.md: member-crash
-  it('is broken by a party that dies, for all, and the next one is clean #barrier-3', async () => {
+  it('breaks for all parties when one crashes, and the next round is unaffected #barrier-3', async () => {
     await using world = await World.open();
     world.allowKeys(cyclicAt('b'));
     const [a, b, c] = await three(world, 4);
@@ -166,7 +168,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: barrier-agreement
-  it('trips although the last one dies before it could say so #barrier-4', async () => {
+  it('trips even if the last party crashes before it proposes the outcome #barrier-4', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const first = a.wait();
@@ -174,7 +176,7 @@ describe('a round', () => {
     world.onProbe('barrier.propose', () => world.crash(b.client), { client: b.client });
     void b.wait();
 
-    await world.advance(500); // longer than the others leave it to the last one
+    await world.advance(500); // longer than the other parties defer to the last one
 
     expect(await first).toMatchObject({ index: 0 });
     await world.advance(ttlMs + 2_000);
@@ -183,7 +185,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: barrier-agreement
-  it('that has tripped is so also for one who gives up meanwhile #barrier-5', async () => {
+  it('includes a party that aborts after the round tripped #barrier-5', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const stop = new AbortController();
@@ -202,7 +204,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: barrier-agreement
-  it('does not trip if one gives up while the proposal is on its way #barrier-6', async () => {
+  it('does not trip if a party aborts while the proposal is in flight #barrier-6', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world, 2);
     const stop = new AbortController();
@@ -210,7 +212,7 @@ describe('a round', () => {
     await world.settle();
     world.latency(b.client, { requestMs: 20 });
     const second = watched(world, b.barrier.wait());
-    await world.advance(30); // it has come, and says that the round is complete
+    await world.advance(30); // b has arrived, and its proposal to trip the round is in flight
     expect(await keysBelow(world, `${cyclicAt('b')}in/`)).toHaveLength(2);
 
     stop.abort('enough');
@@ -223,7 +225,7 @@ describe('a round', () => {
     await expectClean(world, [b, c]);
   });
 
-  it('is not misled by a view that is older than an answer #barrier-7', async () => {
+  it('ignores a view that is older than a response #barrier-7', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const stop = new AbortController();
@@ -231,11 +233,11 @@ describe('a round', () => {
     await world.settle();
     world.latency(b.client, { requestMs: 20 });
     const second = watched(world, b.barrier.wait());
-    await world.advance(30); // it has come, and says that the round is complete
+    await world.advance(30); // b has arrived, and its proposal to trip the round is in flight
     stop.abort('enough');
     await Promise.all(given);
     const third = watched(world, c.barrier.wait());
-    await world.advance(3_000); // it was refused, and shown who is there
+    await world.advance(3_000); // the proposal was rejected, and the response listed the current parties
 
     await world.run(a.wait());
     await world.run(Promise.all([second.promise, third.promise]));
@@ -244,7 +246,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: party-crash
-  it('goes on without one that came and died where nobody saw it', async () => {
+  it('continues without a party that arrived and crashed unobserved', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const first = watched(world, a.barrier.wait());
@@ -262,10 +264,10 @@ describe('a round', () => {
   });
 
   it.each([
-    ['one has died', 1, 'BROKEN_BARRIER'],
-    ['one has left', 0, undefined],
+    ['another party crashed', 1, 'BROKEN_BARRIER'],
+    ['another party withdrew', 0, undefined],
   ])(
-    'of which a party has slept through everything is judged by what is left: %s #barrier-8',
+    'is decided from the remaining keys if a party missed all events: %s #barrier-8',
     async (_, dying, code) => {
       await using world = await World.open();
       const [a, b, c] = await three(world, 4);
@@ -277,7 +279,7 @@ describe('a round', () => {
       world.lagWatches(a.client, 100_000);
       world.compactUnderWatches(a.client);
       world.partition(a.client, { refuses: true });
-      world.partition(c.client, { refuses: true }); // it sees nothing, either
+      world.partition(c.client, { refuses: true }); // c misses the events too
       stop.abort('enough');
       await second;
       if (dying) await world.expireSession(b.client).catch(() => {});
@@ -297,7 +299,7 @@ describe('a round', () => {
   );
 
   // guarantees.md: barrier-outage
-  it('is not held up by compactions, broken streams and watches that lag', async () => {
+  it('completes despite compactions, broken streams and lagging watches', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const first = a.wait();
@@ -316,7 +318,7 @@ describe('a round', () => {
     await expectClean(world, [a, b]);
   });
 
-  it('in which several parties are of one process goes on without the one that gives up #barrier-9', async () => {
+  it('continues when one of several parties in the same process aborts #barrier-9', async () => {
     await using world = await World.open();
     const [a, b] = await two(world, 3);
     const stop = new AbortController();
@@ -329,7 +331,7 @@ describe('a round', () => {
     expect(trips.map(({ index }) => index).sort()).toEqual([0, 1, 2]);
   });
 
-  it('whose party closes its Conclave goes on waiting', async () => {
+  it('keeps waiting when a party closes its Conclave', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world, 2);
     const first = a.wait();
@@ -340,7 +342,7 @@ describe('a round', () => {
     await expectClean(world, [b, c]);
   });
 
-  it('whose party closes its Conclave while its request is on its way goes on waiting #barrier-10', async () => {
+  it('keeps waiting when a party closes its Conclave while its arrival is in flight #barrier-10', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const first = watched(world, c.barrier.wait());
@@ -356,7 +358,7 @@ describe('a round', () => {
     expect(await world.run(first.promise)).toMatchObject({ index: 0 });
   });
 
-  it('rejects at once whose session is lost, and the others, naming it', async () => {
+  it('rejects immediately for a party whose session is lost, and names that party to the others', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const [first, second] = [a.wait(), b.wait()];
@@ -370,7 +372,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: barrier-outage
-  it('is left by who gives up while the store is full; who comes then is refused', async () => {
+  it('allows a withdrawal but rejects an arrival while etcd is over quota', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const stop = new AbortController();
@@ -385,7 +387,7 @@ describe('a round', () => {
     await expectClean(world, [a, b]);
   });
 
-  it('rejects in the time of a request who gives up while the store is away, and counts it only if it must', async () => {
+  it('rejects an aborted wait within one request timeout while etcd is unavailable, and withdraws the party later', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world, 2);
     const stop = new AbortController();
@@ -402,7 +404,7 @@ describe('a round', () => {
     await expectClean(world, [b, c]);
   });
 
-  it('may keep that somebody had left when its last one dies; that is no leak, and the next round removes it', async () => {
+  it('may keep its "left" key when the last party crashes, until the next round removes it', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const leaveAlone = async (): Promise<void> => {
@@ -421,7 +423,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: party-crash
-  it('leaves no more than a few keys however many rounds follow each other #barrier-11', async () => {
+  it('leaves only a few keys regardless of how many rounds run #barrier-11', async () => {
     await using world = await World.open();
     const members = await three(world);
     let most = 0;
@@ -442,7 +444,7 @@ describe('a round', () => {
     expect(await keysBelow(world, cyclicAt('b'))).toEqual([]);
   });
 
-  it('refuses who finds a ticket of another program there', async () => {
+  it('rejects an arrival if the barrier contains a foreign ticket', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const key = `${cyclicAt('b')}in/garbage`;
@@ -452,7 +454,7 @@ describe('a round', () => {
     await expectClean(world, [a, b]);
   });
 
-  it('whose ticket somebody removed rejects, and is broken for the others', async () => {
+  it('rejects for a party whose ticket was deleted, and breaks for the others', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const [first, second] = [a.wait(), b.wait()];

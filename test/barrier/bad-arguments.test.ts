@@ -10,8 +10,8 @@ const kinds: readonly (readonly [string, (client: Conclave, place: Place) => unk
   ['cyclicBarrier', (client, place) => client.cyclicBarrier(place, { parties: 2 })],
 ];
 
-describe('before anything is sent', () => {
-  it.each(kinds)('%s refuses bad names', async (_, make) => {
+describe('argument validation before any request', () => {
+  it.each(kinds)('%s rejects invalid names', async (_, make) => {
     await using world = await World.open();
     const client = await world.client();
     for (const place of ['', '\ud800', { path: '' }, { path: '\ud800' }, { path: 5 }, null, undefined, 5, {}])
@@ -20,7 +20,7 @@ describe('before anything is sent', () => {
     expect(world.calls(client)).toEqual([]);
   });
 
-  it.each([0, -1, 1.5, NaN, Infinity, 1_001])('%j is no number of parties', async (parties) => {
+  it.each([0, -1, 1.5, NaN, Infinity, 1_001])('rejects %j as the number of parties', async (parties) => {
     await using world = await World.open();
     const client = await world.client();
     expect(() => client.doubleBarrier('b', { parties })).toThrow(RangeError);
@@ -33,15 +33,18 @@ describe('before anything is sent', () => {
     }
   });
 
-  it.each([undefined, null, { count: 2, parties: 2 }, { size: 3 }])('%j are no options', async (options) => {
-    await using world = await World.open();
-    const client = await world.client();
-    expect(() => client.doubleBarrier('b', options as never)).toThrow(TypeError);
-    expect(() => client.cyclicBarrier('b', options as never)).toThrow(TypeError);
-    expect(() => client.latch('l', options as never)).toThrow(TypeError);
-  });
+  it.each([undefined, null, { count: 2, parties: 2 }, { size: 3 }])(
+    'rejects %j as options',
+    async (options) => {
+      await using world = await World.open();
+      const client = await world.client();
+      expect(() => client.doubleBarrier('b', options as never)).toThrow(TypeError);
+      expect(() => client.cyclicBarrier('b', options as never)).toThrow(TypeError);
+      expect(() => client.latch('l', options as never)).toThrow(TypeError);
+    },
+  );
 
-  it('waits refuse times and signals that are none', async () => {
+  it('waits reject invalid timeouts and signals', async () => {
     await using world = await World.open();
     const client = await world.client();
     const waits = [
@@ -62,7 +65,7 @@ describe('before anything is sent', () => {
     expect(world.calls(client)).toEqual([]);
   });
 
-  it('everything else refuses what it cannot use', async () => {
+  it('the remaining methods reject invalid arguments', async () => {
     await using world = await World.open();
     const client = await world.client();
     const latch = client.latch('l', { count: 2 });
@@ -86,7 +89,7 @@ describe('before anything is sent', () => {
     expect(world.calls(client)).toEqual([]);
   });
 
-  it('a pass refuses bad options to leave, and is still inside then', async () => {
+  it('leave rejects invalid options, and the party stays inside', async () => {
     await using world = await World.open();
     const pass = await (await world.client()).doubleBarrier('b', { parties: 1 }).enter();
     expect(await outcome(pass.leave({ timeoutMs: NaN }))).toBeInstanceOf(RangeError);

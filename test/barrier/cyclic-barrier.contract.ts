@@ -5,7 +5,7 @@ import { places, Order, Stage, until } from '../lock/stage.js';
 import { outcome } from '../lock/observe.js';
 import type { Backend } from '../store/contract.js';
 
-/** What a cyclic barrier promises, whatever it runs on. */
+/** Defines the tests that a cyclic barrier must pass on every backend. */
 export function cyclicBarrierContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
 
@@ -17,13 +17,13 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
         one: stage.one.cyclicBarrier(place, { parties }),
         other: stage.other.cyclicBarrier(place, { parties }),
         untilIn: (wanted: number) => until(count, wanted),
-        /** Nothing is left of it. */
+        /** Resolves when the barrier has no keys left. */
         untilGone: () => until(async () => (await stage.keysBelow(start)).length, 0),
       };
     };
     const indices = (trips: readonly BarrierRound[]): number[] => trips.map(({ index }) => index).sort();
 
-    it('lets all go on when all have come, and tells each its place', async () => {
+    it('releases all parties once all have arrived, and gives each its index', async () => {
       const { one, other, untilIn, untilGone } = at(3);
       const order = new Order();
       const first = order.note('first', one.wait());
@@ -39,7 +39,7 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('goes on with the next round, in which tokens are larger, and leaves nothing', async () => {
+    it('runs successive rounds with increasing tokens and leaves no keys', async () => {
       const { one, other, untilGone } = at(2);
       const run = async (barrier: CyclicBarrier): Promise<bigint[]> => {
         const rounds: bigint[] = [];
@@ -55,7 +55,7 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('takes any number of parties of one process', async () => {
+    it('accepts any number of parties from one process', async () => {
       const { one, untilGone } = at(4);
       expect(indices(await Promise.all([one.wait(), one.wait(), one.wait(), one.wait()]))).toEqual([
         0, 1, 2, 3,
@@ -63,13 +63,13 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('of one lets everybody through at once', async () => {
+    it('trips immediately if it has only one party', async () => {
       const { one, untilGone } = at(1);
       expect(await one.wait({ timeoutMs: 0 })).toMatchObject({ index: 0 });
       await untilGone();
     });
 
-    it('divides a crowd into rounds', async () => {
+    it('splits excess arrivals into rounds', async () => {
       const { one, other, untilGone } = at(3);
       const waits = Array.from({ length: 12 }, (_each, i) => (i % 2 ? one : other).wait());
       const trips = await Promise.all(waits);
@@ -84,7 +84,7 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('does not count who has given up', async () => {
+    it('does not count a party that aborted or timed out', async () => {
       const { one, other, untilIn, untilGone } = at(2);
       const stop = new AbortController();
       const given = outcome(one.wait({ signal: stop.signal }));
@@ -104,7 +104,7 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('that is closed under one who waits goes on waiting for another in its place', async () => {
+    it('keeps waiting after a third client is rejected with CONFLICT', async () => {
       const place = newPlace();
       const { one, other, untilIn } = at(2, place);
       const waiting = one.wait();
@@ -115,7 +115,7 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
       expect(await outcome(Promise.all([waiting, other.wait()]))).toHaveLength(2);
     });
 
-    it('rejects who names another number of parties, and goes on #barrier-12', async () => {
+    it('rejects a caller with a different number of parties, and continues the round #barrier-12', async () => {
       const place = newPlace();
       const { one, other, untilIn, untilGone } = at(2, place);
       const waiting = one.wait();
@@ -130,7 +130,7 @@ export function cyclicBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('tells how many have come, the present state first', async () => {
+    it('reports the number of arrivals, starting with the current state', async () => {
       const { one, other, untilIn, untilGone } = at(2);
       const waiting = one.wait();
       await untilIn(1);

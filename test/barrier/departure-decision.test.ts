@@ -24,7 +24,7 @@ async function inside(world: World, count: number): Promise<(Member & { pass: Ba
   return all.map((member, i) => ({ ...member, pass: passes[i]! }));
 }
 
-/** The barrier works, and nothing is left of anything. */
+/** Asserts that the barrier still works and that no keys remain. */
 async function expectClean(world: World, all: readonly Member[]): Promise<void> {
   await world.advance(30_000);
   expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
@@ -33,8 +33,8 @@ async function expectClean(world: World, all: readonly Member[]): Promise<void> 
   expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
 }
 
-describe.each(fates)('leaving by a request %s', (_, strike) => {
-  it('counts once, and all are out', async () => {
+describe.each(fates)('a request %s', (_, strike) => {
+  it('counts a departure once, and all parties leave', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);
     const [a, b] = all as [(typeof all)[0], (typeof all)[0]];
@@ -46,7 +46,7 @@ describe.each(fates)('leaving by a request %s', (_, strike) => {
     await expectClean(world, all);
   });
 
-  it('or a proposal like that, all are out, and nothing of it hits a later round', async () => {
+  it('lets all parties leave if it is the proposal, and does not affect a later round', async () => {
     await using world = await World.open();
     const all = await inside(world, 3);
     const [a, b, c] = all as [(typeof all)[0], (typeof all)[0], (typeof all)[0]];
@@ -61,9 +61,9 @@ describe.each(fates)('leaving by a request %s', (_, strike) => {
   });
 });
 
-describe('a round that is inside', () => {
+describe('a round inside a double barrier', () => {
   // guarantees.md: round-closed
-  it('hears when it leaves of a death that nobody saw, and of nobody else #barrier-13', async () => {
+  it('reports an unobserved crash on leave, and names only the crashed party #barrier-13', async () => {
     await using world = await World.open();
     const all = await inside(world, 4);
     const [a, b, c, d] = all as [(typeof all)[0], (typeof all)[0], (typeof all)[0], (typeof all)[0]];
@@ -73,12 +73,12 @@ describe('a round that is inside', () => {
     expect(b.pass.signal.reason).toMatchObject({ code: 'SESSION_LOST' });
     expect(await outcome(b.pass.leave())).toMatchObject({ code: 'SESSION_LOST' });
     const broken = { code: 'BROKEN_BARRIER', party: 'client-2', key: b.pass.key };
-    // One after the other: who has heard of it, and gone, is not taken for dead.
+    // Leave sequentially. A party that saw the break and left must not be reported as crashed.
     for (const { pass } of [a, d, c]) expect(await world.run(outcome(pass.leave()))).toMatchObject(broken);
     await expectClean(world, all);
   });
 
-  it('hears of one that dies while the others wait for it, and of one that had begun to leave', async () => {
+  it('breaks for waiting and later parties if a party loses its session while leaving', async () => {
     await using world = await World.open();
     const all = await inside(world, 3);
     const [a, b, c] = all as [(typeof all)[0], (typeof all)[0], (typeof all)[0]];
@@ -98,7 +98,7 @@ describe('a round that is inside', () => {
   });
 
   // guarantees.md: round-closed
-  it('includes one that died after the round had tripped, and had not heard of it', async () => {
+  it('includes a party that crashed after the round tripped but before it was notified', async () => {
     await using world = await World.open();
     world.allowKeys(doubleAt('b'));
     const [a, b] = await members(world, 2);
@@ -119,7 +119,7 @@ describe('a round that is inside', () => {
     expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
   });
 
-  it('is left by the others although its last one dies before it could say that all have', async () => {
+  it('lets the other parties leave if the last one crashes before it proposes the outcome', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);
     const [a, b] = all as [(typeof all)[0], (typeof all)[0]];
@@ -131,7 +131,7 @@ describe('a round that is inside', () => {
     await world.advance(500);
     await leaving;
     await world.advance(ttlMs + 2_000);
-    // What it had no time to remove goes with the next round.
+    // The next round removes the key that the crashed party left behind.
     expect(await keysBelow(world, doubleAt('b'))).toHaveLength(1);
     const again = client.doubleBarrier('b', { parties: 2 });
     await world.run(Promise.all([again.run(() => {}), a.barrier.run(() => {})]));
@@ -139,7 +139,7 @@ describe('a round that is inside', () => {
     expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
   });
 
-  it('is not held up by compactions, broken streams and watches that lag', async () => {
+  it('completes despite compactions, broken streams and lagging watches', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);
     const [a, b] = all as [(typeof all)[0], (typeof all)[0]];
@@ -158,7 +158,7 @@ describe('a round that is inside', () => {
   });
 
   // guarantees.md: round-closed
-  it('is told to stop when its Conclave closes, which waits for the callback #barrier-14', async () => {
+  it('aborts the signal of a party whose Conclave closes, and close waits for the callback #barrier-14', async () => {
     await using world = await World.open();
     const [a, b] = await members(world, 2);
     let finish = (): void => {};
@@ -186,7 +186,7 @@ describe('a round that is inside', () => {
     expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
   });
 
-  it('that has tripped while its party closed does not keep it #barrier-15', async () => {
+  it('drops a party that closes before it sees the round trip #barrier-15', async () => {
     await using world = await World.open();
     const [a, b] = await members(world, 2);
     const entering = outcome(a!.barrier.enter());
@@ -198,7 +198,7 @@ describe('a round that is inside', () => {
     expect(await outcome(other.leave())).toMatchObject({ code: 'BROKEN_BARRIER', party: 'client-1' });
   });
 
-  it('whose ticket somebody removed says so, to it and to the others', async () => {
+  it('reports a deleted ticket to its owner and to the other parties', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);
     const [a, b] = all as [(typeof all)[0], (typeof all)[0]];
@@ -211,7 +211,7 @@ describe('a round that is inside', () => {
     await expectClean(world, all);
   });
 
-  it('is left while the store is full, as by one that has died #barrier-16', async () => {
+  it('treats a party that leaves while etcd is over quota as crashed #barrier-16', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);
     const [a, b] = all as [(typeof all)[0], (typeof all)[0]];
@@ -227,7 +227,7 @@ describe('a round that is inside', () => {
     await expectClean(world, all);
   });
 
-  it('of which all have come turns away one more, before it has tripped #barrier-17', async () => {
+  it('rejects an extra party once all have arrived, even before it trips #barrier-17', async () => {
     await using world = await World.open();
     const all = await members(world, 2);
     const [a, b] = all as [Member, Member];
@@ -235,7 +235,7 @@ describe('a round that is inside', () => {
     await world.settle();
     world.latency(b.client, { requestMs: 50 });
     const second = b.barrier.enter();
-    await world.advance(60); // it has come, and says that the round is complete
+    await world.advance(60); // b has arrived, and its proposal to trip the round is in flight
     const third = watched(world, outcome(a.barrier.enter()));
     await world.settle();
     expect(third.isIn).toBe(true);
@@ -247,7 +247,7 @@ describe('a round that is inside', () => {
   });
 
   // guarantees.md: round-closed
-  it('cannot be joined, and an attempt does it no harm #barrier-18', async () => {
+  it('cannot be joined, and is unaffected by attempts to join #barrier-18', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);
     const [a, b] = all as [(typeof all)[0], (typeof all)[0]];

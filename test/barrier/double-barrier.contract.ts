@@ -5,7 +5,7 @@ import { places, Order, Stage, until } from '../lock/stage.js';
 import { outcome } from '../lock/observe.js';
 import type { Backend } from '../store/contract.js';
 
-/** What a double barrier promises, whatever it runs on. */
+/** Defines the tests that a double barrier must pass on every backend. */
 export function doubleBarrierContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
 
@@ -17,12 +17,12 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
         one: stage.one.doubleBarrier(place, { parties }),
         other: stage.other.doubleBarrier(place, { parties }),
         untilIn: (wanted: number) => until(count, wanted),
-        /** Nothing is left of it. */
+        /** Resolves when the barrier has no keys left. */
         untilGone: () => until(async () => (await stage.keysBelow(start)).length, 0),
       };
     };
 
-    it('lets all in when all have come, and out when all leave', async () => {
+    it('admits the parties once all have arrived, and releases them once all leave', async () => {
       const { one, other, untilIn, untilGone } = at(2);
       const order = new Order();
       const first = order.note('in', one.enter());
@@ -43,13 +43,13 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('runs callbacks that overlap, round after round', async () => {
+    it('runs the callbacks concurrently in every round', async () => {
       const { one, other, untilGone } = at(3);
       let inside = 0;
       const most: number[] = [];
       const work = async (): Promise<void> => {
         inside++;
-        // Whoever is inside, all are, or will be.
+        // Once one party is inside, all the others are inside or about to enter.
         await until(() => Promise.resolve(inside), 3);
         most.push(inside);
       };
@@ -61,7 +61,7 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('may be entered again as soon as it was left', async () => {
+    it('can be entered again immediately after leaving', async () => {
       const { one, other, untilGone } = at(2);
       const loop = async (barrier: typeof one): Promise<bigint[]> => {
         const rounds: bigint[] = [];
@@ -77,7 +77,7 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('turns away whoever comes while a round is inside, or is one too many', async () => {
+    it('rejects a party that arrives while a round is inside or full', async () => {
       const { one, other, untilIn, untilGone } = at(2);
       const passes = await Promise.all([one.enter(), other.enter()]);
       expect(await outcome(one.enter())).toMatchObject({ code: 'CONFLICT' });
@@ -97,7 +97,7 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('does not count who has given up', async () => {
+    it('does not count a party that timed out', async () => {
       const { one, other, untilIn, untilGone } = at(2);
       expect(await outcome(one.enter({ timeoutMs: 30 }))).toMatchObject({ code: 'WAIT_TIMEOUT' });
       const waiting = one.enter();
@@ -107,7 +107,7 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('is broken for those who leave if one has gone without them, and they are told who', async () => {
+    it('breaks on leave if a party closed without leaving, and identifies that party', async () => {
       const place = newPlace();
       const { one, untilIn, untilGone } = at(3, place);
       const gone = stage.another();
@@ -132,7 +132,7 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
       await untilAllGone();
     });
 
-    it('is broken for the others by one who does not wait for them to leave', async () => {
+    it('breaks for the other parties if one times out while leaving', async () => {
       const { one, other, untilIn, untilGone } = at(2);
       const [mine, theirs] = await Promise.all([one.enter(), other.enter()]);
       expect(await outcome(mine.leave({ timeoutMs: 0 }))).toMatchObject({
@@ -145,7 +145,7 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('run rejects with the error of its callback, and leaves with the others', async () => {
+    it('rejects run with the error of its callback, and still leaves with the other parties', async () => {
       const { one, other, untilGone } = at(2);
       const oops = new Error('oops');
       const failing = outcome(
@@ -158,7 +158,7 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
       await untilGone();
     });
 
-    it('run whose signal has aborted meanwhile leaves without waiting', async () => {
+    it('leaves without waiting if the signal of run aborts during the callback', async () => {
       const { one, other, untilGone } = at(2);
       const stop = new AbortController();
       const stopped = outcome(
@@ -171,13 +171,13 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
       );
       const theirs = await other.enter();
       expect(await stopped).toBe('stop');
-      // Before that is known to the store all seem to leave.
+      // Until etcd has recorded the withdrawal, all parties would appear to be leaving.
       await until(async () => (await stage.keysBelow(theirs.key.replace(/in\/.*/, ''))).length, 2);
       expect(await outcome(theirs.leave())).toMatchObject({ code: 'BROKEN_BARRIER' });
       await untilGone();
     });
 
-    it('tells how many have come', async () => {
+    it('reports the number of arrivals', async () => {
       const { one, other, untilIn, untilGone } = at(2);
       const waiting = one.enter();
       await untilIn(1);

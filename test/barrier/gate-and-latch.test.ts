@@ -5,7 +5,7 @@ import { fates, opened, watched } from '../lock/lines.js';
 import { outcome } from '../lock/observe.js';
 import { keysBelow } from './parties.js';
 
-/** Such that a request is given up before a call is. */
+/** Chosen so that a single request times out before the whole call does. */
 const ttlMs = 12_000;
 const gateKey = 'conclave/gate/g';
 const latchAt = 'conclave/latch/l/';
@@ -20,7 +20,7 @@ const writes =
     );
 
 describe.each(fates)('a request %s', (_, strike) => {
-  it('closes a gate once, and not again when that is opened', async () => {
+  it('closes a gate once, and does not close it again after it is opened', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const fault = strike(world, a, { method: 'txn', where: writes('/gate/') });
@@ -35,7 +35,7 @@ describe.each(fates)('a request %s', (_, strike) => {
   });
 
   it.each(['g', { path: 'conclave/gate/g' }])(
-    'opens the gate at %j, and no later closure #barrier-19',
+    'opens the gate at %j, and does not undo a later close #barrier-19',
     async (place) => {
       await using world = await World.open();
       const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
@@ -45,7 +45,7 @@ describe.each(fates)('a request %s', (_, strike) => {
       const opening = await world.run(outcome(a.gate(place).open()));
 
       expect(fault.hasFired).toBe(true);
-      // It does not wait for what is silent for that long.
+      // The call does not wait for a response that is delayed this long.
       if (opening !== undefined) expect(opening).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
       await world.run(b.gate(place).open());
       await b.gate(place).close();
@@ -55,7 +55,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     },
   );
 
-  it('arrives at a latch once, and never at a later one', async () => {
+  it('arrives at a latch once, and does not count after a reset', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const latch = b.latch('l', { count: 3 });
@@ -73,7 +73,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     await latch.reset();
   });
 
-  it('resets a latch, and no later one #barrier-20', async () => {
+  it('resets a latch, and does not reset its successor #barrier-20', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const latch = b.latch('l', { count: 3 });
@@ -92,9 +92,9 @@ describe.each(fates)('a request %s', (_, strike) => {
   });
 });
 
-describe('who waits at a gate', () => {
+describe('a waiter at a gate', () => {
   // guarantees.md: gate-open
-  it('passes although it was closed again before that was seen #barrier-21', async () => {
+  it('passes even if the gate was closed again before the waiter saw it open #barrier-21', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     await a.gate('g').close();
@@ -111,7 +111,7 @@ describe('who waits at a gate', () => {
     await a.gate('g').open();
   });
 
-  it('is not let through by compactions and broken streams', async () => {
+  it('does not pass because of compactions or broken streams', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     await a.gate('g').close();
@@ -127,7 +127,7 @@ describe('who waits at a gate', () => {
     await world.run(waiting.promise);
   });
 
-  it('needs no session, survives one, and leaves no watch behind #barrier-22', async () => {
+  it('needs no session, survives a session loss, and leaves no watch #barrier-22', async () => {
     await using world = await World.open();
     const [a, b, c] = [await opened(world), await world.client(), await opened(world)];
     await a.gate('g').close();
@@ -140,7 +140,7 @@ describe('who waits at a gate', () => {
     await world.settle();
     expect(waiting.every(({ isIn }) => isIn)).toBe(true);
     expect(world.watches(b)).toEqual([]);
-    // Nor is it told of what only begins like its key.
+    // It reads and watches the exact key, not a prefix.
     const asked = world
       .calls(b)
       .map(({ method, request }) => [method, 'range' in request && request.range.end === undefined]);
@@ -151,7 +151,7 @@ describe('who waits at a gate', () => {
   });
 
   // guarantees.md: gate-open
-  it('passes when a crashed process has closed it while it was alive', async () => {
+  it('passes when the process that closed the gate with whileAlive crashes', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, 5_000), await opened(world)];
     await a.gate('g').close({ whileAlive: true });
@@ -163,7 +163,7 @@ describe('who waits at a gate', () => {
     expect(waiting.isIn).toBe(true);
   });
 
-  it('is told who has closed it, when its time is up; the store may be away', async () => {
+  it('learns on timeout which client closed the gate, and tolerates an etcd outage', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     await a.gate('g').close();
@@ -186,7 +186,7 @@ describe('who waits at a gate', () => {
     expect(await world.run(waiting)).toBeUndefined();
   });
 
-  it('is told when its Conclave closes', async () => {
+  it('rejects when its Conclave closes', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     await a.gate('g').close();
@@ -201,7 +201,7 @@ describe('who waits at a gate', () => {
 });
 
 describe('a gate', () => {
-  it('whose key is the prefix of an election has nothing to do with it #barrier-23', async () => {
+  it('is independent of an election whose prefix equals its key #barrier-23', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     await a.gate({ path: 'conclave/x/' }).close();
@@ -218,7 +218,7 @@ describe('a gate', () => {
     expect(waiting.isIn).toBe(true);
   });
 
-  it('opens while the store is full, and cannot be closed then', async () => {
+  it('can be opened but not closed while etcd is over quota', async () => {
     await using world = await World.open();
     const a = await opened(world);
     for (const place of ['g', { path: 'conclave/gate/g' }]) {
@@ -232,7 +232,7 @@ describe('a gate', () => {
     }
   });
 
-  it('by path keeps the lease of its closure while it is being opened #barrier-24', async () => {
+  it('with a path keeps the lease on its key while it is being opened #barrier-24', async () => {
     await using world = await World.open();
     const [a, c] = [await opened(world), await opened(world)];
     await a.gate({ path: gateKey }).close({ whileAlive: true });
@@ -249,7 +249,7 @@ describe('a gate', () => {
 });
 
 describe('a latch', () => {
-  it('opens for who waits although compactions and broken streams hide the arrivals', async () => {
+  it('opens for a waiter even if compactions and broken streams hide the arrivals', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     const latch = a.latch('l', { count: 2 });
@@ -267,7 +267,7 @@ describe('a latch', () => {
   });
 
   // guarantees.md: latch-counts-once
-  it('counts who has arrived and crashed', async () => {
+  it('counts an arrival whose process crashed afterward', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, 5_000), await opened(world)];
     await a.latch('l', { count: 2 }).arrive('a');
@@ -282,7 +282,7 @@ describe('a latch', () => {
   });
 
   // guarantees.md: latch-counts-once
-  it('does not count for the next latch what a crashed process had sent for this one #barrier-25', async () => {
+  it('does not count a delayed arrival from a crashed process after a reset #barrier-25', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const latch = b.latch('l', { count: 2 });
@@ -298,7 +298,7 @@ describe('a latch', () => {
     await latch.reset();
   });
 
-  it('turns away who waits when it is reset, also if the next one is there already #barrier-26', async () => {
+  it('rejects a waiter on reset, even if the next latch already exists #barrier-26', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     const latch = a.latch('l', { count: 2 });
@@ -316,7 +316,7 @@ describe('a latch', () => {
     expect(await keysBelow(world, latchAt)).toEqual([]);
   });
 
-  it('tells an observer of each arrival in order, over broken streams', async () => {
+  it('reports every arrival to an observer in order, despite broken streams', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     const latch = a.latch('l', { count: 3 });
@@ -337,7 +337,7 @@ describe('a latch', () => {
     await latch.reset();
   });
 
-  it('goes on with the next latch of its name in the same object', async () => {
+  it('can be used through the same object after a reset', async () => {
     await using world = await World.open();
     const [a, b] = [await opened(world), await opened(world)];
     const [mine, theirs] = [a.latch('l', { count: 2 }), b.latch('l', { count: 2 })];

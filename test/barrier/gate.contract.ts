@@ -5,7 +5,7 @@ import { places, Order, Stage, until } from '../lock/stage.js';
 import { outcome } from '../lock/observe.js';
 import type { Backend } from '../store/contract.js';
 
-/** What a gate promises, whatever it runs on. */
+/** Defines the tests that a gate must pass on every backend. */
 export function gateContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
 
@@ -16,14 +16,14 @@ export function gateContract(start: () => Promise<Backend>): void {
       key: gateKey('conclave', place),
     });
 
-    it('that nobody has closed is open', async () => {
+    it('is open by default', async () => {
       const { one, other } = at();
       await expect(one.wait({ timeoutMs: 0 })).resolves.toBeUndefined();
-      await other.open(); // nothing happens
+      await other.open(); // no-op
       await expect(other.wait({ timeoutMs: 0 })).resolves.toBeUndefined();
     });
 
-    it('once closed holds up everybody, until somebody opens it', async () => {
+    it('blocks all waiters from close until open', async () => {
       const { one, other, key } = at();
       await one.close();
       const order = new Order();
@@ -38,7 +38,7 @@ export function gateContract(start: () => Promise<Backend>): void {
       expect(await stage.keysBelow(key)).toEqual([]);
     });
 
-    it('is closed by one, the other is told by whom', async () => {
+    it('lets only one close succeed, and names that process in the error of a later close', async () => {
       const { one, other } = at();
       const closing = await Promise.allSettled([one.close(), other.close()]);
       expect(closing.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
@@ -49,7 +49,7 @@ export function gateContract(start: () => Promise<Backend>): void {
       await one.open();
     });
 
-    it('may be closed and opened again and again', async () => {
+    it('can be closed and opened repeatedly', async () => {
       const { one, other } = at();
       for (let i = 0; i < 3; i++) {
         await one.close();
@@ -60,7 +60,7 @@ export function gateContract(start: () => Promise<Backend>): void {
       }
     });
 
-    it('is not held up by what only begins like its key', async () => {
+    it('is unaffected by a longer key with the same prefix', async () => {
       const place = newPlace();
       const longer = typeof place === 'string' ? `${place}x` : { path: `${place.path}x` };
       const neighbour = stage.one.gate(longer);
@@ -74,7 +74,7 @@ export function gateContract(start: () => Promise<Backend>): void {
       await neighbour.open();
     });
 
-    it('of a process that closes it while it is alive opens when that ends', async () => {
+    it('opens when the client that closed it with whileAlive shuts down', async () => {
       const place = newPlace();
       const closer = stage.another();
       await closer.gate(place).close({ whileAlive: true });
@@ -86,7 +86,7 @@ export function gateContract(start: () => Promise<Backend>): void {
       await waiting;
     });
 
-    it('that was closed for good stays closed when its process ends', async () => {
+    it('stays closed when the client that closed it without whileAlive shuts down', async () => {
       const place = newPlace();
       const closer = stage.another();
       await closer.gate(place).close();
@@ -97,7 +97,7 @@ export function gateContract(start: () => Promise<Backend>): void {
     });
   });
 
-  it('opened by path is put once more, then deleted: clients of Go before 3.6 wait for both #barrier-27', async () => {
+  it('opening by path writes the key again and then deletes it, because Go clients before 3.6 wait for both events #barrier-27', async () => {
     const path = `/go/${Math.floor(performance.now())}`;
     const gate = stage.one.gate({ path });
     await gate.close();
@@ -111,7 +111,7 @@ export function gateContract(start: () => Promise<Backend>): void {
     expect(seen).toEqual(['put', 'put', 'delete']);
   });
 
-  it('shared with another program is the path itself, whatever stands there', async () => {
+  it('a gate shared with another application uses the path as its key, regardless of the value', async () => {
     const path = `/etcd/${Math.floor(performance.now())}`;
     await stage.one.store.put(path, '');
     const gate = stage.other.gate({ path });

@@ -9,7 +9,7 @@ import { GoBuild, type GoProgram } from '../support/rig/go-program.js';
 import { guardMs } from '../support/rig/patience.js';
 
 const wait = { timeout: guardMs, interval: 25 };
-/** Our session watches its own key. */
+/** The Conclave session watches its own key. */
 const sessionWatches = 1;
 let go: GoBuild;
 let cluster: Cluster;
@@ -36,14 +36,14 @@ beforeEach((context) => {
   gate = conclave.gate({ path });
 });
 
-/** A Go program that listens. */
+/** Starts a Go program and waits until it accepts commands. */
 async function program(): Promise<GoProgram> {
   const theirs = go.start(cluster.endpoints, 60, 'recipes', path);
   await theirs.lines(1);
   return theirs;
 }
 
-/** How many watches the server serves. */
+/** Returns the number of watches on the server. */
 async function watchers(): Promise<number> {
   const metrics = await (await fetch(`${cluster.endpoints[0]!}/metrics`)).text();
   return Number(/^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(metrics)?.[1]);
@@ -54,22 +54,24 @@ async function allWatchesCancelled(): Promise<void> {
   await vi.waitFor(async () => expect(await watchers()).toBe(sessionWatches), wait);
 }
 
-/** Waits there; resolves when its watch stands. What it says in the end is in the array. */
+/**
+ * Makes the Go program wait at the barrier, and resolves once its watch exists. `passed` is its final output.
+ */
 async function waiting(theirs: GoProgram): Promise<{ passed: Promise<string> }> {
   const before = await watchers();
   const passed = theirs.ask('wait');
-  passed.catch(() => {}); // killed before, should the test fail
+  passed.catch(() => {}); // the program is killed first if the test fails
   await vi.waitFor(async () => expect(await watchers()).toBe(before + 1), wait);
   return { passed };
 }
 
-/** So that what closed the gate is not the last thing that has happened in the store. */
+/** Writes other keys, so that closing the gate is not the latest revision in etcd. */
 async function happenSomethingElse(): Promise<void> {
   for (let i = 0; i < 3; i++) await conclave.store.put('something/else', String(i));
 }
 
-describe("a gate that is a barrier of Go's", { timeout: 3 * guardMs }, () => {
-  it('is closed by one of us, whoever came first', async () => {
+describe('a gate shared with a Go barrier', { timeout: 3 * guardMs }, () => {
+  it('is closed by the first client that tries', async () => {
     await using theirs = await program();
     await gate.close();
     expect(await theirs.ask('hold')).toBe('held already');
@@ -81,7 +83,7 @@ describe("a gate that is a barrier of Go's", { timeout: 3 * guardMs }, () => {
     await gate.open();
   });
 
-  it('lets ours pass when they open it, whoever has closed it', async () => {
+  it('lets Conclave waiters pass when Go opens it, regardless of which side closed it', async () => {
     await using theirs = await program();
     for (const close of [() => theirs.ask('hold'), () => gate.close()]) {
       await close();
@@ -95,7 +97,7 @@ describe("a gate that is a barrier of Go's", { timeout: 3 * guardMs }, () => {
   });
 
   // guarantees.md: gate-open
-  it('lets theirs pass when we open it, also those that came long after it was closed, whoever has closed it', async () => {
+  it('lets Go waiters pass when Conclave opens it, including late ones, regardless of which side closed it', async () => {
     await using theirs = await program();
     await using others = await program();
     for (const close of [() => gate.close(), () => theirs.ask('hold')]) {
@@ -110,14 +112,14 @@ describe("a gate that is a barrier of Go's", { timeout: 3 * guardMs }, () => {
     expect(await theirs.ask('wait')).toBe('passed');
   });
 
-  it('is opened by us also for one of theirs that slept through their own opening', async () => {
+  it('releases a Go waiter that missed an earlier release by Go when Conclave opens it', async () => {
     await using theirs = await program();
     await using sleeper = await program();
     await theirs.ask('hold');
     await happenSomethingElse();
     await allWatchesCancelled();
     const { passed } = await waiting(sleeper);
-    // A weakness of Go before 3.6: it waits for a put, too.
+    // A limitation of Go clients before 3.6: they also wait for a put.
     await theirs.ask('release');
     expect(await theirs.ask('wait')).toBe('passed');
     expect(sleeper.said).toEqual(['ready']);

@@ -5,7 +5,7 @@ import { places, Order, Stage } from '../lock/stage.js';
 import { outcome } from '../lock/observe.js';
 import type { Backend } from '../store/contract.js';
 
-/** What a latch promises, whatever it runs on. */
+/** Defines the tests that a latch must pass on every backend. */
 export function latchContract(start: () => Promise<Backend>): void {
   const stage = Stage.on(start);
 
@@ -19,7 +19,7 @@ export function latchContract(start: () => Promise<Backend>): void {
       start: linePrefix('conclave', 'latch', place),
     });
 
-    it('opens when enough have arrived, for who waits and for who comes later', async () => {
+    it('opens for current and later waiters once the count is reached', async () => {
       const { one, other } = at(3);
       const order = new Order();
       const waiting = [order.note('one', one.wait()), order.note('other', other.wait())];
@@ -41,7 +41,7 @@ export function latchContract(start: () => Promise<Backend>): void {
       await one.reset();
     });
 
-    it('counts an id once, from wherever it arrives #barrier-28', async () => {
+    it('counts an id once across all clients #barrier-28', async () => {
       const { one, other } = at(2);
       expect(await one.arrive('a/b')).toBe(true);
       expect(await one.arrive('a/b')).toBe(false);
@@ -53,7 +53,7 @@ export function latchContract(start: () => Promise<Backend>): void {
       await one.reset();
     });
 
-    it('is open for good: more may arrive', async () => {
+    it('stays open and accepts further arrivals', async () => {
       const { one, other } = at(1);
       await Promise.all([one.arrive(), other.arrive(), one.arrive()]);
       await one.wait();
@@ -61,7 +61,7 @@ export function latchContract(start: () => Promise<Backend>): void {
       await one.reset();
     });
 
-    it('once reset is another one, and leaves nothing behind', async () => {
+    it('starts over after a reset, which leaves no keys', async () => {
       const { one, other, start } = at(2);
       await one.arrive('a');
       const waiting = outcome(other.wait());
@@ -72,19 +72,19 @@ export function latchContract(start: () => Promise<Backend>): void {
 
       expect(await stage.keysBelow(start)).toEqual([]);
       expect(await one.remaining()).toBe(2);
-      expect(await one.arrive('a')).toBe(true); // of the new one
+      expect(await one.arrive('a')).toBe(true); // counts toward the new latch
       expect(await other.remaining()).toBe(1);
       await one.reset();
-      await one.reset(); // nothing happens
+      await one.reset(); // no-op
     });
 
-    it('that is reset turns away who waits for it', async () => {
+    it('rejects its waiters on reset', async () => {
       const { one, other } = at(2);
       await one.arrive();
       const waiting = outcome(other.wait());
       await stage.other.store.get('any');
       await one.reset();
-      // Reset before the wait has begun, it waits for the next one.
+      // If the reset came before the wait started, the wait applies to the next latch.
       await one.arrive();
       await one.arrive();
       const result = await waiting;
@@ -92,7 +92,7 @@ export function latchContract(start: () => Promise<Backend>): void {
       await one.reset();
     });
 
-    it('of another count is a conflict, for everybody but who was first', async () => {
+    it('rejects a client whose count differs from the stored count', async () => {
       const place = newPlace();
       const first = stage.one.latch(place, { count: 2 });
       const other = stage.other.latch(place, { count: 3 });
@@ -105,7 +105,7 @@ export function latchContract(start: () => Promise<Backend>): void {
       await first.reset();
     });
 
-    it('tells how far it is, the present state first', async () => {
+    it('reports its progress, starting with the current state', async () => {
       const { one, other } = at(2);
       await one.arrive();
       const seen: number[] = [];

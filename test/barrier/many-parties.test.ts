@@ -10,9 +10,9 @@ import { World } from '../../src/testing/index.js';
 import { isProposal } from './parties.js';
 
 interface Cost {
-  /** Keys with their values that the store has handed out in its answers. */
+  /** The number of key-value pairs that etcd returned. */
   readonly read: number;
-  /** Keys and values that were decoded. */
+  /** The number of keys and values that were decoded. */
   readonly decoded: number;
   readonly requests: number;
 }
@@ -24,7 +24,7 @@ function keysIn(results: readonly OpResult[]): number {
   }, 0);
 }
 
-/** What it costs that so many parties of one process meet. */
+/** Measures the cost of one round with `count` parties in a single process. */
 async function costOf(
   count: number,
   meet: (client: Conclave, count: number) => Promise<unknown>,
@@ -47,7 +47,7 @@ async function costOf(
   return { read, decoded, requests: world.calls(client).length - before };
 }
 
-describe('parties that are all of one process', () => {
+describe('parties in a single process', () => {
   it.each([
     [
       'a cyclic barrier',
@@ -61,7 +61,7 @@ describe('parties that are all of one process', () => {
           Array.from({ length: parties }, () => client.doubleBarrier('b', { parties }).run(() => {})),
         ),
     ],
-  ])('cost each the same at %s, however many they are #barrier-29', async (_, meet) => {
+  ])('have a constant cost per party at %s #barrier-29', async (_, meet) => {
     const few = await costOf(10, meet);
     const many = await costOf(80, meet);
 
@@ -71,7 +71,7 @@ describe('parties that are all of one process', () => {
     expect(many.decoded).toBeLessThanOrEqual(8 * few.decoded);
   });
 
-  it('do not all say at once that the round is complete while the last one waits for an answer #barrier-30', async () => {
+  it('do not all propose the outcome while the proposal of the last party is in flight #barrier-30', async () => {
     await using world = await World.open();
     const client = await world.client();
     const parties = 50;
@@ -84,10 +84,10 @@ describe('parties that are all of one process', () => {
       .calls(client)
       .filter(({ method, request }) => method === 'txn' && isProposal(request)).length;
     expect(proposals).toBeGreaterThan(1);
-    expect(proposals).toBeLessThanOrEqual(20); // the others leave it to each other for 100 ms at least
+    expect(proposals).toBeLessThanOrEqual(20); // the other parties defer to each other for at least 100 ms
   });
 
-  it('have each ticket decoded once for all of them, not by each at each change', () => {
+  it('share decoded tickets instead of each decoding them on every change', () => {
     const parties = 200;
     const keys = new BarrierKeys('conclave', 'cyclic barrier', 'b');
     const tickets = Array.from({ length: parties }, (_, i): KeyValue => {

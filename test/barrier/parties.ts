@@ -1,7 +1,7 @@
 import { type Op, prefix, toText } from '../../src/index.js';
 import type { RequestTo, World } from '../../src/testing/index.js';
 
-/** The keys below a prefix, without it. */
+/** Returns the keys under a prefix, with the prefix removed. */
 export async function keysBelow(world: World, start: string): Promise<string[]> {
   const { kvs } = await world.store.get(prefix(start));
   return kvs.map(({ key }) => toText(key).slice(start.length));
@@ -15,13 +15,15 @@ type Txn = RequestTo<'txn'>;
 const putsAt = (part: string, [op]: readonly Op[]): boolean =>
   op?.kind === 'put' && toText(op.key).includes(part);
 
-/** Writes down what has become of a round, or of the leaving of one. */
+/** Matches a transaction that writes the outcome of a round, or of its departure phase. */
 export const isProposal = ({ then }: Txn): boolean => putsAt('/out', then);
-/** Goes again before anything was decided. */
+/** Matches a transaction that withdraws a party before the outcome is decided. */
 export const isWithdrawal = ({ then: [op] }: Txn): boolean =>
   op?.kind === 'txn' && putsAt('/left', op.else.slice(1));
-/** Comes. */
+/** Matches a transaction that records an arrival. */
 export const isEntry = ({ then: [op] }: Txn): boolean =>
   op?.kind === 'txn' ? putsAt('/in/', op.then) : putsAt('/in/', op ? [op] : []);
-/** Goes from inside to those who wait for the others to leave. */
+/**
+ * Matches a transaction that moves a party from inside the barrier to the parties that are waiting to leave.
+ */
 export const isLeave = ({ then }: Txn): boolean => putsAt('/leave/', then.slice(1));

@@ -5,7 +5,7 @@ import { eventually } from '../support/eventually.js';
 import type { Backend } from '../store/contract.js';
 import { type CountedClient, countedClient, requests } from '../lock/counted-client.js';
 
-/** The budget of requests of barriers, gates and latches, counted where they leave the library. */
+/** Defines the request budgets of barriers, gates and latches. Requests are counted at the transport. */
 export function roundTrips(start: () => Promise<Backend>): void {
   let backend: Backend;
   let one: CountedClient;
@@ -13,12 +13,15 @@ export function roundTrips(start: () => Promise<Backend>): void {
 
   const created = ({ transport }: CountedClient): number =>
     transport.watchCommands.filter((kind) => kind === 'create').length;
-  /** Starts what waits, and resolves once its watch is there: nothing more is asked until the end. */
+  /**
+   * Starts a wait and resolves once its watch exists. The wait sends no further requests until it completes.
+   */
   const waiting = async <T>(
     client: CountedClient,
     work: () => Promise<T>,
   ): Promise<{ promise: Promise<T>; asked: () => Method[] }> => {
-    // What is cleaned up in the background makes revisions: one between the request and the watch has to be read.
+    // Background cleanup creates revisions, and a revision between the request and the watch would cost an
+    // extra read.
     await eventually(() => expect(one.transport.unanswered + other.transport.unanswered).toBe(0));
     const before = client.transport.calls.length;
     const watches = created(client);
@@ -43,7 +46,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     await backend[Symbol.asyncDispose]();
   });
 
-  it('a gate: close 1, open 2, by path 3; wait 1, and a watch if it is closed, and nothing after the event', async () => {
+  it('a gate costs 1 to close, 2 to open (3 by path), and 1 to wait plus a watch if closed, with none after the event', async () => {
     for (const place of [randomUUID(), { path: `/${randomUUID()}` }]) {
       const gate = one.conclave.gate(place);
       expect(await requests(one, () => gate.wait())).toEqual(['get']);
@@ -57,7 +60,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     }
   });
 
-  it('a latch: arrive 1, and 1 more for the first of an object; wait as at a gate; remaining 1', async () => {
+  it('a latch costs 1 to arrive (2 for the first arrival of an object), 1 for remaining, and the same as a gate to wait', async () => {
     const name = randomUUID();
     const latch = one.conclave.latch(name, { count: 3 });
     expect(await requests(one, () => latch.arrive())).toEqual(['txn', 'txn']);
@@ -69,14 +72,15 @@ export function roundTrips(start: () => Promise<Backend>): void {
       await latch.arrive();
       await Promise.all(all);
     });
-    // One for all that begin to wait at a time; another one if something had happened between that and the watch.
+    // Waits that start together share one read. A second read is needed if a write came between that read and
+    // the watch.
     expect(more.length).toBeLessThanOrEqual(2);
     await promise;
     expect(asked()).toEqual(['get', ...more]);
     await latch.reset();
   });
 
-  it('a cyclic barrier: 1 and a watch; 2 for the last one, and no watch; 1 to clean up', async () => {
+  it('a cyclic barrier costs 1 and a watch per party, 2 and no watch for the last party, and 1 to clean up', async () => {
     const name = randomUUID();
     const first = await waiting(one, () => one.conclave.cyclicBarrier(name, { parties: 2 }).wait());
     const watches = created(other);
@@ -90,7 +94,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     expect(created(other)).toBe(watches);
   });
 
-  it('a double barrier: to enter as above, and the same to leave', async () => {
+  it('a double barrier costs the same as a cyclic barrier to enter, and the same again to leave', async () => {
     const name = randomUUID();
     const [mine, theirs] = [one, other].map(({ conclave }) => conclave.doubleBarrier(name, { parties: 2 }));
     const entering = await waiting(one, async () => mine?.enter());
