@@ -1,4 +1,5 @@
 import { isConclaveError } from '../base/errors.js';
+import { counted, durationText, plural } from '../base/format.js';
 import { fromIsoTime } from '../base/runtime.js';
 import { contentOf } from '../line/ticket-value.js';
 import type { KeyValue } from '../store/model/results.js';
@@ -39,7 +40,7 @@ export function problemOfLine(line: Standing, now: number): Judged | undefined {
   const ageMs = first ? now - (sinceOf(first) ?? now) : 0;
   if (!first || ageMs < patienceMs) return undefined;
   const about: Thing = { namespace, kind, name };
-  const behind = waiters.length > 1 ? ` (${count(waiters.length - 1, 'more waiter')})` : '';
+  const behind = waiters.length > 1 ? ` (${counted(waiters.length - 1, 'more waiter')})` : '';
   const wait = `${nameOf(first)} has been waiting ${ageText(ageMs)} for ${name}${behind}`;
   const [holder] = holders;
   if (!holder)
@@ -87,7 +88,7 @@ export function problemOfQueue(queue: QueueCounts, now: number): Judged | undefi
   const { claims, oldestEnqueuedAt = now } = queue;
   const about: Thing = { namespace, kind: 'queue', name };
   const waiting = jobs.ready + jobs.grouped;
-  const waits = count(waiting, 'waiting job');
+  const waits = counted(waiting, 'waiting job');
   const oldestMs = oldestSince === undefined ? 0 : now - oldestSince;
   if (paused && waiting > 0) {
     const since = sinceOf(paused);
@@ -109,7 +110,7 @@ export function problemOfQueue(queue: QueueCounts, now: number): Judged | undefi
     return critical(
       0,
       about,
-      `queue ${name} lost its workers with ${count(jobs.running, 'job')} in progress`,
+      `queue ${name} lost its workers with ${counted(jobs.running, 'job')} in progress`,
       startWorkers,
     );
   const lateMs = due === undefined ? 0 : now - due;
@@ -124,21 +125,21 @@ export function problemOfQueue(queue: QueueCounts, now: number): Judged | undefi
     return warning(
       oldestMs,
       about,
-      `queue ${name} has ${waits} (oldest: ${ageText(oldestMs)}) and ${count(jobs.running, 'running job')}`,
+      `queue ${name} has ${waits} (oldest: ${ageText(oldestMs)}) and ${counted(jobs.running, 'running job')}`,
       'Start more workers, or check whether the running jobs are blocked.',
     );
   if (jobs.dead > 0)
     return warning(
       0,
       about,
-      `${count(jobs.dead, 'dead-letter job')} in queue ${name}`,
+      `${counted(jobs.dead, 'dead-letter job')} in queue ${name}`,
       'Check the errors and fix the cause, then retry or drop the jobs.',
     );
   if (schedules > 0 && keepers === 0)
     return warning(
       0,
       about,
-      `${count(schedules, 'schedule')} of queue ${name} ${schedules === 1 ? 'is' : 'are'} not firing, because no process is running queue maintenance`,
+      `${counted(schedules, 'schedule')} of queue ${name} ${plural(schedules, 'is', 'are')} not firing, because no process is running queue maintenance`,
       'Start a worker, or the application that created the schedules.',
     );
   return undefined;
@@ -152,11 +153,11 @@ export function problemOfGroup(group: GroupView, { forMs, wasFoundSo }: Orphaned
     return critical(
       forMs,
       about,
-      `group ${name} has no members, so its ${count(shardCount, 'shard')} ${shardCount === 1 ? 'is' : 'are'} not being processed`,
+      `group ${name} has no members, so its ${counted(shardCount, 'shard')} ${plural(shardCount, 'is', 'are')} not being processed`,
       'Start the members. If the group is no longer used, delete its shard plan (see "shards" in docs/reference/keys.md).',
     );
   const some = orphanShards.slice(0, 5).join(', ') + (orphanShards.length > 5 ? ' and more' : '');
-  const shards = `${count(orphanShards.length, 'shard')} of group ${name} (${some}) ${orphanShards.length === 1 ? 'has' : 'have'}`;
+  const shards = `${counted(orphanShards.length, 'shard')} of group ${name} (${some}) ${plural(orphanShards.length, 'has', 'have')}`;
   if (forMs < changeMs)
     return warning(
       forMs,
@@ -269,22 +270,11 @@ function nameOf(ticket: KeyValue): string {
   return holderOf(ticket)?.name ?? (contentOf(ticket) ? 'an unnamed process' : 'another program');
 }
 
-function count(number: number, noun: string): string {
-  return `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`;
-}
-
 function agoText(since: number | undefined, now: number): string {
   return since === undefined ? '' : ` ${ageText(now - since)} ago`;
 }
 
-/** By the largest unit, so that a text does not change each second. */
+/** Formats an age coarsely, so that the text of a problem does not change every second. */
 function ageText(ms: number): string {
-  const units = [
-    ['d', 86_400_000],
-    ['h', 3_600_000],
-    ['m', minuteMs],
-  ] as const;
-  if (ms < 10_000) return 'a few seconds';
-  const unit = units.find(([, size]) => ms >= size);
-  return unit ? `${Math.floor(ms / unit[1])} ${unit[0]}` : `${Math.floor(ms / 10_000) * 10} s`;
+  return ms < 10_000 ? 'a few seconds' : durationText(ms - (ms % 10_000), 1);
 }

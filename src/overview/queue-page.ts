@@ -1,5 +1,6 @@
 import { toBytes, toText } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
+import { exactDurationText } from '../base/format.js';
 import type { Conclave } from '../conclave.js';
 import { type DeadLetter, letterIn } from '../queue/dead-letters.js';
 import type { FailedAttempt } from '../queue/failed-attempt.js';
@@ -114,18 +115,7 @@ function textOf(value: unknown): string {
 }
 
 function scheduleView({ name, cron, timeZone, everyMs, next }: Schedule): ScheduleView {
-  const timing = cron === undefined ? `every ${everyText(everyMs ?? 0)}` : [cron, timeZone].join(', ');
+  const timing =
+    cron === undefined ? `every ${exactDurationText(everyMs ?? 0)}` : [cron, timeZone].join(', ');
   return { name, timing, ...timeOf('next', next) };
-}
-
-/** As people would say it: "5 m", "1500 ms". */
-function everyText(ms: number): string {
-  const units = [
-    ['d', 86_400_000],
-    ['h', 3_600_000],
-    ['m', 60_000],
-    ['s', 1_000],
-  ] as const;
-  const unit = units.find(([, size]) => ms >= size && ms % size === 0);
-  return unit ? `${ms / unit[1]} ${unit[0]}` : `${ms} ms`;
 }

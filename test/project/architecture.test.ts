@@ -41,6 +41,7 @@ describe('the check rejects an import', () => {
     ['to a sibling', 'election/election.ts', "import { Mutex } from '../lock/mutex.js';"],
     ['from one engine to the other', 'memory/engine.ts', "import { dial } from '../etcd/dial.js';"],
     ['from the command line past index.ts', 'cli/lock.ts', "import { Mutex } from '../lock/mutex.js';"],
+    ['from the command line to an unlisted file', 'cli/lock.ts', "import { key } from '../base/keys.js';"],
     ['from the library to its testing', 'connect.ts', "import { World } from './testing/world.js';"],
     ['of a layer nobody declared', 'shared/bag.ts', "import { key } from '../base/keys.js';"],
     ['of etcd3 outside etcd/', 'store/client.ts', "import { Etcd3 } from 'etcd3';"],

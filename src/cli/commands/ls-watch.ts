@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { plural } from '../../base/format.js';
 import { type Conclave, isConclaveError, type ListEntry, type ListOptions } from '../../index.js';
 import type { Context } from '../command.js';
 import { oneLine } from '../failure.js';
@@ -109,6 +110,6 @@ function fingerprint({ holders, waiters }: ListEntry): string {
 function lineOf({ kind, name, holders, waiters }: ListEntry): string {
   const who = holders.map(({ holder }) => describeHolder(holder)).join(', ');
   const waiting =
-    waiters.length === 0 ? '' : `, ${waiters.length} ${waiters.length === 1 ? 'waits' : 'wait'}`;
+    waiters.length === 0 ? '' : `, ${waiters.length} ${plural(waiters.length, 'waits', 'wait')}`;
   return `${wordFor(kind)} ${name}: ${who === '' ? 'free' : `held by ${who}`}${waiting}`;
 }

@@ -1,3 +1,4 @@
+import { durationText } from '../../base/format.js';
 import type { Candidate, Holder, Place, TicketInfo } from '../../index.js';
 import { oneLine } from '../failure.js';
 
@@ -63,30 +64,9 @@ export function ticketCells(ticket: TicketInfo | Candidate): readonly string[] {
   ];
 }
 
-/** Days, hours, minutes, seconds. */
-const units = [
-  ['d', 86_400],
-  ['h', 3_600],
-  ['m', 60],
-  ['s', 1],
-] as const;
-
-/**
- * Formats an age with up to two units, such as `3 m 12 s`. A time in the future, caused by clock skew, yields
- * `0 s`.
- */
+/** Formats the time since an ISO timestamp, such as `3 m 12 s`. */
 export function ageOf(since: string | undefined, now: number = Date.now()): string {
-  if (since === undefined) return '';
-  const seconds = Math.max(0, Math.floor((now - Date.parse(since)) / 1_000));
-  const first = units.findIndex(([, size]) => seconds >= size);
-  if (first < 0) return '0 s';
-  let rest = seconds;
-  const parts = units.slice(first, first + 2).map(([unit, size]) => {
-    const count = Math.floor(rest / size);
-    rest %= size;
-    return `${count} ${unit}`;
-  });
-  return parts.join(' ');
+  return since === undefined ? '' : durationText(now - Date.parse(since));
 }
 
 /** The columns that appear only on a terminal, so that the columns that scripts parse stay the same. */

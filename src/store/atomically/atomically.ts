@@ -1,4 +1,5 @@
 import { ConflictError, InvalidRequestError, isConclaveError } from '../../base/errors.js';
+import { plural } from '../../base/format.js';
 import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions, raceSignal, Wait, type WaitOptions } from '../../base/wait.js';
 import type { ChangeSet } from './change-set.js';
@@ -90,7 +91,7 @@ export async function runAtomically<T>(
       shouldRetry: (error) => {
         if (!(error instanceof AttemptConflict)) return false;
         conflicts++;
-        wait.waitReason = `; conflicted with other writers ${conflicts} ${conflicts === 1 ? 'time' : 'times'}, most recently on ${error.on}`;
+        wait.waitReason = `; conflicted with other writers ${conflicts} ${plural(conflicts, 'time')}, most recently on ${error.on}`;
         if (wait.immediate) throw wait.timeout();
         if (conflicts >= maxAttempts)
           throw new ConflictError(`atomically${wait.waitReason.replace(';', ':')}`);

@@ -1,13 +1,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { durationText } from '../../base/format.js';
 import type { Summary } from '../../overview/views.js';
-
-const units = [
-  ['d', 86_400],
-  ['h', 3_600],
-  ['m', 60],
-  ['s', 1],
-] as const;
 
 /**
  * The clock of whoever has looked at the store: that of the browser may be wrong. Ages stand still while nobody knows what has become of
@@ -53,7 +47,7 @@ export function Age({ since }: { readonly since: string }): JSX.Element {
   useEverySecond();
   return (
     <time dateTime={since} title={new Date(since).toLocaleString()}>
-      {spanText(Math.abs(now() - Date.parse(since)))}
+      {durationText(Math.abs(now() - Date.parse(since)))}
     </time>
   );
 }
@@ -69,21 +63,8 @@ export function Until({ time }: { readonly time: string }): JSX.Element {
   );
 }
 
-/** By two of the units. */
-export function spanText(ms: number): string {
-  let rest = Math.floor(ms / 1_000);
-  const first = units.findIndex(([, size]) => rest >= size);
-  if (first < 0) return '0 s';
-  const parts = units.slice(first, first + 2).map(([unit, size]) => {
-    const count = Math.floor(rest / size);
-    rest %= size;
-    return `${count} ${unit}`;
-  });
-  return parts.join(' ');
-}
-
 /** How long the server has known that something is away: this one never stands still. */
 export function AwayFor({ since }: { readonly since: string }): JSX.Element {
   useEverySecond();
-  return <span class="nowrap">{spanText(Math.max(0, serverTime() - Date.parse(since)))}</span>;
+  return <span class="nowrap">{durationText(serverTime() - Date.parse(since))}</span>;
 }

@@ -1,4 +1,5 @@
 import type { JSX } from 'preact';
+import { plural } from '../../base/format.js';
 import type { Circle, LineView, Thing } from '../../overview/views.js';
 import type { Holder } from '../../session/holder.js';
 import { HolderName, ThingLink } from './names.js';
@@ -46,7 +47,7 @@ export function Circles({ circles }: { readonly circles: readonly Circle[] }): J
   if (circles.length === 0) return null;
   return (
     <section aria-labelledby="circles">
-      <h2 id="circles">{circles.length === 1 ? 'Wait cycle' : 'Wait cycles'}</h2>
+      <h2 id="circles">{plural(circles.length, 'Wait cycle')}</h2>
       {circles.map(({ links }) => (
         <Chain
           key={links.map(({ lease, thing }) => `${lease} ${thing.name}`).join()}

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
+import { numberText } from '../../base/format.js';
 import type { EtcdMemberView, NamespaceView, Summary } from '../../overview/views.js';
-import { Name, numberText } from './names.js';
+import { Name } from './names.js';
 import { addressOf } from './place.js';
 import { type Column, Table } from './table.js';
 

@@ -1,8 +1,9 @@
 import type { JSX } from 'preact';
+import { counted, numberText } from '../../base/format.js';
 import type { GroupView, View } from '../../overview/views.js';
 import { Age } from './age.js';
 import { Heading } from './heading.js';
-import { counted, HolderName, Name, numberText, ThingLink } from './names.js';
+import { HolderName, Name, ThingLink } from './names.js';
 import { keyOfThing } from './place.js';
 import { type Column, Table } from './table.js';
 
@@ -39,8 +40,8 @@ export function GroupPage({
     <>
       <Heading kind="group" thing={group} />
       <p class="lead">
-        {counted(memberCount, 'member', 'members')}
-        {shardCount !== undefined && `, ${counted(shardCount, 'shard', 'shards')}`}.
+        {counted(memberCount, 'member')}
+        {shardCount !== undefined && `, ${counted(shardCount, 'shard')}`}.
         {orphanShards.length > 0 && ` Shards without an owner: ${rangesText(orphanShards)}.`}
       </p>
       {members.length > 0 && (

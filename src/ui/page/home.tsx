@@ -1,10 +1,11 @@
 import type { ComponentChildren, JSX } from 'preact';
+import { counted, numberText } from '../../base/format.js';
 import type { Page, View } from '../../overview/views.js';
 import { Circles } from './chain.js';
 import { Gates } from './gates.js';
 import { Groups } from './groups.js';
 import { Lines } from './lines.js';
-import { counted, Name, numberText } from './names.js';
+import { Name } from './names.js';
 import { addressOf, type Filter, type Place } from './place.js';
 import { Problems } from './problems.js';
 import { Queues } from './queues.js';
@@ -32,7 +33,7 @@ export function Home({ view, filter }: HomeProps): JSX.Element {
         </>
       ) : (
         <h1 tabIndex={-1}>
-          {found === 0 ? 'No results' : counted(found, 'result', 'results')} for <Name>{filter.search}</Name>
+          {found === 0 ? 'No results' : counted(found, 'result')} for <Name>{filter.search}</Name>
         </h1>
       )}
       <div class="lists">
@@ -60,8 +61,8 @@ function headline({ summary }: HomeProps['view'], found: number): string {
   const { problemCount, criticalCount: standing } = summary;
   if (problemCount === 0) return found === 0 ? 'No resources in use' : 'No problems found';
   const others = problemCount - standing;
-  if (standing === 0) return counted(others, 'warning', 'warnings');
-  return `${counted(standing, 'critical problem', 'critical problems')}${others === 0 ? '' : `, ${counted(others, 'warning', 'warnings')}`}`;
+  if (standing === 0) return counted(others, 'warning');
+  return `${counted(standing, 'critical problem')}${others === 0 ? '' : `, ${counted(others, 'warning')}`}`;
 }
 
 function Empty(): JSX.Element {

@@ -1,10 +1,11 @@
 import type { JSX } from 'preact';
+import { counted, numberText } from '../../base/format.js';
 import type { LineView, TicketView, View } from '../../overview/views.js';
 import { Age } from './age.js';
 import { blockingChain, Chain, Circles, hasLease } from './chain.js';
 import { ChangeButton } from './changes.js';
 import { HeldFor, permitsText } from './lines.js';
-import { counted, HolderName, kindWords, Name, numberText, ThingLink } from './names.js';
+import { HolderName, kindWords, Name, ThingLink } from './names.js';
 import { ProblemText } from './problems.js';
 import { type Column, Table } from './table.js';
 import { Heading } from './heading.js';
@@ -83,7 +84,7 @@ function Lead({ line }: { readonly line: LineView }): JSX.Element {
   return (
     <p class="lead">
       {label} <HolderName holder={first.holder} />
-      {holderCount > 1 && ` and ${counted(holderCount - 1, 'other', 'others')}`}
+      {holderCount > 1 && ` and ${counted(holderCount - 1, 'other')}`}
       {limit !== undefined && ` (${permitsText(used, limit)})`}
       {(first.heldSince ?? first.since) !== undefined && (
         <>
@@ -91,7 +92,7 @@ function Lead({ line }: { readonly line: LineView }): JSX.Element {
           for <HeldFor ticket={first} />
         </>
       )}
-      . {waiterCount === 0 ? 'No waiters.' : counted(waiterCount, 'waiter', 'waiters')}
+      . {waiterCount === 0 ? 'No waiters.' : counted(waiterCount, 'waiter')}
       {waiters[0]?.since !== undefined && (
         <>
           , longest wait <Age since={waiters[0].since} />.

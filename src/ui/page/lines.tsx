@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
+import { counted, numberText } from '../../base/format.js';
 import type { LineView, TicketView } from '../../overview/views.js';
 import { Age } from './age.js';
-import { counted, HolderName, kindWords, numberText, ThingLink } from './names.js';
+import { HolderName, kindWords, ThingLink } from './names.js';
 import { type Column, Table } from './table.js';
 import { keyOfThing } from './place.js';
 
@@ -80,7 +81,7 @@ function HeldBy({
 }
 
 export function permitsText(used: number, limit: number): string {
-  return `${numberText(used)} of ${counted(limit, 'permit', 'permits')}`;
+  return `${numberText(used)} of ${counted(limit, 'permit')}`;
 }
 
 /** A dot for each that waits, and the number. */

@@ -1,9 +1,10 @@
 import type { JSX } from 'preact';
+import { numberText } from '../../base/format.js';
 import type { View } from '../../overview/views.js';
 import { Gates } from './gates.js';
 import { Groups } from './groups.js';
 import { Lines } from './lines.js';
-import { Name, numberText } from './names.js';
+import { Name } from './names.js';
 import { Pages } from './pages.js';
 import type { Place } from './place.js';
 import { Queues } from './queues.js';

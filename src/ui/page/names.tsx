@@ -91,12 +91,3 @@ export function ThingLink({ thing }: { readonly thing: Thing }): JSX.Element {
     </a>
   );
 }
-
-/** `1 waits`, `1,204 wait`. */
-export function counted(count: number, one: string, many: string): string {
-  return `${numberText(count)} ${count === 1 ? one : many}`;
-}
-
-export function numberText(count: number): string {
-  return count.toLocaleString('en');
-}

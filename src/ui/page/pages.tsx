@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
+import { numberText } from '../../base/format.js';
 import type { Page } from '../../overview/views.js';
-import { numberText } from './names.js';
 import { addressOf, type Place } from './place.js';
 
 interface PagesProps {

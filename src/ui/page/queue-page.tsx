@@ -1,9 +1,10 @@
 import type { JSX } from 'preact';
+import { counted, numberText } from '../../base/format.js';
 import type { Action, JobView, QueueView, ScheduleView, Thing, View } from '../../overview/views.js';
 import { Age, Until } from './age.js';
 import { ChangeButton } from './changes.js';
 import { Heading } from './heading.js';
-import { counted, HolderName, Name, numberText } from './names.js';
+import { HolderName, Name } from './names.js';
 import { Pages } from './pages.js';
 import { addressOf, type Place } from './place.js';
 import { ProblemText } from './problems.js';
@@ -286,8 +287,8 @@ function PauseOrResume({ queue }: { readonly queue: QueueView }): JSX.Element {
           </>
         ),
         consequence: queue.isPaused
-          ? `Workers will start claiming jobs again. The queue has ${counted(waitingJobs(queue), 'waiting job', 'waiting jobs')}.`
-          : `Workers will not claim jobs until the queue is resumed. ${counted(queue.jobs.running, 'running job', 'running jobs')} will continue.`,
+          ? `Workers will start claiming jobs again. The queue has ${counted(waitingJobs(queue), 'waiting job')}.`
+          : `Workers will not claim jobs until the queue is resumed. ${counted(queue.jobs.running, 'running job')} will continue.`,
         verb,
         action: { do: queue.isPaused ? 'resume' : 'pause', thing: thingOf(queue) },
       }}

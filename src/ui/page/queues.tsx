@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
+import { numberText } from '../../base/format.js';
 import type { QueueView } from '../../overview/views.js';
 import { Age } from './age.js';
-import { Name, numberText, ThingLink } from './names.js';
+import { Name, ThingLink } from './names.js';
 import { keyOfThing } from './place.js';
 import { type Column, Table } from './table.js';
 

@@ -1,8 +1,8 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { numberText, plural } from '../../base/format.js';
 import type { NamespaceView, Summary } from '../../overview/views.js';
 import { healthText } from './etcd-page.js';
-import { numberText } from './names.js';
 import { addressOf, type Filter, type Place } from './place.js';
 
 /** Between the last letter typed and the search for it. */
@@ -65,7 +65,7 @@ export function TopBar({ place, filter, summary, go }: TopBarProps): JSX.Element
             {to.view === 'home' && summary && summary.problemCount > 0 && (
               <strong>
                 {numberText(summary.problemCount)}
-                <span class="hidden"> {summary.problemCount === 1 ? 'problem' : 'problems'}</span>
+                <span class="hidden"> {plural(summary.problemCount, 'problem')}</span>
               </strong>
             )}
           </a>

@@ -10,7 +10,7 @@ const foundation = ['hold', 'line', 'session', 'store', 'base'];
 const roots = ['connect.ts', 'first-answer.ts', 'conclave.ts', 'deprecated.ts', 'primitives.ts'];
 const library = [...roots, ...primitives, ...foundation];
 
-/** The other layers that each layer may import. Every layer must be listed. */
+/** The layers and single files that each layer may import besides itself. Every layer must be listed. */
 const mayImport: Layers = {
   base: [],
   store: ['base'],
@@ -35,7 +35,7 @@ const mayImport: Layers = {
   'node-cron': ['conclave.ts', ...foundation],
   outbox: ['queue', 'election', ...foundation],
   testing: ['index.ts', ...library, 'memory', 'etcd', 'server'],
-  cli: ['index.ts', 'server', 'overview', 'ui'],
+  cli: ['index.ts', 'base/format.ts', 'server', 'overview', 'ui'],
 };
 
 /** Layers that most applications never need, and the layers that may load them on demand with `import()`. */
@@ -165,7 +165,7 @@ function wrongFile(path: string, to: string, { kind }: Import): string | undefin
   if (allowed === undefined)
     return `${from} is no layer: see the table in test/project/architecture/imports.ts`;
   if (layer === from) return undefined;
-  if (!allowed.includes(layer))
+  if (!allowed.includes(layer) && !allowed.includes(to))
     return `${from} may not import ${to}: only ${allowed.join(', ') || 'nothing'}`;
   const loaders = loadedBy[layer];
   if (loaders === undefined || kind === 'type' || loadedBy[from] !== undefined) return undefined;

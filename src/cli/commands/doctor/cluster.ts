@@ -1,3 +1,4 @@
+import { counted } from '../../../base/format.js';
 import type { ClusterMember } from '../../../index.js';
 import { oneLine } from '../../failure.js';
 import {
@@ -71,14 +72,14 @@ export function evaluateMembers(
   const tolerated = Math.floor((voters.length - 1) / 2);
   const findings: Finding[] = [];
   if (voters.length < 3) {
-    const text = `the cluster has ${count(voters.length, 'voting member')} and becomes unavailable if one fails`;
+    const text = `the cluster has ${counted(voters.length, 'voting member')} and becomes unavailable if one fails`;
     findings.push(warning('members', text, 'use 3 or 5 members in production'));
   } else if (voters.length % 2 === 0) {
-    const text = `${voters.length} voting members tolerate ${count(tolerated, 'failure')}, no more than ${voters.length - 1} members would`;
+    const text = `${voters.length} voting members tolerate ${counted(tolerated, 'failure')}, no more than ${voters.length - 1} members would`;
     findings.push(warning('members', text, 'use an odd number of members'));
   }
   if (unstarted.length > 0) {
-    const text = `${count(unstarted.length, 'member')} added but never started; unstarted members count as failed`;
+    const text = `${counted(unstarted.length, 'member')} added but never started; unstarted members count as failed`;
     findings.push(problem('members', text, 'start or remove each unstarted member'));
   }
   const leaderless = reachable.filter(({ status }) => status.leader === 0n);
@@ -95,12 +96,12 @@ export function evaluateMembers(
           'remove it from the endpoints',
         ),
       );
-  const also = learners > 0 ? `, ${count(learners, 'learner')}` : '';
+  const also = learners > 0 ? `, ${counted(learners, 'learner')}` : '';
   if (findings.length > 0) return findings;
   return [
     ok(
       'members',
-      `${voters.length} voting members${also}; the cluster tolerates ${count(tolerated, 'failure')}`,
+      `${voters.length} voting members${also}; the cluster tolerates ${counted(tolerated, 'failure')}`,
     ),
   ];
 }
@@ -136,10 +137,6 @@ export function evaluateSpace(reachable: readonly ReachableMember[]): readonly F
 export async function checkMembers({ conclave, reachable }: CheckContext): Promise<readonly Finding[]> {
   const { members } = await conclave.store.cluster.list();
   return evaluateMembers(members, reachable);
-}
-
-function count(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? '' : 's'}`;
 }
 
 function mebibytes(bytes: number): string {

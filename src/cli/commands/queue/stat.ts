@@ -1,3 +1,4 @@
+import { plural } from '../../../base/format.js';
 import type { Queue, QueueState, RunningJob } from '../../../index.js';
 import { type Command, command, type Context } from '../../command.js';
 import { describeHolder, printTable } from '../../io/printing.js';
@@ -65,7 +66,7 @@ export function summary(name: string, state: QueueState): string {
     `${running.length} running`,
     `${dead} dead`,
   ];
-  const idle = workers > 0 ? `; ${workers} ${workers === 1 ? 'worker waits' : 'workers wait'}` : '';
+  const idle = workers > 0 ? `; ${workers} ${plural(workers, 'worker waits', 'workers wait')}` : '';
   return `queue ${name}${isPaused ? ', paused' : ''}: ${counts.join(', ')}${idle}`;
 }
 

@@ -1,6 +1,7 @@
+import { counted, numberText, plural } from '../../../base/format.js';
 import type { Problem, Summary, View } from '../../../overview/views.js';
 import { ageOf, escapeControls, tableOf } from '../../io/printing.js';
-import { numberText, type Table, tablesOf } from './tables.js';
+import { type Table, tablesOf } from './tables.js';
 
 export type Home = Extract<View, { readonly view: 'home' }>;
 
@@ -57,7 +58,7 @@ function headline({ store, namespaces }: Summary, now: number): string {
   if (!store.isAnswering) return `${etcd} is unreachable; showing data from ${ageOf(store.asOf, now)} ago`;
   const names = namespaces.map(({ name }) => name);
   if (names.length === 0 || names.length > 3) return `${etcd} is reachable; ${names.length} namespaces`;
-  return `${etcd} is reachable; ${names.length === 1 ? 'namespace' : 'namespaces'} ${names.join(', ')}`;
+  return `${etcd} is reachable; ${plural(names.length, 'namespace')} ${names.join(', ')}`;
 }
 
 function problemLines(
@@ -94,7 +95,7 @@ function tableLines({ header, rows, count }: Table, limit: number, width: number
 function totals({ summary }: Home, tables: readonly Table[], width: number): readonly string[] {
   if (tables.length === 0)
     return summary.problemCount > 0 ? [] : ['No locks, queues, elections, groups or gates are in use.'];
-  const all = tables.map(({ noun, count }) => `${numberText(count)} ${noun}${count === 1 ? '' : 's'}`);
+  const all = tables.map(({ noun, count }) => counted(count, noun));
   return ['', ...wrap(`Not shown: ${all.join(', ')}. Run conclave status | less`, width)];
 }
 

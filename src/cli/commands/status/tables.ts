@@ -1,3 +1,4 @@
+import { numberText } from '../../../base/format.js';
 import type { FirstOfAll, LineView, Page, Summary, Thing } from '../../../overview/views.js';
 import { wordFor } from '../kinds.js';
 import { ageOf } from '../../io/printing.js';
@@ -62,10 +63,6 @@ export function tablesOf(
       FOR: ({ since }) => ageOf(since, now),
     }),
   ].filter(({ count }) => count > 0);
-}
-
-export function numberText(number: number): string {
-  return number.toLocaleString('en');
 }
 
 function unlessZero(number: number): string {

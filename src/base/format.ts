@@ -1,0 +1,45 @@
+// The CLI and the dashboard's browser bundle use this module, so it must not import anything.
+
+const units = [
+  ['d', 86_400_000],
+  ['h', 3_600_000],
+  ['m', 60_000],
+  ['s', 1_000],
+] as const;
+
+/**
+ * Formats a duration with its largest units, rounded down, such as `3 m 12 s`. A negative duration, which
+ * clock skew can cause, yields `0 s`.
+ */
+export function durationText(ms: number, maxUnits: number = 2): string {
+  const first = units.findIndex(([, size]) => ms >= size);
+  if (first < 0) return '0 s';
+  let rest = ms;
+  const parts = units.slice(first, first + maxUnits).map(([unit, size]) => {
+    const count = Math.floor(rest / size);
+    rest %= size;
+    return `${count} ${unit}`;
+  });
+  return parts.join(' ');
+}
+
+/** Formats a configured duration without rounding, in the largest unit that divides it: `90 m`, `1500 ms`. */
+export function exactDurationText(ms: number): string {
+  const [unit, size] = units.find(([, each]) => ms >= each && ms % each === 0) ?? ['ms', 1];
+  return `${ms / size} ${unit}`;
+}
+
+/** Formats a number with thousands separators, such as `1,204`. Do not use it for output that scripts parse. */
+export function numberText(number: number): string {
+  return number.toLocaleString('en');
+}
+
+/** Returns the singular or plural form that agrees with `count`. */
+export function plural(count: number, one: string, many: string = `${one}s`): string {
+  return count === 1 ? one : many;
+}
+
+/** Formats a count with thousands separators and its noun, such as `1 job` or `1,204 jobs`. */
+export function counted(count: number, one: string, many?: string): string {
+  return `${numberText(count)} ${plural(count, one, many)}`;
+}
