@@ -1,8 +1,8 @@
 import { Cancellation } from '../../base/cancellation.js';
+import { fixedIn, isAtLeast } from '../../base/etcd-versions.js';
 import { type Link, LinkedList } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { whenAborted } from '../../base/when-aborted.js';
-import { hasFix } from './etcd-version.js';
 import { Footprint } from './footprint.js';
 import { type KeyRange, type Op, put, type PutOp, txn, type TxnOp } from '../model/operations.js';
 import { isSpaceExceeded, outcomeOf } from './outcome.js';
@@ -47,8 +47,6 @@ interface Batch {
   readonly footprint: Footprint;
 }
 
-/** The first patch releases in which etcd checks permissions inside nested transactions. */
-const checksNested = { 4: 42, 5: 28, 6: 9 };
 /**
  * How long the next batch waits for the requests in flight. This bounds the delay when etcd is unresponsive.
  */
@@ -161,7 +159,7 @@ export class GroupCommit {
     const options = { signal: new Cancellation(), requireLeader: false };
     try {
       const { version } = await this.#transport.unary(endpoint, 'status', {}, options);
-      this.#isChecked.set(endpoint, hasFix(version, checksNested));
+      this.#isChecked.set(endpoint, isAtLeast(version, fixedIn.uncheckedNestedTxns));
     } catch {
       this.#isChecked.delete(endpoint); // query the version again next time
     }

@@ -1,6 +1,6 @@
+import { fixedIn, isAtLeast } from '../../base/etcd-versions.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import type { StoreContext } from '../request/context.js';
-import { hasFix } from '../request/etcd-version.js';
 import type { Header } from '../model/results.js';
 import type { Stream, WatchCommand, WatchMessage, WatchRequest } from '../transport.js';
 import type { Watch } from './watch.js';
@@ -22,8 +22,6 @@ const farBehind = 10_000n;
  * impossible to tell whether the watch missed events.
  */
 const staleMs = 60_000;
-/** The first patch releases in which a progress notification cannot overtake events. */
-const orderedProgressSince = { 4: 25, 5: 8 };
 
 export interface WatchLinkOptions {
   readonly endpoint: string;
@@ -204,6 +202,6 @@ export class WatchLink {
     const options = { signal: this.#closed.signal, requireLeader: false };
     const status = this.#context.transport.unary(this.endpoint, 'status', {}, options);
     const { version } = await status.catch(() => ({ version: '' }));
-    this.#isInOrder = hasFix(version, orderedProgressSince);
+    this.#isInOrder = isAtLeast(version, fixedIn.progressOvertakesEvents);
   }
 }

@@ -551,9 +551,9 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     name: 'every etcd is thought to say how far it is after its events',
-    file: 'src/store/watch/watch-link.ts',
-    find: 'const orderedProgressSince = { 4: 25, 5: 8 };',
-    replace: 'const orderedProgressSince = { 4: 0, 5: 8 };',
+    file: 'src/base/etcd-versions.ts',
+    find: 'progressOvertakesEvents: { 4: 25, 5: 8 },',
+    replace: 'progressOvertakesEvents: { 4: 0, 5: 8 },',
     test: 'store-62',
   },
   {
