@@ -6,13 +6,13 @@ import { guardMs } from '../support/rig/patience.js';
 import { eventually } from '../support/eventually.js';
 import type { Hosts } from './hosts.js';
 
-/** The command line of Conclave, on a host beside the members. */
+/** Runs the Conclave CLI on a host in the members' network. */
 export class CommandLine {
   readonly #hosts: Hosts;
   readonly #host: number;
   readonly #login: readonly string[];
 
-  /** @param folder where `certificates.sh` has run */
+  /** @param folder the directory in which `certificates.sh` was run */
   constructor(hosts: Hosts, host: number, folder: string, endpoints: readonly string[]) {
     const file = (name: string): string => join(folder, 'certificates', name);
     this.#hosts = hosts;
@@ -23,15 +23,16 @@ export class CommandLine {
     ];
   }
 
-  /** Resolves with what it prints; rejects if it fails. */
+  /** Resolves with the command's output, or rejects if the command fails. */
   run(command: string, ...args: readonly string[]): Promise<string> {
     const program = [process.execPath, join(root, 'dist/cli/main.js')];
     return this.#hosts.program(this.#host, [...program, command, ...this.#login, ...args]).done();
   }
 
   /**
-   * Waits until the doctor reports no warning and no problem. It also measures delays and looks for a leader, which a
-   * stall of the machine upsets for a moment; a fault of the configuration stays.
+   * Waits until `conclave doctor` reports no warnings or problems. The doctor also measures latency and
+   * checks for a leader, so a stall of the machine can cause a transient finding. A configuration error
+   * persists.
    */
   async expectHealthy(): Promise<void> {
     await eventually(async () => {
@@ -41,7 +42,7 @@ export class CommandLine {
     }, guardMs);
   }
 
-  /** The fencing token of a lock that is taken for a moment. */
+  /** Briefly acquires a lock and returns its fencing token. */
   async token(): Promise<bigint> {
     return BigInt(await this.run('lock', 'm', '--ttl', '60s', '--', 'printenv', 'CONCLAVE_FENCING_TOKEN'));
   }

@@ -35,7 +35,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Does what `docker compose` would do. */
+/** Emulates a `docker compose` command. */
 async function compose([command, ...words]: readonly string[]): Promise<void> {
   const service = words.findIndex((word) => names.includes(word));
   const host = names.indexOf(words[service] ?? '');
@@ -66,12 +66,12 @@ async function follow(block: string, env?: Readonly<Record<string, string>>): Pr
   for (const command of await documentedCommands(block, env)) await compose(command);
 }
 
-it('the doctor finds nothing wrong with what the file starts', async () => {
+it('the doctor finds no problems in the cluster that compose.yaml starts', async () => {
   await follow('start');
   await conclave.expectHealthy();
 });
 
-it('what a snapshot has is there after the restore of the README, and tokens go on above those from before', async () => {
+it('the restore procedure in the README recovers the data, and fencing tokens keep increasing', async () => {
   await conclave.run('queue', 'push', 'receipts', 'to print');
   await follow('save');
   const before = await conclave.token();

@@ -12,11 +12,11 @@ interface Service {
   readonly environment: Readonly<Record<string, string>>;
   /** `SOURCE:TARGET` or `SOURCE:TARGET:ro`. */
   readonly volumes: readonly string[];
-  /** `CMD`, and what it runs. */
+  /** The word `CMD`, followed by the command to run. */
   readonly healthcheck: { readonly test: readonly string[] };
 }
 
-/** Those of deploy/compose.yaml. */
+/** The services in deploy/compose.yaml. */
 export const services: Readonly<Record<string, Service>> = (
   parse(readFileSync(join(root, 'deploy/compose.yaml'), 'utf8'), { merge: true }) as {
     readonly services: Readonly<Record<string, Service>>;
@@ -24,10 +24,10 @@ export const services: Readonly<Record<string, Service>> = (
 ).services;
 
 /**
- * What Docker makes of a service.
+ * Returns the container that Docker would create for a service.
  *
- * @param folder in the place of deploy/, with the disks besides
- * @param command instead of that of the image
+ * @param folder a substitute for deploy/ that also holds the volumes
+ * @param command overrides the image's default command
  */
 export function containerOf(name: string, folder: string, command: readonly string[] = ['etcd']): Container {
   const { image, environment, volumes } = services[name]!;
@@ -46,10 +46,7 @@ export function containerOf(name: string, folder: string, command: readonly stri
   };
 }
 
-/**
- * The commands of `docker compose` that a block of deploy/README.md gives, word by word, without their options before the
- * name of a service.
- */
+/** Returns the arguments of each `docker compose` command in a code block of deploy/README.md. */
 export async function documentedCommands(
   block: string,
   env: Readonly<Record<string, string>> = {},

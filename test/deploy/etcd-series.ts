@@ -1,6 +1,6 @@
 import type { Series } from './promql.js';
 
-/** Metrics of etcd that alerts and board use. */
+/** The etcd metrics that the alerts and the Grafana dashboard use. */
 export const etcdSeries: readonly Series[] = [
   { __name__: 'etcd_mvcc_db_total_size_in_bytes' },
   { __name__: 'etcd_server_quota_backend_bytes' },

@@ -11,7 +11,7 @@ const texts = readdirSync(folder, { recursive: true, encoding: 'utf8' })
   .filter((name) => /\.(yaml|md)$/.test(name))
   .map((name) => readFileSync(join(folder, name), 'utf8'));
 
-it('every file of deploy/ names the etcd that is tested, in which the doctor knows of no bug', () => {
+it('all files in deploy/ specify the tested etcd version, for which the doctor reports no known bugs', () => {
   const versions = texts.flatMap((text) => text.match(/(?<=etcd:v|etcd )3(\.\d+){2}/g) ?? []);
   expect(versions).toHaveLength(5);
   expect(new Set(versions)).toEqual(new Set([releases['3.6']]));

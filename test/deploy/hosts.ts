@@ -9,19 +9,22 @@ import { Namespaces } from '../evidence/chaos/rig/namespaces.js';
 import { member as hostNumber } from '../evidence/chaos/rig/node.js';
 import { root as project } from '../project/program.js';
 
-/** What a file tells an engine of containers to start. */
+/** A container, as specified by a Compose file or a Kubernetes manifest. */
 export interface Container {
   readonly image: string;
   readonly command: readonly string[];
   readonly env: Readonly<Record<string, string>>;
-  /** Folders of this machine, by where they are inside. */
+  /** Local directories, keyed by their mount point in the container. */
   readonly mounts: Readonly<Record<string, string>>;
   readonly user: number;
 }
 
 const path = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
-/** `$0`: the root of its file system; `$1`: its user; then what is mounted there and where; after `--` the command. */
+/**
+ * Arguments: the file system root (`$0`), the user (`$1`), pairs of source and mount point, `--`, and the
+ * command.
+ */
 const enterContainer = `
   user=$1; shift
   while [ "$1" != -- ]; do
@@ -33,8 +36,8 @@ const enterContainer = `
   exec chroot --userspec="$user:$user" "$0" "$@"`;
 
 /**
- * Machines in a network of their own that know each other by name. They run containers as processes: with the programs of
- * their image, a file system, an address and a user of their own. Needs root.
+ * Emulated hosts on a private network that resolve each other by name. They run each container as a process
+ * with the binaries of its image and its own file system, address and user. Requires root.
  */
 export class Hosts implements AsyncDisposable {
   readonly #folder: string;
@@ -46,7 +49,7 @@ export class Hosts implements AsyncDisposable {
     this.#network = network;
   }
 
-  /** @param names of each host */
+  /** @param names the host names of each host */
   static async create(folder: string, names: readonly (readonly string[])[]): Promise<Hosts> {
     const network = await Namespaces.create(names.map((_, host) => hostNumber(host)));
     const lines = names.map((each, host) => `${network.addressOf(hostNumber(host))} ${each.join(' ')}`);
@@ -56,7 +59,7 @@ export class Hosts implements AsyncDisposable {
     return new Hosts(folder, network);
   }
 
-  /** A container on a host. */
+  /** Starts a container on a host. */
   start(host: number, { image, command, env, mounts, user }: Container): Running {
     const root = join(this.#folder, `host-${host}`);
     mkdirSync(root, { recursive: true });
@@ -66,7 +69,7 @@ export class Hosts implements AsyncDisposable {
     return this.#spawn(host, words, { PATH: path, ...env });
   }
 
-  /** A program of this machine on a host. */
+  /** Starts a local program on a host. */
   program(host: number, words: readonly string[]): Running {
     const script = 'mount --bind "$0" /etc/hosts; exec "$@"';
     return this.#spawn(host, ['sh', '-euc', script, join(this.#folder, 'etc/hosts'), ...words], process.env);
@@ -118,7 +121,7 @@ export class Running {
   }
 }
 
-/** What is in an image, from this machine. */
+/** Maps the contents of an image to local files. */
 function programsOf(image: string): Readonly<Record<string, string>> {
   const line = /^quay\.io\/coreos\/etcd:v(3\.[56])\.\d+$/.exec(image)?.[1] as '3.5' | '3.6' | undefined;
   if (line !== undefined)

@@ -13,7 +13,7 @@ import { type CronJob, manifest, patched, Pod, type PodSpec, type StatefulSet } 
 const lacking = lacksTool('netns') ?? lacks('3.6');
 const { spec } = manifest('etcd.yaml', 'StatefulSet') as StatefulSet;
 const names = Array.from({ length: spec.replicas }, (_, ordinal) => `etcd-${ordinal}`);
-/** The host after those of the members: there the programs run that use etcd. */
+/** The index of the host that runs the etcd clients. It follows the members' hosts. */
 const outside = names.length;
 
 let folder: string;
@@ -25,7 +25,7 @@ beforeAll(async () => {
   if (lacking !== undefined) return;
   folder = mkdtempSync(join(tmpdir(), 'conclave-deploy-'));
   await run('sh', [join(root, 'deploy/certificates.sh'), 'shop'], { cwd: folder });
-  // A name without a host in front leads to any of them.
+  // The bare service name may resolve to any member.
   const known = names.map((name, ordinal) => [name, `${name}.etcd`, ...(ordinal === 0 ? ['etcd'] : [])]);
   hosts = await Hosts.create(folder, [...known, ['program']]);
   const endpoints = names.map((name) => `https://${name}.etcd:2379`);
@@ -50,7 +50,10 @@ function podOf(name: string, pod: PodSpec): Pod {
   });
 }
 
-/** All members at a time, as `podManagementPolicy: Parallel` says. Resolves when they are ready. */
+/**
+ * Starts all members concurrently, as `podManagementPolicy: Parallel` specifies. Resolves when they are
+ * ready.
+ */
 async function start(pod: PodSpec): Promise<Running[]> {
   return Promise.all(
     names.map(async (name, host) => {
@@ -63,11 +66,11 @@ async function start(pod: PodSpec): Promise<Running[]> {
   );
 }
 
-it('the doctor finds nothing wrong with what the manifests start', async () => {
+it('the doctor finds no problems in the cluster that the manifests start', async () => {
   await conclave.expectHealthy();
 });
 
-it('conclave ui passes its probe, and gives metrics to another host only with its token', async () => {
+it('conclave ui passes its readiness probe, and requires its token to serve metrics to another host', async () => {
   const token = '0123456789abcdef';
   mkdirSync(join(folder, 'secrets/conclave-ui'));
   writeFileSync(join(folder, 'secrets/conclave-ui/token'), token);
@@ -83,7 +86,7 @@ it('conclave ui passes its probe, and gives metrics to another host only with it
   await ui.kill();
 });
 
-it('what a snapshot of the job has is there after a restore, and tokens go on above those from before', async () => {
+it('restoring a snapshot from the CronJob recovers the data, and fencing tokens keep increasing', async () => {
   await conclave.run('queue', 'push', 'receipts', 'to print');
   const job = manifest('snapshot.yaml', 'CronJob') as CronJob;
   const { initContainers, containers } = new Pod(job.spec.jobTemplate.spec.template.spec, {
@@ -107,7 +110,7 @@ it('what a snapshot of the job has is there after a restore, and tokens go on ab
   expect(await conclave.token()).toBeGreaterThan(before);
 });
 
-it('the probes have nobody restarted that waits for a majority, and say that it is not ready', async () => {
+it('a member that waits for a quorum passes its startup and liveness probes, but is not ready', async () => {
   await Promise.all(members.map((member) => member.kill()));
   const [first = ''] = names;
   const pod = podOf(first, spec.template.spec);
@@ -118,7 +121,7 @@ it('the probes have nobody restarted that waits for a majority, and say that it 
   await answers(0, pod.probe('readinessProbe'), 503);
 });
 
-/** Resolves when a member has this status for a probe. */
+/** Polls a URL from a host until the response has the expected status. */
 async function answers(host: number, url: string, expected: number): Promise<void> {
   const script = 'fetch(process.argv[1]).then(({ status }) => console.log(status))';
   await vi.waitFor(

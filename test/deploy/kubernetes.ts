@@ -63,7 +63,10 @@ export interface CronJob {
   };
 }
 
-/** Of a file in deploy/kubernetes, the object of that kind; without one the only object there is. */
+/**
+ * Returns the object of the given kind from a file in deploy/kubernetes. Omit `kind` for a patch, which has
+ * none.
+ */
 export function manifest(file: string, kind?: string): unknown {
   const text = readFileSync(join(root, 'deploy/kubernetes', file), 'utf8');
   const objects = parseAllDocuments(text).map((document) => document.toJS() as { readonly kind?: string });
@@ -72,22 +75,22 @@ export function manifest(file: string, kind?: string): unknown {
   return found[0];
 }
 
-/** As `kubectl patch` does it, as far as this patch goes. */
+/** Emulates as much of `kubectl patch` as this patch needs. */
 export function patched(spec: PodSpec, patch: Pick<PodSpec, 'initContainers' | 'volumes'>): PodSpec {
   return { ...spec, ...patch, volumes: [...spec.volumes, ...patch.volumes] };
 }
 
-/** What a kubelet makes of a pod. */
+/** Translates a pod spec into containers, as a kubelet would. */
 export class Pod {
   readonly #spec: PodSpec;
-  /** What fields are called in `fieldPath`. */
+  /** Field values, keyed by `fieldPath`. */
   readonly #fields: Readonly<Record<string, string>>;
-  /** Where volumes are on this machine. */
+  /** The local directory of each volume. */
   readonly #volumes: Readonly<Record<string, string>>;
 
   /**
-   * @param folder of the disks and the certificates
-   * @param claims volumes that the StatefulSet makes for this pod
+   * @param folder the directory that holds the disks and the certificates
+   * @param claims the volumes that the StatefulSet creates for this pod
    */
   constructor(
     spec: PodSpec,
@@ -108,7 +111,7 @@ export class Pod {
     this.#volumes = Object.fromEntries([...all, ...own]) as Record<string, string>;
   }
 
-  /** In their order; each is run to its end. */
+  /** The init containers, in order. Each must run to completion. */
   get initContainers(): readonly Container[] {
     return (this.#spec.initContainers ?? []).map((each) => this.#container(each));
   }
@@ -117,7 +120,7 @@ export class Pod {
     return this.#spec.containers.map((each) => this.#container(each));
   }
 
-  /** What is asked inside the first container. */
+  /** Returns the URL of a probe, as seen from inside the first container. */
   probe(kind: 'startupProbe' | 'livenessProbe' | 'readinessProbe'): string {
     const [container] = this.#spec.containers;
     const { path, port } = container![kind]!.httpGet;
@@ -148,7 +151,7 @@ export class Pod {
   }
 }
 
-/** Belongs to root, and the pod's group may write, as `fsGroup` says. */
+/** Creates a volume that is owned by root and writable by the pod's group, as `fsGroup` specifies. */
 function disk(folder: string, claim: string, group: number): string {
   const place = join(folder, 'disks', claim);
   mkdirSync(place, { recursive: true });
@@ -157,7 +160,7 @@ function disk(folder: string, claim: string, group: number): string {
   return place;
 }
 
-/** @param secret its name is followed by the files that it was made of: `etcd-member` has `ca.crt` and `member.*` */
+/** @param secret its name determines its files: `etcd-member` contains `ca.crt` and `member.*` */
 function secretFolder(folder: string, secret: NonNullable<Volume['secret']>, group: number): string {
   const place = join(folder, 'secrets', secret.secretName);
   if (existsSync(place)) return place; // a member may be reading it

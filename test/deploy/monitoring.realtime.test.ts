@@ -41,7 +41,7 @@ const { panels, templating } = JSON.parse(read('board.json')) as {
   readonly templating: { readonly list: readonly { readonly query: string | { readonly query: string } }[] };
 };
 
-/** What Grafana puts in the place of its variables. */
+/** Substitutes Grafana's variables. */
 function filled(expr: string): string {
   return expr.replaceAll('$namespace', '.*').replaceAll('$__rate_interval', '5m');
 }
@@ -53,14 +53,18 @@ async function uiSeries(): Promise<readonly Series[]> {
   );
 }
 
-/** All that Prometheus has: it adds where each came from. */
+/** All series that Prometheus would scrape, including the target labels that it adds. */
 const known = [...(await uiSeries()), ...(await programSeries()), ...etcdSeries].map((series) => ({
   ...series,
   job: 'shop',
   instance: 'shop-0:8379',
 }));
 
-/** Checks an expression. @returns the labels of its result */
+/**
+ * Checks that an expression uses only existing series and labels.
+ *
+ * @returns the labels of its result
+ */
 function labelsOf(expr: string): readonly string[] {
   const { selectors, groupings, by } = parseQuery(filled(expr));
   const found = selectors.map((isWanted) => known.filter(isWanted));
@@ -71,13 +75,13 @@ function labelsOf(expr: string): readonly string[] {
 }
 
 describe('alerts.yml', () => {
-  it.each(rules)('$alert asks for what there is', ({ expr, annotations }) => {
+  it.each(rules)('$alert queries existing series and labels', ({ expr, annotations }) => {
     const labels = labelsOf(expr);
     const text = Object.values(annotations).join(' ');
     for (const [, label] of text.matchAll(/\$labels\.(\w+)/g)) expect(labels).toContain(label);
   });
 
-  it('has names of its own, and says of each what it means and what to do', () => {
+  it('gives each alert a unique name, a severity, a summary and a description', () => {
     expect(new Set(rules.map(({ alert }) => alert)).size).toBe(rules.length);
     for (const { alert, labels, annotations } of rules) {
       expect(alert).toMatch(/^Conclave[A-Z]/);
@@ -87,7 +91,7 @@ describe('alerts.yml', () => {
     }
   });
 
-  it('is wrapped for the Operator by the command of the README', async () => {
+  it('becomes a PrometheusRule with the command in the README', async () => {
     const file = 'deploy/README.md';
     const snippets = snippetsOf(file, readFileSync(join(root, file), 'utf8'));
     const { code } = snippets.find(({ comments }) => comments.includes('rules for the operator'))!;
@@ -96,19 +100,19 @@ describe('alerts.yml', () => {
   });
 
   // monitoring.md: observability
-  it('has the alerts for which the manual names a runbook', () => {
+  it('contains every alert that the manual links to a runbook', () => {
     const documented = documentedTable('alert-table').flatMap(([names = '']) => names.match(/\w+/g) ?? []);
     expect(rules.map(({ alert }) => alert)).toEqual(expect.arrayContaining(documented));
   });
 
-  it('leaves metrics to the manual that programs have', () => {
+  it('the client metrics and labels in the manual exist', () => {
     for (const [cell = ''] of documentedTable('client-metric-table')) {
       const [name, ...labels] = [...cell.matchAll(/`(\w+)`/g)].map(([, word]) => word);
       expect(labelsOf(`{__name__=~"${name}(_bucket)?"}`)).toEqual(expect.arrayContaining(labels));
     }
   });
 
-  it('finds a wrong name, label, value and syntax', () => {
+  it('the check detects a wrong name, label or value, and a syntax error', () => {
     expect(() => labelsOf('conclave_job > 0')).toThrow('nothing is selected');
     expect(() => labelsOf('conclave_jobs{status="dead"}')).toThrow('nothing is selected');
     expect(() => labelsOf('conclave_jobs{state="died"}')).toThrow('nothing is selected');
@@ -120,7 +124,7 @@ describe('alerts.yml', () => {
 describe('board.json', () => {
   const shown = panels.filter(({ type }) => type !== 'row');
 
-  it.each(shown)('$title: asks for what there is', ({ description, targets = [] }) => {
+  it.each(shown)('$title: queries existing series and labels', ({ description, targets = [] }) => {
     expect(description).toMatch(/\.$/);
     expect(targets).not.toHaveLength(0);
     for (const { expr, legendFormat = '' } of targets) {
@@ -129,14 +133,14 @@ describe('board.json', () => {
     }
   });
 
-  it('offers the values of a label that there is', () => {
+  it('fills its variable from an existing label', () => {
     const queries = templating.list.flatMap(({ query }) => (typeof query === 'string' ? [] : [query.query]));
     expect(queries).toHaveLength(1);
     const [, metric = '', label] = /^label_values\((\w+), (\w+)\)$/.exec(queries[0]!) ?? [];
     expect(labelsOf(metric)).toContain(label);
   });
 
-  it('has no two panels in one place, or of one number', () => {
+  it('has no overlapping panels or duplicate panel ids', () => {
     expect(new Set(panels.map(({ id }) => id)).size).toBe(panels.length);
     const cells = panels.flatMap(({ gridPos: { x, y, w, h } }) =>
       Array.from({ length: w * h }, (_, i) => `${x + (i % w)} ${y + Math.floor(i / w)}`),

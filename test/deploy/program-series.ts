@@ -1,7 +1,10 @@
 import { everyMetric } from '../otel/every-metric.js';
 import type { Series } from './promql.js';
 
-/** What `conclave/otel` really emits, named as Prometheus names what comes from OpenTelemetry. */
+/**
+ * Returns the series that `conclave/otel` emits, under the names that Prometheus gives to OpenTelemetry
+ * metrics.
+ */
 export async function programSeries(): Promise<readonly Series[]> {
   return (await everyMetric()).map(({ name, unit, labels, sum }) => ({
     ...Object.fromEntries(Object.entries(labels).map(([label, value]) => [escaped(label), String(value)])),

@@ -1,10 +1,10 @@
 import { parser } from '@prometheus-io/lezer-promql';
 
-/** The labels of a time series, `__name__` among them. */
+/** The labels of a time series, including `__name__`. */
 export type Series = Readonly<Record<string, string>>;
 
 export interface Query {
-  /** What each selector wants of a series. */
+  /** One predicate per selector. */
   readonly selectors: readonly ((series: Series) => boolean)[];
   /** Labels of `by`, `on` and `ignoring`. */
   readonly groupings: readonly string[];

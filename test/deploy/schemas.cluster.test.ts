@@ -12,7 +12,7 @@ let env: Readonly<Record<string, string>>;
 
 beforeEach(async (context) => {
   if (!hasPip()) context.skip('needs Python, with pip');
-  // Both bring their schemas with them.
+  // Both packages bundle their schemas.
   env = { PYTHONPATH: await fromPyPi('kubernetes-validate==1.37.0', 'check-jsonschema==0.40.0') };
 }, installTimeoutMs);
 
@@ -20,7 +20,7 @@ function validate(file: string): Promise<string> {
   return run('python3', ['-m', 'kubernetes_validate', '--strict', file], { cwd, env });
 }
 
-/** @returns a file of the StatefulSet, with these fields in its `spec` */
+/** Writes the StatefulSet to a file, with these fields added to its `spec`, and returns the path. */
 function etcdWith(fields: object): string {
   const folder = mkdtempSync(join(tmpdir(), 'conclave-manifest-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
@@ -30,24 +30,24 @@ function etcdWith(fields: object): string {
 }
 
 it.each(readdirSync(cwd).filter((file) => file !== 'restore.yaml'))(
-  '%s fits the schemas of Kubernetes',
+  '%s conforms to the Kubernetes schemas',
   async (file) => {
-    // A kind that has no schema is only warned of.
+    // A kind without a schema only causes a warning, so check the output.
     expect(await validate(file)).toMatch(/^(INFO .* passed .*\n)+$/);
   },
 );
 
-it('the StatefulSet fits them when it is patched with restore.yaml', async () => {
+it('the StatefulSet conforms to its schema when patched with restore.yaml', async () => {
   const { spec } = manifest('restore.yaml') as StatefulSet;
   const template = { ...etcd.spec.template, spec: patched(etcd.spec.template.spec, spec.template.spec) };
   expect(await validate(etcdWith({ ...spec, template }))).toContain('passed');
 });
 
-it('a field that is misspelled does not fit', async () => {
+it('a misspelled field fails validation', async () => {
   await expect(validate(etcdWith({ replica: 3 }))).rejects.toThrow("'replica' was unexpected");
 });
 
-it('compose.yaml fits the schema of Compose', async () => {
+it('compose.yaml conforms to the Compose schema', async () => {
   const args = ['-m', 'check_jsonschema', '--builtin-schema', 'vendor.compose-spec', '../compose.yaml'];
   expect(await run('python3', args, { cwd, env })).toContain('validation done');
 });

@@ -5,18 +5,18 @@ import { World } from '../../src/testing/index.js';
 import { figure } from '../support/rig/figure.js';
 import { idOf, tableIn } from '../project/tables.js';
 
-/** With `CONCLAVE_CLIENTS=10000` it takes minutes, and some gigabytes. */
+/** With `CONCLAVE_CLIENTS=10000`, the test takes minutes and needs a few gigabytes of memory. */
 const clients = Number(process.env['CONCLAVE_CLIENTS'] ?? 100);
-/** Until everybody stands where it waits. */
+/** The time allowed for all clients to reach their idle state. */
 const settlingMs = 30_000;
 const minutes = 1;
 
 const never = (): Promise<void> => new Promise(() => {});
 
-/** Who wants the same lock, works on the same queue, or is in the same group. */
+/** The number of processes that share one lock, queue or group. */
 const processesOfService = 50;
 
-/** What a client does all the time, by the id of its row in docs/operations/capacity.md. */
+/** The activity of each kind of client, keyed by the id of its row in docs/operations/capacity.md. */
 const occupations: Readonly<Record<string, (client: Conclave, service: number, index: number) => unknown>> = {
   holder: (client, _, index) => client.mutex(`own ${index}`).acquire(),
   waiter: (client, service) => client.mutex(`wanted ${service}`).run(never),
@@ -24,7 +24,7 @@ const occupations: Readonly<Record<string, (client: Conclave, service: number, i
   member: (client, service) => client.group(`members ${service}`).join('http://10.0.0.1:8080'),
 };
 
-/** For each client: a minute, or at any time. */
+/** The cost of one client. Requests and renewals are per minute; the other fields are current totals. */
 interface Cost {
   readonly requests: number;
   readonly renewals: number;
@@ -33,21 +33,23 @@ interface Cost {
   readonly bytes: number;
 }
 
-/** Counts what `count` clients cost that do these things by turns, while nothing happens. */
+/**
+ * Measures the idle cost per client of `count` clients, which are assigned the named activities round-robin.
+ */
 async function costOf(names: readonly string[], count: number): Promise<Cost> {
   const world = await World.open({ trace: false });
   const all = await Promise.all(Array.from({ length: count }, () => world.client()));
   all.forEach((client, index) => {
     const service = Math.floor(index / names.length / processesOfService);
     const begun = occupations[names[index % names.length] ?? '']?.(client, service, index);
-    void Promise.resolve(begun).catch(() => {}); // the world is left as it is, so nothing ends
+    void Promise.resolve(begun).catch(() => {}); // the world is never closed, so these calls stay pending
   });
   await world.advance(settlingMs);
   const before = all.map((client) => world.calls(client).length);
   await world.advance(minutes * 60_000);
   const sent = all
     .flatMap((client, index) => world.calls(client).slice(before[index]))
-    .filter(({ method }) => method !== 'status'); // once in three minutes
+    .filter(({ method }) => method !== 'status'); // sent once every three minutes
   const renewals = sent.filter(({ method }) => method === 'keepAlive').length;
   const { kvs } = await world.store.get(prefix(''));
   const sizes = kvs.map(({ key, value }) => key.length + value.length);
@@ -61,7 +63,7 @@ async function costOf(names: readonly string[], count: number): Promise<Cost> {
   };
 }
 
-/** The table of docs/operations/capacity.md, by the ids of its rows. */
+/** Returns the table in docs/operations/capacity.md, keyed by row id. */
 function documentedCosts(): ReadonlyMap<string, Cost> {
   return new Map(
     tableIn('docs/operations/capacity.md', 'idle-cost-table').map((row) => {
@@ -71,7 +73,9 @@ function documentedCosts(): ReadonlyMap<string, Cost> {
   );
 }
 
-/** To a fifth: some things are done once for all, and some fall into the minute or do not. */
+/**
+ * Allows a 20% deviation: some work is shared by all clients, and some may fall outside the measured minute.
+ */
 function expectAbout(cost: Cost, expected: Cost): void {
   for (const [what, value] of Object.entries(expected) as [keyof Cost, number][]) {
     expect(cost[what], what).toBeGreaterThan(0.8 * value);
@@ -80,14 +84,14 @@ function expectAbout(cost: Cost, expected: Cost): void {
 }
 
 // capacity.md: idle-cost
-it('a process that waits costs what docs/operations/capacity.md says', { timeout: 60_000 }, async () => {
+it('an idle process costs what docs/operations/capacity.md specifies', { timeout: 60_000 }, async () => {
   const documented = documentedCosts();
   expect([...documented.keys()]).toEqual(Object.keys(occupations));
   for (const [name, expected] of documented) expectAbout(await costOf([name], 16), expected);
 });
 
 // capacity.md: idle-cost
-it(`each of ${clients} processes costs as much as each of a few`, { timeout: 3_600_000 }, async () => {
+it(`the cost per process stays the same with ${clients} processes`, { timeout: 3_600_000 }, async () => {
   const documented = [...documentedCosts().values()];
   const mean = (what: keyof Cost): number =>
     documented.reduce((sum, cost) => sum + cost[what], 0) / documented.length;
