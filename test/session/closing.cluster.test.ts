@@ -36,7 +36,7 @@ afterAll(async () => {
 // guarantees.md: process-crash
 // shutdown.md: shutdown
 it(
-  'a process with 50 holds that gets SIGTERM and closes releases all of them by delete, and ends by itself',
+  'a process with 50 holds that closes on SIGTERM deletes all its tickets and exits on its own',
   { timeout: 2 * guardMs },
   async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
@@ -45,7 +45,7 @@ it(
     await using client = await Client.connect({ endpoints: [proxy.endpoint], namespace, sessionTtlMs });
     const before = await store.get(prefix(namespace), { countOnly: true });
     const holds = await Promise.all(Array.from({ length: 50 }, (_, i) => client.acquire(`lock ${i}`)));
-    // One that waits, so that a watch of a line is open too.
+    // Add a waiter, so that a watch on a wait queue is open too.
     await using holder = await Client.connect({ endpoints: cluster.endpoints, namespace, sessionTtlMs });
     await holder.acquire('contended');
     const waiting = client.acquire('contended');
@@ -63,14 +63,15 @@ it(
 
     expect({ ...ended, errors: client.errors }).toEqual({ code: 0, signal: null, errors: '' });
     await expect(waiting).rejects.toMatchObject({ code: 'CLOSED' });
-    // Nothing but its pipes was left when close had resolved.
+    // Only its pipes were still open when close resolved.
     const { resources } = await client.told('closed');
     figure('resources of the process after close', JSON.stringify(resources));
     expect(resources).not.toContain('Timeout');
     expect(resources).not.toContain('TCPSocketWrap');
     await expect.poll(() => proxy.connections).toBe(0);
 
-    // Each ticket went by a delete of its own, before the lease, whose end would have taken all in one revision.
+    // Each ticket was deleted explicitly before the lease was revoked. The revocation would have deleted them
+    // all in one revision.
     const deletions = new Map<string, bigint>();
     for await (const notice of store.watch(prefix(namespace), {
       startRevision: before.header.revision + 1n,
@@ -88,7 +89,7 @@ it(
   },
 );
 
-it('a process whose only callback awaits close lives until it has given back its lock, and ends by itself', async () => {
+it('a process whose only callback awaits close stays alive until it has released its lock, then exits', async () => {
   const folder = programFolder();
   const program = join(folder, 'program.mjs');
   writeFileSync(
@@ -113,7 +114,7 @@ it('a process whose only callback awaits close lives until it has given back its
 
 // shutdown.md: shutdown
 it(
-  'a process without holds, and one whose etcd is away, end by themselves too',
+  'a process without holds and a process that cannot reach etcd both exit on their own',
   { timeout: 2 * guardMs },
   async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);

@@ -8,7 +8,7 @@ import { Cluster } from '../support/rig/cluster.js';
 import { freePorts } from '../support/rig/ports.js';
 import { Proxy } from '../support/rig/proxy.js';
 
-/** How `connect` failed, and after how long. */
+/** Returns the error that `connect` failed with, and how long that took. */
 async function failure(options: ConnectOptions): Promise<{ error: Error; afterMs: number }> {
   const startedAt = performance.now();
   try {
@@ -20,16 +20,16 @@ async function failure(options: ConnectOptions): Promise<{ error: Error; afterMs
   throw new Error('it did not fail');
 }
 
-/** The message of the innermost cause, which has etcd's own text. */
+/** Returns the message of the innermost cause, which contains etcd's own text. */
 function rootCause(error: Error): string {
   return error.cause instanceof Error ? rootCause(error.cause) : error.message;
 }
 
-describe('connect to where no etcd is', { timeout: guardMs }, () => {
+describe('connect without a reachable etcd', { timeout: guardMs }, () => {
   const dialTimeoutMs = 1_000;
 
   it.each(['nothing listens', 'nothing answers'])(
-    '(%s) is unavailable, naming the endpoints',
+    '(%s) rejects with UNAVAILABLE and lists the endpoints',
     async (what) => {
       const [port] = await freePorts(1);
       await using proxy = await Proxy.start(`http://127.0.0.1:${port}`);
@@ -42,7 +42,7 @@ describe('connect to where no etcd is', { timeout: guardMs }, () => {
     },
   );
 
-  it('is refused at once for what can never be right', async () => {
+  it('rejects invalid options immediately', async () => {
     const endpoint = 'http://127.0.0.1:1';
     for (const options of [
       { sessionTtlMs: 1_999 },
@@ -63,8 +63,8 @@ describe('connect to where no etcd is', { timeout: guardMs }, () => {
     await expect(connect({ endpoints: [] })).rejects.toThrow(TypeError);
   });
 
-  // A pod that starts while etcd is away.
-  it('waits for it if told to, and says meanwhile what is wrong', async () => {
+  // Simulates a pod that starts while etcd is unavailable.
+  it('waits for etcd if configured to, and reports the cause to onUnavailable', async () => {
     await using cluster = await Cluster.start();
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await proxy.set('refuse');
@@ -81,7 +81,7 @@ describe('connect to where no etcd is', { timeout: guardMs }, () => {
   });
 
   // upgrades.md: upgrades
-  it('a member that is alive is found behind dead and silent ones', async () => {
+  it('finds a live member listed after dead and unresponsive endpoints', async () => {
     await using cluster = await Cluster.start();
     const [port] = await freePorts(1);
     await using silent = await Proxy.start(cluster.endpoints[0]!);
@@ -96,7 +96,7 @@ describe('connect to where no etcd is', { timeout: guardMs }, () => {
   });
 });
 
-describe('on an etcd with users', { timeout: guardMs }, () => {
+describe('on an etcd with authentication', { timeout: guardMs }, () => {
   let cluster: Cluster;
   const namespace = 'services/billing';
 
@@ -121,29 +121,29 @@ describe('on an etcd with users', { timeout: guardMs }, () => {
 
   it.each([
     ['', {}],
-    [', also to a program that would wait for etcd', { connectTimeoutMs: Infinity }],
-  ])('a wrong password is an AuthError that says so%s', async (_, options) => {
+    [', even with an infinite connectTimeoutMs', { connectTimeoutMs: Infinity }],
+  ])('a wrong password causes a descriptive AuthError%s', async (_, options) => {
     const { error } = await failure({ ...login(), ...options, password: 'wrong' });
     expect(error).toMatchObject({ code: 'AUTH' });
     expect(error.message).toMatch(/password/);
     expect(rootCause(error)).toContain('authentication failed');
   });
 
-  it('a missing login is an AuthError that says so', async () => {
+  it('missing credentials cause a descriptive AuthError', async () => {
     const { error } = await failure({ endpoints: cluster.endpoints, namespace });
     expect(error).toMatchObject({ code: 'AUTH' });
     expect(error.message).toMatch(/password/);
     expect(rootCause(error)).toContain('user name is empty');
   });
 
-  it('a role that does not cover the namespace is an AuthError that says so', async () => {
+  it('a role that does not cover the namespace causes a descriptive AuthError', async () => {
     const { error } = await failure({ ...login(), namespace: 'services/billing2' });
     expect(error).toMatchObject({ code: 'AUTH' });
     expect(error.message).toMatch(/permission/);
     expect(rootCause(error)).toContain('permission denied');
   });
 
-  it('a role limited to the namespace can lock, wait, be handed over and unlock', async () => {
+  it('a role limited to the namespace can acquire, wait, hand over and release', async () => {
     await using one = await connect(login());
     await using other = await connect(login());
     const name = randomUUID();
@@ -161,17 +161,17 @@ describe('on an etcd with users', { timeout: guardMs }, () => {
     expect((await one.mutex(name).inspect()).holder).toBeUndefined();
   });
 
-  it('a path outside of the permissions is an AuthError at acquire, and nothing is left', async () => {
+  it('a path outside the permissions causes an AuthError on acquire and leaves no keys', async () => {
     await using conclave = await connect(login());
     const mutex = conclave.mutex({ path: `elsewhere/${randomUUID()}` });
     await expect(mutex.acquire()).rejects.toMatchObject({ code: 'AUTH' });
     await expect(mutex.tryAcquire()).rejects.toMatchObject({ code: 'AUTH' });
     expect((await cluster.etcdctl('get', '--prefix', 'elsewhere')).trim()).toBe('');
-    // The line within the namespace is not affected.
+    // Locks inside the namespace are not affected.
     await conclave.mutex('x').run(async () => {});
   });
 
-  it('a permission that is withdrawn while a waiter waits rejects it, and does not stop the holder from releasing its own', async () => {
+  it('a revoked permission rejects a new waiter, and the holder can release once it is restored', async () => {
     await cluster.etcdctl('role', 'add', 'extra');
     await cluster.etcdctl('role', 'grant-permission', 'extra', '--prefix=true', 'readwrite', 'shared/');
     await cluster.etcdctl('user', 'grant-role', 'billing', 'extra');
@@ -187,7 +187,7 @@ describe('on an etcd with users', { timeout: guardMs }, () => {
 });
 
 describe('on an etcd with TLS', { timeout: guardMs }, () => {
-  it('a certificate of an authority that is not trusted is an AuthError that says so, at once', async () => {
+  it('a certificate from an untrusted authority causes a descriptive AuthError immediately', async () => {
     await using certificates = await Certificates.create();
     await using strangers = await Certificates.create();
     await using cluster = await Cluster.start({ certificates });

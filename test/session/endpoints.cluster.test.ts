@@ -17,7 +17,7 @@ beforeEach(() => cluster.healthy());
 
 afterAll(() => cluster.dispose());
 
-/** Makes another member than this one the leader. */
+/** Moves the etcd leadership away from this member. */
 async function lead(notMember: number): Promise<void> {
   if ((await cluster.leader()) !== notMember) return;
   const status = await cluster.etcdctl(
@@ -38,7 +38,7 @@ async function lead(notMember: number): Promise<void> {
 
 describe('another member takes over', () => {
   it.each(['dead', 'frozen'] as const)(
-    'from one that is %s: locks go on, on the same session',
+    'from one that is %s, and locks keep working in the same session',
     { timeout: 2 * guardMs },
     async (fault) => {
       await using client = recorded(cluster.endpoints, { sessionTtlMs: 60_000 });
@@ -70,7 +70,7 @@ describe('another member takes over', () => {
 
   // guarantees.md: network-partition
   // upgrades.md: upgrades
-  it('from one behind a network that swallows everything', { timeout: 2 * guardMs }, async () => {
+  it('from one whose network drops all traffic', { timeout: 2 * guardMs }, async () => {
     const proxies = await Promise.all(cluster.endpoints.map((endpoint) => Proxy.start(endpoint)));
     try {
       await using client = recorded(
@@ -95,7 +95,7 @@ describe('another member takes over', () => {
 
 describe('a session with a TTL of 5 s', () => {
   it(
-    'survives that the member carrying its keep-alive is frozen, three times over',
+    'survives three freezes of the member that serves its keep-alive',
     { timeout: 4 * guardMs },
     async () => {
       await using client = recorded(cluster.endpoints);
@@ -118,7 +118,7 @@ describe('a session with a TTL of 5 s', () => {
             { timeout: guardMs, interval: 10 },
           );
           figure('keep-alive went to another member', performance.now() - frozenAt);
-          // Twice renewed there: the lease would have ended in the meantime.
+          // Wait for two renewals on the new member. Without them, the lease would have expired by then.
           const { renewals } = client.transport;
           await vi.waitFor(() => expect(client.transport.renewals).toBeGreaterThanOrEqual(renewals + 2), {
             timeout: guardMs,
@@ -135,9 +135,9 @@ describe('a session with a TTL of 5 s', () => {
   );
 });
 
-describe('a watch of the store', () => {
+describe('a store watch', () => {
   it(
-    'goes on without loss or repetition while the members that carry it are killed and frozen',
+    'continues without gaps or duplicates while the members that serve it are killed and frozen',
     { timeout: 4 * guardMs },
     async () => {
       await using reader = recorded(cluster.endpoints);
@@ -186,7 +186,7 @@ describe('a watch of the store', () => {
       abort.abort(new Error('enough'));
       await expect(reading).rejects.toThrow('enough');
 
-      // The history as a new watch tells it.
+      // Read the history from a new watch.
       const history: bigint[] = [];
       for await (const notice of writer.store.watch(key, { startRevision: header.revision })) {
         if (notice.kind === 'events') for (const { kv } of notice.events) history.push(kv.modRevision);

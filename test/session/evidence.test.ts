@@ -27,14 +27,14 @@ describe('the epoch of a session', () => {
     });
   }
 
-  it('goes on with what answers show, and does not go back by one that comes late #session-1', async () => {
+  it('advances with each response and is not moved back by a late one #session-1', async () => {
     const { guard, observe: learn } = bound(await epoch(() => {}));
     expect(learn(kv(5n, 9n))).toBe(true);
     expect(learn(kv(5n, 7n))).toBe(true);
     expect(guard()).toMatchObject({ target: 'modRevision', result: '=', operand: 9n });
   });
 
-  it('is over when the key is another one, or none #session-2', async () => {
+  it('ends when the session key is replaced or deleted #session-2', async () => {
     let told = 0;
     const { observe: learn } = bound(await epoch(() => told++));
     expect([learn(kv(8n, 8n)), learn(undefined)]).toEqual([false, false]);
@@ -47,7 +47,7 @@ function bound(epoch: Epoch): Pick<Epoch, 'guard' | 'learn'> {
 }
 
 describe('a deadline', () => {
-  it('counts from the send of the latest renewal, not of one that is answered late #session-3', async () => {
+  it('is based on the most recently sent renewal, not on an older one that is confirmed late #session-3', async () => {
     await using world = await World.open();
     const { runtime } = world.peer();
     const renewal = (sentAt: number): ConstructorParameters<typeof Deadline>[1] => ({

@@ -4,14 +4,14 @@ import { Conclave, connect, type ConnectOptions, type UnavailableError } from '.
 import { type Peer, World } from '../../src/testing/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 
-describe('connect while no member answers', () => {
+describe('connect while no member responds', () => {
   interface Try {
     readonly peer: Peer;
     readonly ending: Promise<unknown>;
     readonly said: readonly string[];
   }
 
-  /** What `connect` does once it has a transport. `ending` resolves to why it failed, or to "answered". */
+  /** Does what `connect` does once it has a transport. `ending` resolves to the error, or to "answered". */
   function start(world: World, options: FirstAnswerOptions & { readonly dialTimeoutMs?: number }): Try {
     const peer = world.peer();
     const { runtime, transport } = peer;
@@ -33,7 +33,7 @@ describe('connect while no member answers', () => {
     return { peer, ending, said };
   }
 
-  it('waits until one does, and says every five seconds what is wrong', async () => {
+  it('waits for a response and reports the cause every five seconds', async () => {
     await using world = await World.open();
     const { peer, ending, said } = start(world, { connectTimeoutMs: Infinity });
     await world.advance(600_000);
@@ -49,7 +49,7 @@ describe('connect while no member answers', () => {
     expect(await ending).toBe('answered');
   });
 
-  it('gives up after `connectTimeoutMs`, and by default after `dialTimeoutMs`', async () => {
+  it('times out after `connectTimeoutMs`, which defaults to `dialTimeoutMs`', async () => {
     await using world = await World.open();
     const [patient, usual] = [start(world, { connectTimeoutMs: 12_000 }), start(world, {})];
     await world.advance(5_000);
@@ -60,7 +60,7 @@ describe('connect while no member answers', () => {
     expect(patient.said.length).toBe(2);
   });
 
-  it('ends with the reason of its signal', async () => {
+  it('rejects with the abort reason', async () => {
     await using world = await World.open();
     const stop = new AbortController();
     const { ending } = start(world, { connectTimeoutMs: Infinity, signal: stop.signal });
@@ -70,7 +70,7 @@ describe('connect while no member answers', () => {
     expect(await ending).toBe(reason);
   });
 
-  it('pauses between two reports, however short `dialTimeoutMs` is', async () => {
+  it('pauses between reports, however short `dialTimeoutMs` is', async () => {
     await using world = await World.open();
     const options = { connectTimeoutMs: 10_000, dialTimeoutMs: 0 };
     const { ending, said } = start(world, options);
@@ -85,7 +85,7 @@ it.each([
   [{ connectTimeoutMs: '60000' }, TypeError, /connectTimeoutMs/],
   [{ signal: new AbortController() }, TypeError, /signal.*AbortSignal/],
   [{ onUnavailable: 'log' }, TypeError, /onUnavailable/],
-])('connect refuses %o', async (bad, type, message) => {
+])('connect rejects %o', async (bad, type, message) => {
   const connecting = connect({ endpoints: ['memory:'], ...(bad as ConnectOptions) });
   await expect(connecting).rejects.toThrow(type);
   await expect(connecting).rejects.toThrow(message);

@@ -30,16 +30,19 @@ afterAll(async () => {
 });
 
 interface Script {
-  /** Further options of `connect`, as source text. */
+  /** Additional `connect` options, as source text. */
   readonly options?: string;
-  /** Runs under the lock, before the event loop is blocked. */
+  /** Code that runs under the lock before the event loop is blocked. */
   readonly before?: string;
-  /** Runs when the event loop is free again. */
+  /** Code that runs after the event loop is unblocked. */
   readonly after?: string;
   readonly stallMs?: number;
 }
 
-/** A process that takes a lock, and blocks its event loop until the time is up or the lock is lost. Resolves when that begins. */
+/**
+ * Starts a process that acquires a lock and blocks its event loop until `stallMs` elapses or the lock is
+ * lost. Resolves when the stall starts.
+ */
 async function startHolder({
   options = '',
   before = '',
@@ -70,7 +73,10 @@ async function startHolder({
   const exited = once(child, 'exit');
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   expect((await lines.next()).value).toBe('computes');
-  /** What it says of its lock, once it has ended by itself: so `close` has left nothing. */
+  /**
+   * Returns what the process reported about its lock. The process must exit on its own, which shows that
+   * `close` left nothing open.
+   */
   const outcome = async (): Promise<unknown> => {
     expect(await exited).toEqual([0, null]);
     return (await lines.next()).value;
@@ -80,7 +86,7 @@ async function startHolder({
 
 describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 120_000 }, () => {
   // guarantees.md: thread-keeps-lock
-  it('keeps a lock for longer than the TTL, with certificates and a password from functions, over a broken connection', async () => {
+  it('keeps a lock beyond the TTL across a broken connection, with certificates and a password provided by functions', async () => {
     await using certificates = await Certificates.create();
     await using safe = await Cluster.start({
       certificates,
@@ -98,7 +104,7 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
     expect(await holder.outcome()).toBe('kept');
   });
 
-  it('answers requests that were made just before the stall', async () => {
+  it('completes requests that were sent just before the stall', async () => {
     using holder = await startHolder({
       options: 'dialTimeoutMs: 9000',
       before:
@@ -108,7 +114,7 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
     expect(await holder.outcome()).toBe('kept');
   });
 
-  it('does not keep the process of a handler, whose job is tried again', async () => {
+  it('does not keep the process of a handler alive, and its job is retried', async () => {
     consumer.write(
       'handler.mjs',
       `export default async ({ attempt }) => {
@@ -127,7 +133,7 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
     expect(await rival.queue('in-processes').waitFor('job')).toMatchObject({ result: 2 });
   });
 
-  it('goes to the endpoints that cluster.sync has found', async () => {
+  it('uses the endpoints that cluster.sync discovered', async () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     using holder = await startHolder({
       options: `endpoints: '${proxy.endpoint}'`,
@@ -139,7 +145,7 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
   });
 
   // guarantees.md: thread-restart
-  it('replaces a thread that has died', async () => {
+  it('replaces a thread that died', async () => {
     using holder = await startHolder({
       before: "worker.terminate(); await new Promise((resolve) => process.once('worker', resolve));",
     });
@@ -147,7 +153,7 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
   });
 
   // guarantees.md: thread-stall-limit
-  it('gives the lock of a process that hangs to the next one', async () => {
+  it('passes the lock of a hung process to the next waiter', async () => {
     using holder = await startHolder({
       options: 'maxStallMs: 2000',
       before: "say('computes'); Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 120000);",
@@ -156,14 +162,14 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
   });
 
   // guarantees.md: stall-reports-loss
-  it('loses the lock of a process that is stopped', async () => {
+  it('loses the lock if the process is paused', async () => {
     using holder = await startHolder({ stallMs: 100_000 });
     holder.child.kill('SIGSTOP');
     await rival.mutex(holder.name).run(() => holder.child.kill('SIGCONT'));
     expect(await holder.outcome()).toMatch(/^(stalled|revoked)$/);
   });
 
-  it('tells a computation of a forced release', async () => {
+  it('reports a force-release during a computation', async () => {
     using holder = await startHolder({ stallMs: 100_000 });
     await rival.forceRelease('mutex', holder.name, { reason: 'takes too long' });
     expect(await holder.outcome()).toBe('takes too long');
@@ -176,7 +182,7 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
   it.each([
     ['esm', 'bundle.mjs'],
     ['cjs', 'bundle.cjs'],
-  ] as const)('says in a bundle (%s) what to do', async (format, name) => {
+  ] as const)('explains how to fix a bundled build (%s)', async (format, name) => {
     const stdin = { contents: connecting(), resolveDir: consumer.folder };
     const outfile = join(consumer.folder, name);
     const { warnings } = await build({
@@ -191,7 +197,7 @@ describe.concurrent("keepAlive: 'thread', from the packed package", { timeout: 1
     expect(await consumer.node(name)).toMatch(/^UNSUPPORTED .*--external:conclave/);
   });
 
-  it('says why a thread has died at its start', async () => {
+  it('reports why a thread died during startup', async () => {
     consumer.write(
       'preload.cjs',
       "if (!require('node:worker_threads').isMainThread) throw new Error('not in a worker');",

@@ -4,7 +4,7 @@ import { KeepAliveThread } from '../../src/session/keep-alive-thread.js';
 import type { FromThread, ThreadEvent, StartThread } from '../../src/session/thread-protocol.js';
 import { World } from '../../src/testing/index.js';
 
-/** Renewed every 1,000 ms, and trusted for 2,400. */
+/** The lease is renewed every 1,000 ms and trusted for 2,400 ms. */
 const options = { keepAlive: 'thread', maxStallMs: 90_000, sessionTtlMs: 3_000 } as const;
 let world: World;
 let client: Conclave;
@@ -30,26 +30,29 @@ async function stands({ key }: Hold): Promise<boolean> {
   return (await world.store.get(key)).kvs.length > 0;
 }
 
-/** One synchronous look has to find it. */
+/** Asserts that a single synchronous check detects the loss. */
 function expectLoss(cause: object): void {
   expect(hold.isHeld()).toBe(false);
   expect(hold.signal.reason).toMatchObject({ code: 'HOLD_LOST', cause });
 }
 
 // guarantees.md: thread-keeps-lock
-describe('a process that computes', () => {
-  it.each([500, 60_000])('keeps its lock for a minute, looking every %i ms #session-4', async (stepMs) => {
-    for (let ms = 0; ms < 60_000; ms += stepMs) {
-      await compute(stepMs);
-      expect(hold.isHeld()).toBe(true);
-    }
-    expect(await rival.mutex('m').tryAcquire()).toBeUndefined();
-    world.resume(client);
-    await world.advance(5_000);
-    await hold.release();
-  });
+describe('a process that blocks its event loop', () => {
+  it.each([500, 60_000])(
+    'keeps its lock for a minute while checking it every %i ms #session-4',
+    async (stepMs) => {
+      for (let ms = 0; ms < 60_000; ms += stepMs) {
+        await compute(stepMs);
+        expect(hold.isHeld()).toBe(true);
+      }
+      expect(await rival.mutex('m').tryAcquire()).toBeUndefined();
+      world.resume(client);
+      await world.advance(5_000);
+      await hold.release();
+    },
+  );
 
-  it('keeps it through any number of stalls just below the limit #session-5', async () => {
+  it('keeps its lock through repeated stalls just below the limit #session-5', async () => {
     for (let i = 0; i < 3; i++) {
       await world.advance(990);
       await compute(89_990);
@@ -58,7 +61,7 @@ describe('a process that computes', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('keeps what it holds in other sessions and namespaces, also when one of them is closed', async () => {
+  it('keeps its holds in other sessions and namespaces, even if one session is closed', async () => {
     const others = [await client.withSession({ ttlMs: 2_000 }), client.inNamespace('other')];
     const holds = await Promise.all(others.map((each) => each.mutex('n').acquire()));
     await (await client.withSession()).close();
@@ -66,27 +69,27 @@ describe('a process that computes', () => {
     expect([hold, ...holds].map((each) => each.isHeld())).toEqual([true, true, true]);
   });
 
-  it('keeps it under a new leader #session-6', async () => {
+  it('keeps its lock across an etcd leader change #session-6', async () => {
     await compute(5_000);
     world.leaderChange();
     await compute(5_000);
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('leaves a deposed leader that only its main thread knew to be one #session-7', async () => {
+  it('switches away from a deposed leader that only its main thread detected #session-7', async () => {
     await world.advance(1_100);
     world.leaderChange();
     for (const { method, endpoint } of world.calls(client))
       if (method === 'keepAlive') world.staleTerms(client, { endpoint });
     world.onProbe('keep-alive.send', () => world.stall(client), { client });
     await client.store.get('any');
-    await compute(100); // before the thread could hear of the term by itself
+    await compute(100); // before the thread could learn the new term on its own
     expect(hold.isHeld()).toBe(true);
     await compute(10_000);
     expect([hold.isHeld(), await stands(hold)]).toEqual([true, true]);
   });
 
-  it('follows its endpoints when they are replaced', async () => {
+  it('uses the new endpoints when they are replaced', async () => {
     for (const endpoint of world.endpoints) {
       world.mend();
       client.store.context.endpoints.replace([endpoint]);
@@ -99,7 +102,7 @@ describe('a process that computes', () => {
     }
   });
 
-  it('loses it without the thread', async () => {
+  it('loses its lock without the thread', async () => {
     client = await world.client({ sessionTtlMs: 3_000 });
     hold = await client.mutex('n').acquire();
     await compute(5_000);
@@ -107,8 +110,8 @@ describe('a process that computes', () => {
   });
 });
 
-describe('a request that is answered only after a stall', () => {
-  /** As if it had left the process at the end of the stall. */
+describe('a request whose response arrives after a stall', () => {
+  /** Runs a request as if it had been sent at the end of the stall. */
   async function across<T>(stallMs: number, request: () => Promise<T>): Promise<T> {
     world.latency(client, { replyMs: stallMs + 50 });
     const answer = request();
@@ -135,11 +138,11 @@ describe('a request that is answered only after a stall', () => {
   it.each<[string, () => Promise<unknown>]>([
     ['enqueue', () => client.queue('q').enqueue('job')],
     ['cancel', () => client.queue('q').cancel('job')],
-  ])('succeeds in %s, which has one limit for several', async (_, call) => {
+  ])('succeeds in %s, which shares one timeout across several requests', async (_, call) => {
     await expect(across(8_000, () => call().then(() => 'done'))).resolves.toBe('done');
   });
 
-  it('keeps a time limit of its own', async () => {
+  it('still honors an explicit timeout', async () => {
     const answer = across(8_000, () => client.store.get('k', { timeoutMs: 5_000 }));
     await expect(answer).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });
@@ -152,7 +155,7 @@ describe('a request that is answered only after a stall', () => {
   it.each<[string, () => Promise<unknown>]>([
     ['get', () => client.store.get('k')],
     ['cancel', () => client.queue('q').cancel('job')],
-  ])('has only the rest of its time for that, in %s', async (_, call) => {
+  ])('gets only the remainder of its timeout after the stall, in %s', async (_, call) => {
     world.partition(client);
     const failed = expect(call()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
     await world.settle();
@@ -165,7 +168,7 @@ describe('a request that is answered only after a stall', () => {
 });
 
 // guarantees.md: thread-stall-limit
-it('a process that hangs loses its lock after maxStallMs, however often it looks, before another one gets it #session-9', async () => {
+it('a hung process loses its lock after maxStallMs, however often it checks, and before another process acquires it #session-9', async () => {
   const next = rival.mutex('m').acquire();
   while (hold.isHeld() && world.now() < 100_000) await compute(250);
   expect(world.now()).toBe(91_000);
@@ -181,17 +184,17 @@ it('a process that hangs loses its lock after maxStallMs, however often it looks
 });
 
 // guarantees.md: stall-reports-loss
-describe('in the middle of a computation a holder', () => {
+describe('during a blocking computation, a holder', () => {
   beforeEach(() => compute(10_000));
 
-  it('that is cut off, and looks only at its deadline, knows before the lease ends #session-10', async () => {
+  it('that is partitioned and checks only at its deadline detects the loss before the lease expires #session-10', async () => {
     world.partition(client);
     await compute(2_400);
     expectLoss({ reason: 'expired' });
     expect(await stands(hold)).toBe(true);
   });
 
-  it('that is stopped past its deadline has lost, although the thread saves the lease #session-11', async () => {
+  it('that is paused past its deadline loses the lock, even though the thread renews the lease #session-11', async () => {
     world.pause(client);
     await world.advance(2_800);
     world.resume(client);
@@ -202,7 +205,7 @@ describe('in the middle of a computation a holder', () => {
     expect(await stands(hold)).toBe(false);
   });
 
-  it('whose machine has slept does not hold', async () => {
+  it('whose machine was suspended does not hold the lock', async () => {
     world.suspend(client);
     await world.advance(10_000);
     world.resume(client);
@@ -218,10 +221,10 @@ describe('in the middle of a computation a holder', () => {
     expect(hold.isHeld()).toBe(true);
   });
 
-  it('whose renewals a deposed leader answers is in doubt, and has lost before the lease ends', async () => {
+  it('whose renewals are confirmed by a deposed leader is in doubt, and loses the lock before the lease expires', async () => {
     world.leaderChange();
     world.staleTerms(client);
-    await rival.requestRelease('mutex', 'm'); // its event comes in the new term
+    await rival.requestRelease('mutex', 'm'); // its event carries the new term
     await compute(1);
     expect([hold.isHeld(), hold.signal.aborted]).toEqual([false, false]);
     await compute(2_400);
@@ -229,12 +232,12 @@ describe('in the middle of a computation a holder', () => {
     expect(await stands(hold)).toBe(true);
   });
 
-  it('knows at once that its lease is revoked #session-13', async () => {
+  it('immediately detects a revoked lease #session-13', async () => {
     await world.expireSession(client);
     expectLoss({ reason: 'revoked' });
   });
 
-  it('knows at once of a request to release, and of a forced release #session-14', async () => {
+  it('immediately detects a release request and a force-release #session-14', async () => {
     await rival.requestRelease('mutex', 'm');
     await world.settle();
     expect([hold.isHeld(), hold.releaseRequested.aborted]).toEqual([true, true]);
@@ -243,13 +246,13 @@ describe('in the middle of a computation a holder', () => {
     expectLoss({ reason: 'stuck' });
   });
 
-  it('knows within 10 s that its ticket was deleted by hand #session-15', async () => {
+  it('detects a manually deleted ticket within 10 s #session-15', async () => {
     await world.store.remove(hold.key);
     await compute(10_000);
     expectLoss({ message: expect.stringContaining(hold.key) as string });
   });
 
-  it('whose thread dies has lost before the lease ends', async () => {
+  it('whose thread dies loses the lock before the lease expires', async () => {
     world.killThread(client);
     await compute(2_400);
     expectLoss({ reason: 'expired' });
@@ -259,7 +262,7 @@ describe('in the middle of a computation a holder', () => {
 
 describe('the thread', () => {
   // guarantees.md: thread-restart
-  it('is replaced when it dies, by one that knows sessions and tickets #session-16', async () => {
+  it('is replaced when it dies, and the replacement knows all sessions and tickets #session-16', async () => {
     world.killThread(client);
     await world.advance(200);
     await compute(10_000);
@@ -269,7 +272,7 @@ describe('the thread', () => {
     expect(hold.isHeld()).toBe(false);
   });
 
-  it('is tried ever more seldom while it cannot start, and the main thread renews alone', async () => {
+  it('is restarted with backoff while it cannot start, and the main thread renews alone', async () => {
     const { transport, runtime } = world.peer();
     let attempts = 0;
     const startThread = (): never => {
@@ -282,11 +285,11 @@ describe('the thread', () => {
   });
 
   it.each(['thread', 'main thread'])(
-    'keeps new sessions in another store, which the %s has noticed #session-17',
+    'renews new sessions after the %s detects a replaced cluster #session-17',
     async (who) => {
       world.leaderChange();
       await world.advance(1_100);
-      world.engine.raftTerm -= 1n; // as if restored, with the lease in it
+      world.engine.raftTerm -= 1n; // simulates a restore from a snapshot that contains the lease
       await (who === 'thread' ? compute(1_000) : client.store.put('any', ''));
       expectLoss({ reason: 'revoked' });
       world.resume(client);
@@ -296,7 +299,7 @@ describe('the thread', () => {
     },
   );
 
-  it('renews nothing for a callback that outlasts close #session-18', async () => {
+  it('does not renew for a callback that outlasts close #session-18', async () => {
     const own = await client.withSession();
     const running = own.mutex('n').run(() => world.sleep(client, 10_000));
     const failed = expect(running).rejects.toMatchObject({ code: 'HOLD_LOST' });
@@ -306,8 +309,8 @@ describe('the thread', () => {
   });
 });
 
-describe('renewals, in the orders in which two threads may hear of a new term,', () => {
-  /** A session whose thread says what the test wants, and is heard only by a look. */
+describe('when the two threads learn of a new term in different orders, renewals', () => {
+  /** Opens a session whose thread sends scripted messages, which are read only by a synchronous check. */
   async function scripted() {
     const peer = world.peer();
     const { runtime } = peer;
@@ -332,7 +335,7 @@ describe('renewals, in the orders in which two threads may hear of a new term,',
     return { peer, session, say, renew, term: world.engine.raftTerm, [Symbol.asyncDispose]: close };
   }
 
-  it('carry the session up to the news, and no further #session-19', async () => {
+  it('extend the session only until the new term is known #session-19', async () => {
     await using script = await scripted();
     const { peer, session, renew, term } = script;
     world.stall(peer);
@@ -346,7 +349,7 @@ describe('renewals, in the orders in which two threads may hear of a new term,',
     expect([session.isValid(), session.signal.aborted]).toEqual([false, true]);
   });
 
-  it('of the main thread do not end a doubt that lay unread #session-20', async () => {
+  it('by the main thread do not clear a doubt raised by an unread message #session-20', async () => {
     await using script = await scripted();
     world.latency(script.peer, { replyMs: 100 });
     await world.advance(1_050);
@@ -355,7 +358,7 @@ describe('renewals, in the orders in which two threads may hear of a new term,',
     expect(script.session.isValid()).toBe(false);
   });
 
-  it('that were overtaken do not vouch for a later one of the old term #session-21', async () => {
+  it('that were superseded do not validate a later renewal from the old term #session-21', async () => {
     await using script = await scripted();
     await world.advance(1_100);
     script.renew(script.term + 1n, 500);
@@ -374,14 +377,14 @@ it.each<[object, string, RegExp]>([
   [{ ...options, maxStallMs: NaN }, 'RangeError', /maxStallMs/],
   [{ ...options, runtime: {} }, 'TypeError', /keepAlive.*runtime/],
   [options, 'UnsupportedError', /keepAlive.*memory:/],
-])('connect refuses %o', async (wrong: ConnectOptions, name, message) => {
+])('connect rejects %o', async (wrong: ConnectOptions, name, message) => {
   await expect(connect({ endpoints: 'memory:', ...wrong })).rejects.toMatchObject({
     name,
     message: expect.stringMatching(message) as unknown,
   });
 });
 
-it('finds a forced release of which the thread tells in the middle of a look', async () => {
+it('isHeld detects a force-release that the thread reports in the middle of the check', async () => {
   await compute(100);
   await rival.forceRelease('mutex', 'm');
   await compute(100);

@@ -4,14 +4,14 @@ import { World } from '../../src/testing/index.js';
 const sessionTtlMs = 3_000;
 
 // guarantees.md: etcd-leader-change
-it('a hold is in doubt from the news of a new leader until its lease is renewed under it #session-new-leader', async () => {
+it('a hold is in doubt from the moment a new etcd leader is detected until that leader renews its lease #session-new-leader', async () => {
   await using world = await World.open();
   const holder = await world.client({ sessionTtlMs });
   const hold = await holder.mutex('m').acquire();
   await world.advance(100);
   world.leaderChange();
   world.staleTerms(holder);
-  await world.advance(1_000); // renewed by the leader before, who knows nothing of the new one; so far nobody does
+  await world.advance(1_000); // renewed by the old leader, while neither it nor the client knows of the new one
   await holder.store.get('anything');
   expect(hold.isHeld()).toBe(false);
   expect(hold.signal.aborted).toBe(false);
@@ -23,7 +23,7 @@ it('a hold is in doubt from the news of a new leader until its lease is renewed 
 });
 
 // guarantees.md: etcd-leader-change
-it('a change of the leader costs a holder no more than one renewal', async () => {
+it('an etcd leader change costs a holder at most one renewal', async () => {
   await using world = await World.open();
   const holder = await world.client({ sessionTtlMs });
   const hold = await holder.mutex('m').acquire();
@@ -39,7 +39,7 @@ it('a change of the leader costs a holder no more than one renewal', async () =>
 });
 
 // guarantees.md: etcd-leader-change
-it('nothing is granted while it is in doubt whether the lease was renewed', async () => {
+it('no lock is granted while the lease renewal is in doubt', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs });
   await (await client.mutex('m').acquire()).release();
@@ -56,7 +56,7 @@ it('nothing is granted while it is in doubt whether the lease was renewed', asyn
 });
 
 // guarantees.md: etcd-leader-change
-it('a writer is not a reader yet while it is in doubt whether the lease was renewed #lock-suspect-downgrade', async () => {
+it('a downgrade does not complete while the lease renewal is in doubt #lock-suspect-downgrade', async () => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs });
   const writer = await client.rwLock('rw').write.acquire();

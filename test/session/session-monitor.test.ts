@@ -13,7 +13,7 @@ let engine: Engine;
 let transport: RecordingTransport;
 let holder: Conclave;
 let other: Conclave;
-/** Of the holder's latest stream of watches. */
+/** The listener of the holder's latest watch stream. */
 let watching: StreamListener<WatchMessage>;
 
 beforeEach(() => {
@@ -38,7 +38,7 @@ async function pass(ms: number): Promise<void> {
   }
 }
 
-it('a session that was refused its watch for a while hears at once again once it is let in', async () => {
+it('a session whose watch was temporarily denied receives events immediately once access is restored', async () => {
   const hold = await holder.mutex('m').acquire();
   const denied = new TransportError('permission-denied', 'etcdserver: permission denied');
   transport.onCall = () => {
@@ -48,7 +48,7 @@ it('a session that was refused its watch for a while hears at once again once it
   await pass(1_000);
 
   transport.onCall = () => {};
-  await pass(16_000); // a slow look
+  await pass(16_000); // one periodic resync
 
   await other.forceRelease('mutex', 'm', { reason: 'x' });
   await settled();

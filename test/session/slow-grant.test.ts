@@ -8,7 +8,7 @@ import { TransportError } from '../../src/store/transport.js';
 import { ManualRuntime } from '../support/fixtures/manual-runtime.js';
 import { RecordingTransport } from '../support/rig/recording-transport.js';
 
-/** With this TTL a session counts as lost 2.4 s after its grant was sent, unless it is renewed. */
+/** With this TTL, a session that is not renewed is considered lost 2.4 s after its grant was sent. */
 const sessionTtlMs = 3_000;
 let runtime: ManualRuntime;
 let engine: Engine;
@@ -27,18 +27,18 @@ afterEach(async () => {
   engine.close();
 });
 
-it('a session whose grant was answered late is renewed at once, before its time is up #session-23', async () => {
+it('a session whose grant response arrives late is renewed immediately, before its deadline #session-23', async () => {
   transport.onAnswer = (method) => {
     if (method === 'leaseGrant') runtime.advance(2_000);
   };
   const session = await conclave.withSession();
   runtime.advance(1);
   await settled();
-  runtime.advance(1_000); // a third of the TTL after the answer
+  runtime.advance(1_000); // a third of the TTL after the response
   expect(session.isValid()).toBe(true);
 });
 
-it('the time of a session does not count from a grant that was never sent', async () => {
+it('a session deadline is not computed from a grant that was never sent', async () => {
   transport.onCall = (method) => {
     if (method !== 'leaseGrant' || transport.calls.length > 1) return;
     runtime.advance(3_000);
@@ -46,13 +46,13 @@ it('the time of a session does not count from a grant that was never sent', asyn
   };
   const opening = conclave.withSession();
   await settled();
-  runtime.advance(100); // the pause before the second attempt
+  runtime.advance(100); // the backoff before the second attempt
   const session = await opening;
   expect(transport.calls.filter((method) => method === 'leaseGrant')).toHaveLength(2);
   expect(session.isValid()).toBe(true);
 });
 
-it('a call ends within its limit, pauses between attempts included', async () => {
+it('a call ends within its timeout, including the backoff between attempts', async () => {
   transport.onCall = () => {
     throw new TransportError('unavailable', 'connection refused', { neverSent: true });
   };

@@ -6,7 +6,7 @@ it.each([
   { ttlMs: 2_000, writeMs: 1_500 },
   { ttlMs: 15_000, writeMs: 6_000 },
 ])(
-  'a store whose writes take $writeMs ms is slow, not away, for a TTL of $ttlMs ms',
+  'an etcd whose writes take $writeMs ms is treated as slow, not unavailable, with a TTL of $ttlMs ms',
   async ({ ttlMs, writeMs }) => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: ttlMs });
@@ -22,7 +22,7 @@ it.each([
   },
 );
 
-it('a write that took ten minutes, as this process stood still, does not make close wait as long', async () => {
+it('a write that took ten minutes because the process was paused does not make close wait that long', async () => {
   await using world = await World.open({ members: 1 });
   const client = await world.client();
   await world.run(client.mutex('m').run(() => {}));

@@ -8,7 +8,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-/** @returns the tickets whose news has begun and not ended */
+/** Returns a function that lists the tickets that are still registered for release messages. */
 function following(): () => string[] {
   const begin = vi.spyOn(SessionMessages.prototype, 'begin');
   const end = vi.spyOn(SessionMessages.prototype, 'end');
@@ -18,7 +18,7 @@ function following(): () => string[] {
   };
 }
 
-it('the news of a ticket ends with it, however it ends', async () => {
+it('a ticket is unregistered from release messages however it ends', async () => {
   const open = following();
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 60_000 });
