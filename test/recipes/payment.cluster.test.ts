@@ -39,7 +39,10 @@ afterAll(async () => {
   await Promise.all([cluster.dispose(), postgres.stop()]);
 });
 
-/** Charges once for each key. Answers the first request for each only when it is told to. */
+/**
+ * A fake payment provider that charges once per idempotency key. It withholds the first response for a key
+ * until `answer` is called.
+ */
 class Provider {
   readonly charged = new Map<string, string>();
   readonly #waiting = new Map<string, () => void>();
@@ -66,7 +69,7 @@ class Provider {
   }
 }
 
-it('an order is charged once, and its first holder writes nothing more: neither if it is paused, nor if it dies', async (context) => {
+it('an order is charged once, and its first holder writes nothing more after it is paused or killed', async (context) => {
   if (postgres === undefined) return context.skip(missing);
   const provider = new Provider();
   const env = { DATABASE_URL: databaseUrl, PROVIDER_URL: await provider.url() };
@@ -90,7 +93,7 @@ it('an order is charged once, and its first holder writes nothing more: neither 
   provider.close();
 });
 
-it('the fence of docs/guide/fencing.md lets the first write through, and refuses a smaller token', async (context) => {
+it('the fence in docs/guide/fencing.md accepts the first write, and rejects a lower token', async (context) => {
   if (postgres === undefined) return context.skip(missing);
   const [addColumn, update] = sqlIn('guide/fencing').split(/(?<=;)\n/) as [string, string];
   await db.query('drop table orders');

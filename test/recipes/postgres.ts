@@ -16,12 +16,12 @@ export interface PostgresServer {
 
 export const missing = 'needs root, to install PostgreSQL';
 
-/** The statements that a page of docs/ has. */
+/** Returns the first SQL block of a page in docs/. */
 export function sqlIn(page: string): string {
   return /```sql\n([^]*?)```/.exec(readFileSync(join(root, `docs/${page}.md`), 'utf8'))![1]!;
 }
 
-/** @returns undefined if this machine has none */
+/** @returns undefined if PostgreSQL is not available on this machine */
 export async function startPostgres(): Promise<PostgresServer | undefined> {
   const { servers } = (await import(join(root, 'bench/comparison/servers.js'))) as {
     readonly servers: { PostgreSQL(): Promise<PostgresServer> };

@@ -9,19 +9,19 @@ import { guardMs } from '../support/rig/patience.js';
 interface Surroundings {
   readonly endpoint: string;
 
-  /** A folder with the packages that the programs need besides. */
+  /** A folder with the additional packages that the programs need. */
   readonly packages?: string;
 }
 
 /** Every program gets this TTL, which outlasts any stall of the machine. */
 const longTtl = 'sessionTtlMs: 60000';
 
-/** The change for a process whose session is meant to expire. */
+/** Returns the `changes` for a process whose session is meant to expire. */
 export function withTtl(ttlMs: number): Readonly<Record<string, string>> {
   return { [longTtl]: `sessionTtlMs: ${ttlMs}` };
 }
 
-/** Runs before a program, and prints where its server listens. */
+/** A preload script that prints the port on which the program's server listens. */
 const tellPort = `import { Server } from 'node:net';
   const { listen } = Server.prototype;
   Server.prototype.listen = function (...args) {
@@ -44,14 +44,16 @@ export class RecipePrograms implements AsyncDisposable {
     this.#surroundings = surroundings;
     if (surroundings.packages === undefined) return;
     symlinkSync(join(surroundings.packages, 'node_modules'), join(this.#folder, 'node_modules'));
-    // A copy of the package finds its peers among these, as an installed one does.
+    // Copy the package, so that it resolves its peer dependencies from these packages, as an installed copy
+    // would.
     for (const part of ['package.json', 'dist'])
       cpSync(join(root, part), join(this.#folder, part), { recursive: true });
   }
 
   /**
-   * @param program a page in docs/recipes or a path below docs, plus the block number if the page has several: `guide/shutdown#2`
-   * @param changes what stands in the program, and what takes its place
+   * @param program a page in docs/recipes or a path below docs, plus the block number if the page has
+   *   several: `guide/shutdown#2`
+   * @param changes text replacements to apply to the program
    */
   start(
     program: string,
@@ -59,7 +61,8 @@ export class RecipePrograms implements AsyncDisposable {
     changes: Readonly<Record<string, string>> = {},
     ...args: readonly string[]
   ): ConclaveProgram {
-    // A file for each process: one that is starting would find it empty while it is written again.
+    // Use one file per process. A starting process could otherwise read an empty file while it is being
+    // rewritten.
     const path = join(this.#folder, `${basename(program)}-${this.#running.length}.mjs`);
     writeFileSync(path, this.#code(program, changes));
     const started = new ConclaveProgram(args, env, relative(root, path));
@@ -67,13 +70,16 @@ export class RecipePrograms implements AsyncDisposable {
     return started;
   }
 
-  /** Resolves when it listens. The system chooses the port: one that was free before the start may be taken by then. */
+  /**
+   * Starts a server program, and resolves when it listens. The OS chooses the port, because a port chosen in
+   * advance may be taken by then.
+   */
   async serve(name: string, changes: Readonly<Record<string, string>> = {}): Promise<Service> {
     const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(tellPort)}`;
     const program = this.start(name, { PORT: '0', NODE_OPTIONS }, changes);
     const port = (): string | undefined => /listens on port (\d+)\n/.exec(program.stdout)?.[1];
     await until(() => port() !== undefined || program.child.exitCode !== null, `${name} listens`, guardMs);
-    await program.printed('listens on port'); // says why, if it has ended instead
+    await program.printed('listens on port'); // reports the reason if the program exited instead
     return { program, url: `http://127.0.0.1:${port()!}` };
   }
 
@@ -100,7 +106,7 @@ function snippet(program: string): Snippet {
   return nth(page, Number(number), ({ language }) => language !== 'bash');
 }
 
-/** What a page tells its reader to type. */
+/** Returns the first block of shell commands on a page. */
 export function commandsOf(page: string): Snippet {
   return nth(page, 1, ({ language }) => language === 'bash');
 }

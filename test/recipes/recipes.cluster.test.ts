@@ -28,19 +28,19 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-/** What a program talks to. */
+/** Starts an HTTP server for a recipe to call. */
 async function serve(listener: RequestListener): Promise<{ readonly url: string; readonly server: Server }> {
   const server = createServer(listener).listen(0, '127.0.0.1');
   await once(server, 'listening');
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, server };
 }
 
-// One group after the other: two cores start only so many programs at a time.
-describe('while processes come and go', () => {
+// The groups run sequentially, because two cores can start only a few programs concurrently.
+describe('while processes start, pause and crash', () => {
   it.concurrent(
-    'cron: each instant is worked on by one of three replicas, also when one is killed',
+    'cron: one of three replicas processes each occurrence, even after one is killed',
     async () => {
-      const each = { "'0 3 * * *'": "'* * * * * *'" }; // each second
+      const each = { "'0 3 * * *'": "'* * * * * *'" }; // every second
       const replicas = [1, 2, 3].map(() => programs.start('cron', {}, each));
       const instants = (): string[] =>
         replicas.flatMap(({ stdout }) => [...stdout.matchAll(/^invoices@(\S+Z)/gm)].map(([, at]) => at!));
@@ -48,7 +48,8 @@ describe('while processes come and go', () => {
       await until(async () => (await chores.inspect()).workers === 3, 'all three have started');
       await until(() => instants().length >= 2, 'two instants are worked on');
 
-      // It dies between two jobs: one that is printed and not yet acknowledged would rightly run again.
+      // Kill it between jobs, because a job that was printed but not yet acknowledged would correctly run
+      // again.
       await chores.pause();
       await until(async () => (await chores.inspect()).running.length === 0, 'none is at work');
       const [first, ...others] = replicas.sort((a, b) => b.stdout.length - a.stdout.length);
@@ -66,7 +67,7 @@ describe('while processes come and go', () => {
   );
 
   it.concurrent(
-    'a leader that polls: another goes on where a paused one was, which stops when it wakes up',
+    'polling leader: a new leader continues where the paused one left off, and the old one stops when it resumes',
     async () => {
       const news: { readonly id: number; readonly title: string }[] = [{ id: 1, title: 'one' }];
       const askedAfter = new Set<number>();
@@ -84,8 +85,8 @@ describe('while processes come and go', () => {
       );
       await until(() => askedAfter.has(1), 'it has committed what it has printed');
 
-      // News comes only when a leader is out: a request of its own may be under way.
-      await once(feed.server, 'request'); // a pause just before a request would leave it with a closed socket
+      // Add items only after the leader has been replaced, because it may have a request in flight.
+      await once(feed.server, 'request'); // a pause just before a request would leave the leader with a closed socket
       paused.child.kill('SIGSTOP');
       await until(async () => (await conclave.election('feed').candidates()).length === 1, 'it is out');
       news.push({ id: 2, title: 'two' });
@@ -110,7 +111,7 @@ describe('while processes come and go', () => {
   );
 
   it.concurrent(
-    'jobs: mails are sent in the end, whatever fails, hangs or dies, and somebody is told of the others',
+    'jobs: mails are eventually sent despite failures, hangs and crashes, and dead-letter jobs are reported',
     async () => {
       const tries = new Map<string, number>();
       const sent = new Set<string>();
@@ -121,7 +122,7 @@ describe('while processes come and go', () => {
         tries.set(to, attempt);
         if (to === 'bob' && !isMended) return void response.writeHead(422).end('no such address');
         if (to === 'busy' && attempt === 1) return void response.writeHead(503).end();
-        if (attempt === 1 && (to === 'slow' || to === 'dying')) return; // never answered
+        if (attempt === 1 && (to === 'slow' || to === 'dying')) return; // never responds
         sent.add(to);
         response.end();
       });
@@ -156,9 +157,9 @@ describe('while processes come and go', () => {
   );
 
   it.concurrent(
-    'services: each finds the others, and asks none that has ended; one that was killed is passed over',
+    'services: instances discover each other, stop calling one that shut down, and skip one that was killed',
     async () => {
-      // The one that is killed refuses at once, so the time limit could only hit one that lives.
+      // A killed instance refuses connections immediately, so the timeout could only affect a live instance.
       const patient = { 'timeout(1_000)': 'timeout(30_000)' };
       const served = await Promise.all([1, 2, 3].map(() => programs.serve('services', patient)));
       const instances = served.map(({ program }) => program);
@@ -186,13 +187,13 @@ describe('while processes come and go', () => {
   );
 });
 
-describe('while etcd comes and goes', () => {
+describe('while etcd is intermittently unavailable', () => {
   it.concurrent(
-    'feature flags: a change reaches a process that runs; rubbish and an etcd that is away change nothing',
+    'feature flags: a change reaches a running process, and an invalid value or an etcd outage changes nothing',
     async ({ onTestFinished }) => {
       await using own = await Cluster.start();
       const others = new RecipePrograms({ endpoint: own.endpoints[0]! });
-      onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also when its time is over
+      onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also runs if the test times out
       const { program: shop, url } = await others.serve('feature-flags');
       const shown = async (user: number): Promise<string> => (await fetch(`${url}/${user}`)).text();
       const users = Array.from({ length: 50 }, (_, user) => user);
@@ -220,11 +221,11 @@ describe('while etcd comes and goes', () => {
   );
 
   it.concurrent(
-    'probes: alive whatever becomes of etcd, and ready while it answers',
+    'probes: liveness passes regardless of etcd, and readiness passes only while etcd responds',
     async ({ onTestFinished }) => {
       await using own = await Cluster.start();
       const others = new RecipePrograms({ endpoint: own.endpoints[0]! });
-      onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also when its time is over
+      onTestFinished(() => others[Symbol.asyncDispose](), 30_000); // also runs if the test times out
       own.stop(0);
       const { program: pod, url } = await others.serve('kubernetes-probes');
       const probe = async (path: string): Promise<number> => (await fetch(`${url}/${path}`)).status;

@@ -16,7 +16,7 @@ beforeAll(async () => {
   const packages = await fromNpm('express@5', 'fastify@5', ...nest, 'reflect-metadata@0.2', 'rxjs@7');
   cluster = await Cluster.start();
   const endpoint = cluster.endpoints[0]!;
-  const sessionTtlMs = 60_000; // nobody dies here, and a busy machine may stand still
+  const sessionTtlMs = 60_000; // no process crashes here, and a busy machine may stall
   conclave = await connect({ endpoints: [endpoint], sessionTtlMs });
   programs = new RecipePrograms({ endpoint, packages });
 }, 300_000);
@@ -30,9 +30,9 @@ afterAll(async () => {
 it.concurrent.each([
   { name: 'Express', program: 'guide/shutdown#1', status: 0 },
   { name: 'Fastify', program: 'guide/shutdown#2', status: 0 },
-  { name: 'NestJS', program: 'guide/shutdown#3', status: null }, // it sends itself the signal again
+  { name: 'NestJS', program: 'guide/shutdown#3', status: null }, // NestJS re-raises the signal
 ])(
-  '$name answers a request that waits for its lock when the SIGTERM comes, and ends although its clients keep their connections',
+  '$name completes a request that is waiting for a lock on SIGTERM, and exits despite keep-alive connections',
   { timeout: 60_000 },
   async ({ name, program, status }) => {
     const served = await programs.serve(program, { 'timeoutMs: 5_000': 'timeoutMs: 60_000' });
@@ -45,7 +45,7 @@ it.concurrent.each([
     await vi.waitFor(async () => expect((await order.inspect()).waiters).toHaveLength(1), patience);
 
     service.child.kill('SIGTERM');
-    await busy; // it takes no more requests
+    await busy; // the server has stopped accepting requests
     await hold.release();
 
     expect(await (await asked).text()).toBe('done');
@@ -54,7 +54,7 @@ it.concurrent.each([
   },
 );
 
-/** Asks again and again over one connection, until the server ends it and takes no other. */
+/** Sends requests over one connection until the server closes it and refuses a new one. */
 async function keepAsking(url: string): Promise<void> {
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   for (;;) {
