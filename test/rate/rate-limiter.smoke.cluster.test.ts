@@ -3,7 +3,7 @@ import { systemRuntime } from '../../src/base/runtime.js';
 import { Conclave } from '../../src/conclave.js';
 import { etcdBackend } from '../store/backends.js';
 
-it('a rate limiter on etcd keeps to its rate, also when one process takes the place of another', async () => {
+it('a rate limiter on etcd enforces its rate when one process replaces another', async () => {
   await using backend = await etcdBackend();
   const takes: { calledAt: number; returnedAt: number }[] = [];
   for (let start = 0; start < 2; start++) {
@@ -16,7 +16,8 @@ it('a rate limiter on etcd keeps to its rate, also when one process takes the pl
     }
     await client.close();
   }
-  // From the call of one take to the return of the 20th after it, so that a stall can only add to the time.
+  // Measure from the call of one take to the return of the 20th after it, so that a stall can only lengthen a
+  // window.
   const windows = takes.slice(20).map(({ returnedAt }, i) => returnedAt - takes[i]!.calledAt);
-  expect(Math.min(...windows)).toBeGreaterThanOrEqual(499); // two clocks, and their rounding
+  expect(Math.min(...windows)).toBeGreaterThanOrEqual(499); // allows for rounding between two clocks
 });

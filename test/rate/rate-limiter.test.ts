@@ -4,7 +4,7 @@ import { World } from '../../src/testing/index.js';
 
 const rate: Rate = { max: 10, perMs: 1_000 };
 
-/** When tokens were taken, by the clock of the world. */
+/** Records when tokens were taken, in simulated time. */
 class Uses {
   readonly #world: World;
   readonly at: number[] = [];
@@ -13,7 +13,7 @@ class Uses {
     this.#world = world;
   }
 
-  /** Takes tokens without a pause, until the time is up. */
+  /** Takes tokens continuously for `forMs`. */
   async take(client: Conclave, { tasks = 4, forMs = 10_000, limit = rate } = {}): Promise<void> {
     const limiter = client.rateLimiter('api', limit);
     const until = this.#world.now() + forMs;
@@ -26,7 +26,7 @@ class Uses {
     await Promise.all(Array.from({ length: tasks }, task));
   }
 
-  /** The most in any span of a period, wherever it begins. */
+  /** Returns the largest number of tokens taken in any sliding window of one period. */
   most({ perMs }: Rate = rate): number {
     const sorted = [...this.at].sort((a, b) => a - b);
     return Math.max(...sorted.map((from) => sorted.filter((at) => at >= from && at < from + perMs).length));
@@ -40,7 +40,7 @@ function isTimeout(error: unknown): false {
 
 describe('a rate limiter', () => {
   // guarantees.md: rate-limit
-  it('gives out no more than its rate in any span of time, and nearly as much, to all processes together', async () => {
+  it('grants close to its rate across all processes, and never more in any window', async () => {
     await using world = await World.open();
     const clients = await Promise.all(Array.from({ length: 5 }, () => world.client()));
     const uses = new Uses(world);
@@ -49,7 +49,7 @@ describe('a rate limiter', () => {
     expect(uses.at.length).toBeGreaterThan(90);
   });
 
-  it('writes to the store a few times in a period, and not for each token', async () => {
+  it('writes to etcd a few times per period, not once per token', async () => {
     await using world = await World.open();
     const limit = { max: 1_000, perMs: 1_000 };
     const client = await world.client();
@@ -60,7 +60,7 @@ describe('a rate limiter', () => {
     expect(writes.length).toBeLessThan(120);
   });
 
-  it.each(['closed', 'crashed'])('gives out nothing anew when a process was %s', async (how) => {
+  it.each(['closed', 'crashed'])('does not grant extra tokens after a process has %s', async (how) => {
     await using world = await World.open();
     const uses = new Uses(world);
     for (let start = 0; start < 5; start++) {
@@ -70,13 +70,13 @@ describe('a rate limiter', () => {
       else world.crash(client);
     }
     expect(uses.most()).toBe(10);
-    await world.advance(5_000); // nothing is left of them but what their leases keep
+    await world.advance(5_000); // only keys attached to their leases remain
     const client = await world.client();
     await world.run(uses.take(client, { forMs: 300 }));
     expect(uses.at.length).toBeGreaterThan(17);
   });
 
-  it('does not care what time the clocks of the processes show', async () => {
+  it('is independent of the wall clocks of the processes', async () => {
     await using world = await World.open();
     const clients = await Promise.all(Array.from({ length: 3 }, () => world.client()));
     const uses = new Uses(world);
@@ -90,7 +90,7 @@ describe('a rate limiter', () => {
     expect(uses.at.length).toBeGreaterThan(80);
   });
 
-  it('gives out what a process took and did not need', async () => {
+  it('makes the tokens that one process did not need available to others', async () => {
     await using world = await World.open();
     const [busy, idle] = [await world.client(), await world.client()];
     await busy.rateLimiter('api', { max: 4, perMs: 60_000 }).take({ tokens: 3 });
@@ -104,7 +104,7 @@ describe('a rate limiter', () => {
     expect(world.now() - at).toBeLessThan(61_000);
   });
 
-  it('serves others when somebody gives up', async () => {
+  it('serves the next caller when one aborts', async () => {
     await using world = await World.open();
     const client = await world.client();
     const limiter = client.rateLimiter('api', { max: 1, perMs: 1_000 });
@@ -118,7 +118,7 @@ describe('a rate limiter', () => {
     expect(world.now()).toBeLessThan(1_100);
   });
 
-  it('gives a token to each who tries at once, as long as there are some', async () => {
+  it('grants concurrent tryTake calls while tokens remain', async () => {
     await using world = await World.open();
     const limiter = (await world.client()).rateLimiter('api', rate);
     const tries = Array.from({ length: 12 }, () => limiter.tryTake());
@@ -126,7 +126,7 @@ describe('a rate limiter', () => {
     expect(taken.filter(Boolean)).toHaveLength(10);
   });
 
-  it('lets nobody wait for tokens that only somebody wanted who has given up', async () => {
+  it('does not block callers behind a large request that timed out', async () => {
     await using world = await World.open();
     const limiter = (await world.client()).rateLimiter('api', { max: 10, perMs: 60_000 });
     await limiter.take();
@@ -138,17 +138,17 @@ describe('a rate limiter', () => {
     expect(world.now()).toBeLessThan(1_000);
   });
 
-  it('gives out nothing once the Conclave is closed, also of what it has', async () => {
+  it('grants no tokens after close, even if it has some in reserve', async () => {
     await using world = await World.open();
     const client = await world.client();
     const limiter = client.rateLimiter('api', rate);
-    for (let i = 0; i < 2; i++) await limiter.take(); // the second one leaves a token
+    for (let i = 0; i < 2; i++) await limiter.take(); // the second call leaves a token in reserve
     await world.run(client.close());
     await expect(limiter.take()).rejects.toThrow(ClosedError);
     await expect(limiter.tryTake()).rejects.toThrow(ClosedError);
   });
 
-  it('rejects who waits when the Conclave is closed', async () => {
+  it('rejects waiters when the Conclave closes', async () => {
     await using world = await World.open();
     const client = await world.client();
     const limiter = client.rateLimiter('api', { max: 1, perMs: 1_000 });
@@ -166,14 +166,14 @@ describe('a rate limiter', () => {
     [{ max: 1, perMs: Infinity }, RangeError, /perMs/],
     [{ max: 1 }, TypeError, /perMs/],
     [{ max: 1, perMs: 1, per: 1 }, TypeError, /"per"/],
-  ])('refuses %j', async (wrong, type, message) => {
+  ])('rejects %j', async (wrong, type, message) => {
     await using world = await World.open();
     const client = await world.client();
     expect(() => client.rateLimiter('api', wrong as Rate)).toThrow(type);
     expect(() => client.rateLimiter('api', wrong as Rate)).toThrow(message);
   });
 
-  it('refuses more tokens than there are', async () => {
+  it('rejects a request for more tokens than the maximum', async () => {
     await using world = await World.open();
     const client = await world.client();
     const limiter = client.rateLimiter('api', rate);
