@@ -3,7 +3,7 @@ import { Conclave } from '../../src/conclave.js';
 import { systemRuntime } from '../../src/base/runtime.js';
 import type { Backend } from '../store/contract.js';
 
-/** What counters and ids promise, whatever they run on: four processes, one name. */
+/** Defines the tests that counters and ids must pass on every backend. Four clients share one name. */
 export function counterContract(start: () => Promise<Backend>): void {
   let backend: Backend;
   let clients: readonly Conclave[];
@@ -27,7 +27,7 @@ export function counterContract(start: () => Promise<Backend>): void {
   const each = <T>(work: (client: Conclave) => Promise<T>): Promise<T[]> => Promise.all(clients.map(work));
 
   describe('a counter', () => {
-    it('counts what four processes add at the same time, and gives no value twice', async () => {
+    it('counts concurrent additions from four processes and never returns a value twice', async () => {
       const values = await each(async (client) => {
         const counter = client.counter(name);
         const seen: bigint[] = [];
@@ -40,14 +40,14 @@ export function counterContract(start: () => Promise<Backend>): void {
       expect(await clients[0]?.counter(name).get()).toMatchObject({ value: 200n });
     });
 
-    it('is set by one of those who expect the same value', async () => {
+    it('lets exactly one concurrent compareAndSet succeed', async () => {
       const won = await each((client) => client.counter(name).compareAndSet(0, 7));
       expect(won.sort()).toEqual([false, false, false, true]);
       expect(await clients[0]?.counter(name).get()).toMatchObject({ value: 7n });
     });
   });
 
-  it('ids of four processes are all different', async () => {
+  it('ids are unique across four processes', async () => {
     const taken = await each(async (client) => {
       const ids = client.ids(name, { block: 9 });
       const seen: bigint[] = [];

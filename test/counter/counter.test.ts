@@ -5,7 +5,7 @@ import { fates } from '../lock/lines.js';
 import { outcome } from '../lock/observe.js';
 
 const key = 'conclave/counter/c';
-/** Puts the counter, and a receipt. */
+/** Matches a transaction that writes the counter and a receipt. */
 const isWrite = ({ then }: RequestTo<'txn'>): boolean =>
   then.some((op) => op.kind === 'put' && Buffer.from(op.key).toString() === key);
 
@@ -19,7 +19,7 @@ async function stored(world: World): Promise<string | undefined> {
   return kv && Buffer.from(kv.value).toString();
 }
 
-/** How many requests it takes. */
+/** Returns the number of requests that `work` sends. */
 async function cost(world: World, client: Conclave, work: () => Promise<unknown>): Promise<number> {
   const before = world.calls(client).length;
   await work();
@@ -27,7 +27,7 @@ async function cost(world: World, client: Conclave, work: () => Promise<unknown>
 }
 
 describe('a counter', () => {
-  it('begins with 0, and tells each who adds the value right after that', async () => {
+  it('starts at 0 and returns the new value from each add', async () => {
     await using world = await World.open();
     const counter = (await stage(world)).counter('c');
     expect((await counter.get()).value).toBe(0n);
@@ -36,7 +36,7 @@ describe('a counter', () => {
     expect(await stored(world)).toBe('8');
   });
 
-  it('takes one round trip to add to or to read, once there is a session', async () => {
+  it('needs one round trip per operation once the session is open', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const counter = client.counter('c');
@@ -47,14 +47,14 @@ describe('a counter', () => {
     expect(await cost(world, client, () => counter.compareAndSet(5, 6))).toBe(1);
   });
 
-  it('takes two round trips at most for all that one process adds at the same time', async () => {
+  it('batches concurrent additions from one process into at most two round trips', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const counter = client.counter('c');
     await counter.add();
     const adds = async (): Promise<void> => {
       const first = counter.add();
-      await Promise.resolve().then(() => Promise.resolve()); // it is under way
+      await Promise.resolve().then(() => Promise.resolve()); // the first addition is in flight
       const others = Array.from({ length: 99 }, () => counter.add());
       expect([await first, ...(await Promise.all(others))]).toEqual(
         Array.from({ length: 100 }, (_, i) => BigInt(i + 2)),
@@ -63,7 +63,7 @@ describe('a counter', () => {
     expect(await cost(world, client, adds)).toBeLessThanOrEqual(2);
   });
 
-  it('takes one round trip more if another process has changed it, and no time #counter-1', async () => {
+  it('needs one extra round trip and no backoff after another process changed it #counter-1', async () => {
     await using world = await World.open();
     const [one, other] = [await stage(world), await stage(world)];
     const [mine, theirs] = [one.counter('c'), other.counter('c')];
@@ -77,7 +77,7 @@ describe('a counter', () => {
     expect(await theirs.add()).toBe(10n);
   });
 
-  it('goes on from what is there after the store was restored from a snapshot, whose revisions are smaller', async () => {
+  it('continues from the stored value after a snapshot restore lowers the revisions', async () => {
     await using world = await World.open();
     const counter = (await stage(world)).counter('c');
     expect(await counter.add(7)).toBe(7n);
@@ -89,7 +89,7 @@ describe('a counter', () => {
   });
 
   it.each(fates)(
-    'counts what was added once, or says that it was not, in a request %s',
+    'applies an addition once or reports that it failed, for a request %s',
     async (_, strike) => {
       await using world = await World.open();
       const client = await stage(world);
@@ -99,7 +99,8 @@ describe('a counter', () => {
       const told = await world.run(outcome(Promise.all([counter.add(2), counter.add(3)])));
 
       expect(fault.hasFired).toBe(true);
-      // Who hears nothing for as long as a call may take is told so, when no copy can be applied any more.
+      // If no response arrives before the call times out, the call rejects once no duplicate can still be
+      // applied.
       const isAdded = Array.isArray(told);
       expect(told).toEqual(isAdded ? [2n, 5n] : expect.objectContaining({ code: 'UNAVAILABLE' }));
       await world.advance(60_000);
@@ -107,7 +108,7 @@ describe('a counter', () => {
     },
   );
 
-  it.each(fates)('is not set once more to an old value by a request %s', async (_, strike) => {
+  it.each(fates)('is not reset to an old value by a request %s', async (_, strike) => {
     await using world = await World.open();
     const client = await stage(world);
     const counter = client.counter('c');
@@ -120,7 +121,7 @@ describe('a counter', () => {
   });
 
   // guarantees.md: transaction-once
-  it('counts once what was under way when the session got lost', async () => {
+  it('applies an addition once if it was in flight when the session was lost', async () => {
     await using world = await World.open();
     const client = await world.client({ sessionTtlMs: 6_000 });
     world.allowKeys(key);
@@ -135,7 +136,7 @@ describe('a counter', () => {
     expect(await stored(world)).toBe('6');
   });
 
-  it('tells of each value in order, also to a reader that began later', async () => {
+  it('reports each value in order to an observer, starting with the current value', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const counter = client.counter('c');
@@ -148,7 +149,7 @@ describe('a counter', () => {
     const told = outcome(watching);
     await world.settle();
     await counter.add();
-    await counter.set(5); // no other value
+    await counter.set(5); // the value does not change
     await counter.add(-5);
     await world.settle();
     end.abort();
@@ -156,7 +157,7 @@ describe('a counter', () => {
     expect(values).toEqual([4n, 5n, 0n]);
   });
 
-  it('counts exactly where numbers would not, and refuses what does not fit into 64 bits, alone #counter-2', async () => {
+  it('is exact beyond 2^53, and rejects only the addition that would overflow 64 bits #counter-2', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const counter = client.counter('c');
@@ -174,7 +175,7 @@ describe('a counter', () => {
   });
 
   it.each(['', '{"v":2}', '007', '1e3', '9223372036854775808'])(
-    'does not touch what is no number: %j',
+    'does not modify a stored value that is not a valid integer: %j',
     async (text) => {
       await using world = await World.open();
       const client = await stage(world);
@@ -191,7 +192,7 @@ describe('a counter', () => {
     },
   );
 
-  it('rejects with UnavailableError if the store is away, and has added nothing', async () => {
+  it('rejects with UnavailableError and adds nothing while etcd is unavailable', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const counter = client.counter('c');
@@ -204,7 +205,7 @@ describe('a counter', () => {
   });
 
   it.each([1.5, NaN, 2 ** 53, '1', 2n ** 63n])(
-    'refuses to add %s before anything is sent',
+    'rejects the amount %s before sending a request',
     async (amount) => {
       await using world = await World.open();
       const client = await stage(world);
@@ -215,7 +216,7 @@ describe('a counter', () => {
   );
 });
 
-/** What is read seems to be of a later revision, until what is returned is called. */
+/** Makes reads report a later mod revision until the returned function is called. */
 function fromTheFuture(world: World): () => void {
   const { engine } = world;
   const execute = engine.execute.bind(engine);

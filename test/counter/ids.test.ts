@@ -31,7 +31,7 @@ async function take(ids: Ids, count: number): Promise<bigint[]> {
 }
 
 describe('ids', () => {
-  it('are 1 and up, each given once, in the order of the calls', async () => {
+  it('start at 1 and are returned once each, in call order', async () => {
     await using world = await World.open();
     const ids = (await stage(world)).ids('i', { block: 10 });
     const mixed = [ids.next(), ids.nextMany(25), ids.next()];
@@ -39,7 +39,7 @@ describe('ids', () => {
     expect(await take(ids, 30)).toEqual(upTo(30, 28));
   });
 
-  it('take one transaction per block, and the next block is there before it is needed #counter-3', async () => {
+  it('need one transaction per block, and the next block is prefetched #counter-3', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const ids = client.ids('i', { block: 10 });
@@ -50,7 +50,7 @@ describe('ids', () => {
     expect(await take(ids, 15)).toEqual(upTo(15, 6));
   });
 
-  it('of several processes are all different, and those of each grow #counter-4', async () => {
+  it('are unique across processes and increase within each process #counter-4', async () => {
     await using world = await World.open();
     const clients = [await stage(world), await stage(world), await stage(world)];
     const takes = clients.map((client) => take(client.ids('i', { block: 7 }), 50));
@@ -59,12 +59,12 @@ describe('ids', () => {
     for (const each of taken) expect(each).toEqual([...each].sort((a, b) => Number(a - b)));
   });
 
-  it.each(fates)('are all different, though a block is reserved by a request %s', async (_, strike) => {
+  it.each(fates)('stay unique if a block is reserved by a request %s', async (_, strike) => {
     await using world = await World.open();
     const [one, other] = [await stage(world), await stage(world)];
     const ids = one.ids('i', { block: 3 });
     const fault = strike(world, one, { method: 'txn', where: isGrant });
-    const first = (await world.run(outcome(ids.next()))) as bigint | Error; // who hears nothing for long is told so
+    const first = (await world.run(outcome(ids.next()))) as bigint | Error; // rejects if the response takes too long
     const second = await world.run(take(other.ids('i', { block: 3 }), 4));
     await world.advance(60_000);
     const third = await world.run(Promise.all([take(ids, 4), take(other.ids('i', { block: 3 }), 4)]));
@@ -73,7 +73,7 @@ describe('ids', () => {
   });
 
   // guarantees.md: unique-ids
-  it('that a crashed process had in reserve are never given to another', async () => {
+  it('reserved by a crashed process are never reused', async () => {
     await using world = await World.open();
     const [one, other] = [await stage(world), await stage(world)];
     expect(await take(one.ids('i', { block: 10 }), 2)).toEqual([1n, 2n]);
@@ -81,7 +81,7 @@ describe('ids', () => {
     expect(await take(other.ids('i', { block: 10 }), 2)).toEqual([11n, 12n]);
   });
 
-  it('that could not be reserved ahead of time are asked for again, and nobody hears of it', async () => {
+  it('are requested again after a prefetch fails, without reporting that failure', async () => {
     await using world = await World.open();
     const client = await stage(world);
     const ids = client.ids('i', { block: 4 });
@@ -94,7 +94,7 @@ describe('ids', () => {
     expect(await world.run(ids.next())).toBe(5n);
   });
 
-  it('end with the numbers of 64 bits', async () => {
+  it('are limited to 64 bits', async () => {
     await using world = await World.open();
     const client = await stage(world);
     await world.store.put(key, String(2n ** 63n - 4n));
@@ -106,7 +106,7 @@ describe('ids', () => {
     ]);
   });
 
-  it('are not made from what is no number', async () => {
+  it('are not generated from a stored value that is not an integer', async () => {
     await using world = await World.open();
     const client = await stage(world);
     await world.store.put(key, '{"v":2}');
@@ -114,7 +114,7 @@ describe('ids', () => {
     expect(await stored(world)).toBe('{"v":2}');
   });
 
-  it.each([0, 1.5, 1_000_001, '5'])('of a block of %j are refused', async (block) => {
+  it.each([0, 1.5, 1_000_001, '5'])('reject %j as a block size or count', async (block) => {
     await using world = await World.open();
     const client = await stage(world);
     expect(() => client.ids('i', { block: block as number })).toThrow(/block/);
