@@ -5,7 +5,7 @@ import { useVirtualClock } from '../support/virtual-clock.js';
 
 useVirtualClock();
 
-describe('addresses as people type them, and as env files keep them', () => {
+describe('addresses as typed by users or stored in env files', () => {
   it.each([
     ['localhost:2379', ['http://localhost:2379']],
     ['http://a:1, http://b:2', ['http://a:1', 'http://b:2']],
@@ -29,13 +29,13 @@ describe('addresses as people type them, and as env files keep them', () => {
     expect(normalizeAddresses(typed)).toEqual(addresses);
   });
 
-  it('are https if there are certificates, unless they say something else', () => {
+  it('default to https if certificates are configured', () => {
     expect(normalizeAddresses('a:1,http://b:2', true)).toEqual(['https://a:1', 'http://b:2']);
   });
 });
 
 it.each(['" memory: "', ['MEMORY:']])(
-  'connect(%j) and connect({ endpoints: ... }) take the same',
+  'connect({ endpoints: %j }) normalizes the address',
   async (endpoints) => {
     await using conclave = await connect({ endpoints });
     expect(conclave.store.endpoints).toEqual(['memory:']);
@@ -48,7 +48,7 @@ it.each([
   ['redis://a:1', /"redis:\/\/a:1"/],
   ['', /endpoints.*http:\/\/127\.0\.0\.1:2379/],
   [[undefined], /endpoints.*string/],
-])('connect({ endpoints: %j }) is refused', async (endpoints, message) => {
+])('connect({ endpoints: %j }) rejects with TypeError', async (endpoints, message) => {
   const refusal = connect({ endpoints: endpoints as string });
   await expect(refusal).rejects.toThrow(TypeError);
   await expect(refusal).rejects.toThrow(message);

@@ -6,14 +6,14 @@ import { expect, it } from 'vitest';
 
 import { report } from '../../src/base/diagnostics.js';
 
-it('whoever subscribes again is told, also when there was nobody for a while', async () => {
+it('a subscriber receives events after the channel had no subscribers for a while', async () => {
   setFlagsFromString('--expose-gc');
   const collectGarbage = runInNewContext('gc') as () => void;
   const heard: number[] = [];
   for (let lagMs = 0; lagMs < 20; lagMs++) {
     const hear = (message: unknown): void => void heard.push((message as { lagMs: number }).lagMs);
     subscribe('conclave:event-loop-lag', hear);
-    await delay(1); // what is finalized now was collected before
+    await delay(1); // lets finalizers run for the previous garbage collection
     report('conclave:event-loop-lag', () => ({ lagMs }));
     unsubscribe('conclave:event-loop-lag', hear);
     await turn();

@@ -3,15 +3,15 @@ import { describe, expect, it } from 'vitest';
 import { report } from '../../src/base/diagnostics.js';
 import { ClosedError, isConclaveError, UnavailableError } from '../../src/base/errors.js';
 
-describe('an error of the library', () => {
+describe('a Conclave error', () => {
   const cause = new Error('why');
   const error = new UnavailableError('away', { cause });
 
-  it('has the name of its class, its code and its cause', () => {
+  it('has its class name, code and cause', () => {
     expect(error).toMatchObject({ name: 'UnavailableError', code: 'UNAVAILABLE', message: 'away', cause });
   });
 
-  it('is told from others, by its kind too', () => {
+  it('is identified by isConclaveError, optionally by code', () => {
     expect(isConclaveError(error)).toBe(true);
     expect(isConclaveError(error, 'UNAVAILABLE')).toBe(true);
     expect(isConclaveError(error, 'CLOSED')).toBe(false);
@@ -22,7 +22,7 @@ describe('an error of the library', () => {
       expect(isConclaveError(other)).toBe(false);
   });
 
-  it('is recognised when it comes from another copy of the library', () => {
+  it('is recognized when it comes from another copy of the library', () => {
     const foreign = Object.assign(new Error('x'), { code: 'CLOSED', [Symbol.for('conclave.error')]: true });
     expect(foreign).not.toBeInstanceOf(ClosedError);
     expect(isConclaveError(foreign, 'CLOSED')).toBe(true);
@@ -30,7 +30,7 @@ describe('an error of the library', () => {
 });
 
 describe('a diagnostic event', () => {
-  it('is computed only when somebody listens', () => {
+  it('is computed only if the channel has a subscriber', () => {
     const name = 'conclave:event-loop-lag';
     const heard: unknown[] = [];
     const listener = (message: unknown): void => void heard.push(message);

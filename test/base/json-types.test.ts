@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, expectTypeOf, it } from 'vitest';
 import { type Conclave, connect, type Json, type NotJson } from '../../src/index.js';
 import { useVirtualClock } from '../support/virtual-clock.js';
 
-// Most of it is tested by the compiler: `npm run check`.
+// Most of these assertions are checked by the compiler (`npm run check`).
 
 interface Mail {
   readonly to: string;
@@ -33,7 +33,7 @@ beforeAll(async () => {
 
 afterAll(() => conclave.close());
 
-it('what JSON does not change is JSON', () => {
+it('Json accepts types that survive a JSON round trip', () => {
   expectTypeOf<Json<Mail>>().toBeUnknown();
   expectTypeOf<Json<JsonValue>>().toBeUnknown();
   expectTypeOf<Json<Any>>().toBeUnknown();
@@ -44,7 +44,7 @@ it('what JSON does not change is JSON', () => {
   expectTypeOf<NotJson<Mail>>().toBeNever();
 });
 
-it('what JSON changes is not, however deep it lies', () => {
+it('Json rejects types that a JSON round trip changes, at any depth', () => {
   expectTypeOf<Json<Date>>().toBeNever();
   expectTypeOf<Json<{ readonly mails: readonly { readonly at?: Date | null }[] }>>().toBeNever();
   expectTypeOf<Json<Map<string, string>>>().toBeNever();
@@ -56,7 +56,7 @@ it('what JSON changes is not, however deep it lies', () => {
   expectTypeOf<NotJson<Date>>().toBeUnknown();
 });
 
-it('a type that is not known yet may be any', async () => {
+it('an unresolved type parameter is accepted', async () => {
   const stored = async <Value>(fallback: Value): Promise<Value> => {
     const value = conclave.config<Value>('any', { fallback });
     await value.ready();
@@ -65,7 +65,7 @@ it('a type that is not known yet may be any', async () => {
   expect(await stored<Mail>({ to: 'ada' })).toEqual({ to: 'ada' });
 });
 
-it('programs that name a type that JSON changes go on', async () => {
+it('code that uses a non-JSON type still compiles and runs', async () => {
   /* eslint-disable @typescript-eslint/no-deprecated -- this is what it says of them */
   const dates = conclave.queue<Date>('dates');
   const config = conclave.config('date', { fallback: { at: new Date(0) } });

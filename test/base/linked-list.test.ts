@@ -11,7 +11,7 @@ function valuesOf<T>(list: LinkedList<T>): T[] {
 }
 
 describe('a linked list', () => {
-  it('has its values in the order in which they came', () => {
+  it('keeps its values in insertion order', () => {
     const list = new LinkedList<string>();
     const [a, b, c] = [list.add('a'), list.add('b'), list.add('c')];
     list.remove(b);
@@ -24,7 +24,7 @@ describe('a linked list', () => {
     expect([valuesOf(list), list.isEmpty]).toEqual([['d'], false]);
   });
 
-  it('is empty when all have left, and can be used again', () => {
+  it('is empty after all values are removed, and can be reused', () => {
     const list = new LinkedList<string>();
     list.remove(list.add('a'));
     expect([list.isEmpty, list.first]).toEqual([true, undefined]);
@@ -32,7 +32,7 @@ describe('a linked list', () => {
     expect(valuesOf(list)).toEqual(['b']);
   });
 
-  it('visits nobody who is taken out by an earlier visit, nor who comes meanwhile', () => {
+  it('skips values that are removed or added during iteration', () => {
     const list = new LinkedList<string>();
     const visited: string[] = [];
     list.add('a');
@@ -46,7 +46,7 @@ describe('a linked list', () => {
     expect(visited).toEqual(['a', 'c']);
   });
 
-  it('keeps nothing that has left, also until the next full garbage collection', () => {
+  it('does not retain removed values until the next full garbage collection', () => {
     setFlagsFromString('--expose-gc');
     const collectGarbage = runInNewContext('gc') as () => void;
     const list = new LinkedList<number[]>();
@@ -57,9 +57,9 @@ describe('a linked list', () => {
       if (oldest) list.remove(oldest);
     };
     for (let i = 0; i < 50; i++) replaceOne();
-    for (let i = 0; i < 2; i++) collectGarbage(); // what is in it has grown old
+    for (let i = 0; i < 2; i++) collectGarbage(); // promotes the contents to old space
     const before = oldBytes();
-    for (let i = 0; i < 50_000; i++) replaceOne(); // 40 MB, of which a Set would keep 10
+    for (let i = 0; i < 50_000; i++) replaceOne(); // 40 MB, of which a Set would retain 10 MB
     expect(oldBytes() - before).toBeLessThan(2_000_000);
   });
 });

@@ -11,7 +11,9 @@ beforeAll(async () => {
 });
 afterAll(() => conclave.close());
 
-/** What process.env has is a text. In plain JavaScript nothing says so before the call. */
+/**
+ * Values from process.env are strings, and plain JavaScript has no type check to catch that before the call.
+ */
 const five = '5000' as unknown as number;
 
 const calls: Record<string, () => unknown> = {
@@ -47,7 +49,7 @@ const calls: Record<string, () => unknown> = {
   'atomically({ maxAttempts })': () => conclave.atomically(async () => {}, { maxAttempts: five }),
 };
 
-it.each(Object.entries(calls))('%s says that "5000" is a text', async (_name, call) => {
+it.each(Object.entries(calls))('%s rejects the string "5000" with TypeError', async (_name, call) => {
   const result = (async () => call())();
   await expect(result).rejects.toThrow(TypeError);
   await expect(result).rejects.toThrow('"5000"');

@@ -6,7 +6,7 @@ it.each([
   [Number.MAX_SAFE_INTEGER, {}],
   [0, { min: 0 }],
   [7, { max: 7 }],
-])('takes %d with the bounds %o', (value, bounds) => {
+])('accepts %d with the bounds %o', (value, bounds) => {
   expect(checkIntegerRange(value, 'count', bounds)).toBe(value);
 });
 
@@ -17,12 +17,12 @@ it.each([
   [Infinity, {}, /count.* Infinity/],
   [2 ** 53, {}, /count.* 9007199254740992/],
   [8, { max: 7 }, /count.* 1\b.* 7\b.* 8$/],
-])('refuses %d with the bounds %o', (value, bounds, message) => {
+])('rejects %d with the bounds %o', (value, bounds, message) => {
   expect(() => checkIntegerRange(value, 'count', bounds)).toThrow(RangeError);
   expect(() => checkIntegerRange(value, 'count', bounds)).toThrow(message);
 });
 
-it('tells what is no number from one that is out of bounds', () => {
+it('distinguishes a wrong type from a value that is out of range', () => {
   expect(() => checkIntegerRange('1' as unknown as number, 'count')).toThrow(TypeError);
   expect(() => checkInt64(1 as unknown as bigint, 'id')).toThrow(TypeError);
   expect(() => checkInt64(2n ** 63n, 'id')).toThrow(RangeError);

@@ -7,7 +7,7 @@ interface Item {
 }
 
 describe('a pipe', () => {
-  it('gives what was pushed, in order, and waits for more', async () => {
+  it('yields pushed items in order and waits for more', async () => {
     const pipe = new Pipe<Item>(undefined);
     const reader = pipe[Symbol.asyncIterator]();
     pipe.push({ n: 1 });
@@ -21,7 +21,7 @@ describe('a pipe', () => {
     expect((await third).value).toEqual({ n: 3 });
   });
 
-  it('throws what it was failed with after everything pushed before, and nothing after it', async () => {
+  it('throws its first error after the earlier items, and drops later items', async () => {
     const pipe = new Pipe<Item>(undefined);
     const seen: Item[] = [];
     pipe.push({ n: 1 });
@@ -35,7 +35,7 @@ describe('a pipe', () => {
     expect(seen).toEqual([{ n: 1 }]);
   });
 
-  it('with a limit drops the oldest', async () => {
+  it('drops the oldest item when it exceeds its limit', async () => {
     const pipe = new Pipe<Item>(undefined, 2);
     for (const n of [1, 2, 3]) pipe.push({ n });
     const reader = pipe[Symbol.asyncIterator]();
@@ -44,14 +44,14 @@ describe('a pipe', () => {
     expect(pipe.backlog).toBe(0);
   });
 
-  it('throws undefined too', async () => {
+  it('throws even if the error is undefined', async () => {
     const pipe = new Pipe<Item>(undefined);
     const next = pipe[Symbol.asyncIterator]().next();
     pipe.fail(undefined);
     await expect(next).rejects.toBeUndefined();
   });
 
-  it('does not let an abort wait for what was not read yet', async () => {
+  it('throws on abort without yielding the unread items', async () => {
     const abort = new AbortController();
     const pipe = new Pipe<Item>(abort.signal);
     const reader = pipe[Symbol.asyncIterator]();
@@ -63,7 +63,7 @@ describe('a pipe', () => {
     expect(getEventListeners(abort.signal, 'abort')).toEqual([]);
   });
 
-  it('wakes a reader by an abort, and throws at once if that came before', async () => {
+  it('wakes a waiting reader on abort, and throws immediately if already aborted', async () => {
     const abort = new AbortController();
     const next = new Pipe<Item>(abort.signal)[Symbol.asyncIterator]().next();
     abort.abort('enough');
@@ -71,7 +71,7 @@ describe('a pipe', () => {
     await expect(new Pipe<Item>(abort.signal)[Symbol.asyncIterator]().next()).rejects.toBe('enough');
   });
 
-  it('forgets its signal at break', async () => {
+  it('removes its abort listener on break', async () => {
     const { signal } = new AbortController();
     const pipe = new Pipe<Item>(signal);
     pipe.push({ n: 1 });
@@ -82,7 +82,7 @@ describe('a pipe', () => {
     expect(getEventListeners(signal, 'abort')).toEqual([]);
   });
 
-  it('takes time in proportion to what it holds', async () => {
+  it('drains a large backlog in linear time', async () => {
     const pipe = new Pipe<Item>(undefined);
     const total = 20_000;
     for (let i = 0; i < total; i++) pipe.push({ n: i });

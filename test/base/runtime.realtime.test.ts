@@ -4,7 +4,9 @@ import { Worker } from 'node:worker_threads';
 import { expect, it } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 
-/** Answers each piece at once, in a thread of its own, and then wakes whoever waits for `workerData`. */
+/**
+ * A worker thread that echoes each chunk immediately, then wakes any thread that is waiting on `workerData`.
+ */
 const echo = `
   const { parentPort, workerData } = require('node:worker_threads');
   const tell = () => {
@@ -19,7 +21,7 @@ function standStill(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 
-it('gives up on nothing that was answered while this process stood still', async () => {
+it('a response that arrived while the event loop was blocked is delivered before its timeout fires', async () => {
   const answered = new Int32Array(new SharedArrayBuffer(4));
   const worker = new Worker(echo, { eval: true, workerData: answered });
   const [port] = (await once(worker, 'message')) as [number];
@@ -48,7 +50,7 @@ it('gives up on nothing that was answered while this process stood still', async
   expect(told).toEqual(['alarm', 'answer', 'limit']);
 });
 
-it('a limit can be lifted until it is over', async () => {
+it('a timeout can be canceled until it fires', async () => {
   const told: string[] = [];
   const limit = systemRuntime.setTimer(0, () => told.push('limit'), { isLimit: true });
   await new Promise<void>((resolve) => {
@@ -56,13 +58,13 @@ it('a limit can be lifted until it is over', async () => {
       limit.cancel();
       resolve();
     });
-    standStill(5); // both are due in one turn, also if the clock has ticked between them
+    standStill(5); // makes both timers due in one turn, even if the clock ticked between them
   });
   await new Promise((resolve) => systemRuntime.setTimer(10, () => resolve(undefined)));
   expect(told).toEqual([]);
 });
 
-it('after a long turn of the event loop a hundred go on in each, first come, first served #base-1', async () => {
+it('after a long event loop turn, 100 waiters resume per turn in FIFO order #base-1', async () => {
   const untilLoopTurns = (): Promise<void> | undefined => systemRuntime.untilLoopTurns?.();
   await untilLoopTurns();
   standStill(50);

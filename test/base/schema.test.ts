@@ -25,13 +25,13 @@ async function refusal(schema: StandardSchema, value: unknown): Promise<InvalidV
 
 describe('a schema', () => {
   it.each([
-    ['at once', (value: unknown) => ({ value: Number(value) })],
-    ['later', async (value: unknown) => ({ value: Number(value) })],
-  ])('that answers %s gives the value that it has made', async (_, answer) => {
+    ['synchronously', (value: unknown) => ({ value: Number(value) })],
+    ['asynchronously', async (value: unknown) => ({ value: Number(value) })],
+  ])('that validates %s returns its output value', async (_, answer) => {
     expect(await validate(schema(answer), '5', 'it')).toBe(5);
   });
 
-  it('that refuses is an error which says where and why', async () => {
+  it('that rejects a value produces an error with the path and message of each issue', async () => {
     const issues = [
       { message: 'must be positive', path: ['items', 0, { key: 'unit price' }, { key: 'é' }] },
       { message: 'is missing', path: ['name'] },
@@ -53,7 +53,7 @@ describe('a schema', () => {
     expect(isConclaveError(error, 'INVALID_VALUE')).toBe(true);
   });
 
-  it('that refuses for many reasons has the first of them in the message, and all in the error', async () => {
+  it('that reports many issues lists the first few in the message and all of them in the error', async () => {
     const issues = Array.from({ length: 1_000 }, (_, i) => ({ message: `wrong ${i}` }));
     const error = await refusal(
       schema(async () => ({ issues })),
@@ -63,7 +63,7 @@ describe('a schema', () => {
     expect(error.issues).toHaveLength(1_000);
   });
 
-  it('that refuses for no reason refuses all the same', async () => {
+  it('that reports an empty list of issues still rejects the value', async () => {
     const error = await refusal(
       schema(() => ({ issues: [] })),
       {},
@@ -72,7 +72,7 @@ describe('a schema', () => {
     expect(error.issues).toEqual([]);
   });
 
-  it('keeps secrets of the value out of the error', async () => {
+  it('does not leak secrets from the value into the error', async () => {
     const path = [{ key: 'password', input: { password: 'secret' }, value: 'secret' }];
     const error = await refusal(
       schema(() => ({ issues: [{ message: 'too short', path }] })),
@@ -83,10 +83,10 @@ describe('a schema', () => {
 
   it.each([
     ['throws', () => Promise.reject(new Error('no connection')), 'no connection'],
-    ['throws what is no error', () => Promise.reject('no connection'), 'no connection'],
-    ['answers nothing', () => undefined as unknown as Answer, 'schema'],
-    ['answers null', () => null as unknown as Answer, 'schema'],
-  ])('that %s refuses the value, and the cause says so', async (_, answer, message) => {
+    ['throws a non-Error value', () => Promise.reject('no connection'), 'no connection'],
+    ['returns undefined', () => undefined as unknown as Answer, 'schema'],
+    ['returns null', () => null as unknown as Answer, 'schema'],
+  ])('that %s rejects the value with a cause', async (_, answer, message) => {
     const error = await refusal(schema(answer), {});
     expect(error.message).toMatch(new RegExp(`job "17".*${message}`));
     expect(error).toMatchObject({
@@ -95,7 +95,7 @@ describe('a schema', () => {
     });
   });
 
-  it('that throws at once refuses the value, too', async () => {
+  it('that throws synchronously rejects the value', async () => {
     const cause = new TypeError('x is not a function');
     const throwing = schema(() => {
       throw cause;
@@ -104,7 +104,7 @@ describe('a schema', () => {
   });
 });
 
-describe('any library that follows Standard Schema will do:', () => {
+describe('a Standard Schema library', () => {
   const zod = z.object({ name: z.string(), tries: z.coerce.number().default(3) });
   const valibot = v.object({
     name: v.string(),
@@ -124,7 +124,7 @@ describe('any library that follows Standard Schema will do:', () => {
     ['zod, asynchronous', laterZod],
     ['valibot', valibot],
     ['valibot, asynchronous', laterValibot],
-  ])('%s', async (_, each) => {
+  ])('validates and transforms values: %s', async (_, each) => {
     expect(await validate(checkSchema(each, 'schema'), { name: 'a', tries: '5' }, 'it')).toEqual({
       name: 'a',
       tries: 5,
@@ -136,13 +136,13 @@ describe('any library that follows Standard Schema will do:', () => {
   it.each([
     ['zod', laterZod],
     ['valibot', laterValibot],
-  ])('%s, with what it finds out later', async (_, each) => {
+  ])('reports asynchronous issues: %s', async (_, each) => {
     expect((await refusal(each, { name: 'taken' })).issues).toEqual([
       { message: 'is taken', path: ['name'] },
     ]);
   });
 
-  it('its types are ours', () => {
+  it('provides the inferred input and output types', () => {
     expectTypeOf<InferInput<typeof valibot>>().toEqualTypeOf<{ name: string; tries?: string | undefined }>();
     expectTypeOf<InferOutput<typeof valibot>>().toEqualTypeOf<{ name: string; tries: number }>();
     expectTypeOf<InferInput<typeof zod>>().toEqualTypeOf<{ name: string; tries?: unknown }>();
@@ -152,7 +152,7 @@ describe('any library that follows Standard Schema will do:', () => {
 });
 
 describe('checkSchema', () => {
-  it('takes a schema that is a function', () => {
+  it('accepts a schema that is a function', () => {
     const callable = Object.assign(
       () => {},
       schema(() => ({ value: 1 })),
@@ -170,7 +170,7 @@ describe('checkSchema', () => {
     { '~standard': { version: 1 } },
     { '~standard': { version: 2, validate: () => ({}) } },
     { '~standard': { version: 1, validate: 'yes' } },
-  ])('refuses what is none: %j', (other) => {
+  ])('rejects a value that is not a schema: %j', (other) => {
     expect(() => checkSchema(other as unknown as StandardSchema, 'queue "q": schema')).toThrow(
       'queue "q": schema',
     );

@@ -18,13 +18,13 @@ describe('a timeout', () => {
     expect(() => checkTimeout(timeoutMs, 'dialTimeoutMs')).toThrow(/dialTimeoutMs/);
   });
 
-  it.each(['5', null, 5n])('may not be %o, which is no number', (timeoutMs) => {
+  it.each(['5', null, 5n])('may not be %o, which is not a number', (timeoutMs) => {
     expect(() => checkTimeout(timeoutMs as unknown as number)).toThrow(TypeError);
   });
 });
 
 describe('a wait', () => {
-  it('ends with a WaitTimeoutError at its timeout, which names what stood in the way', async () => {
+  it('aborts at its timeout with a WaitTimeoutError that includes the wait reason', async () => {
     const runtime = new ManualRuntime();
     const wait = Wait.start(runtime, { timeoutMs: 100 }, 'mutex "m"');
     wait.waitReason = '; held by host-7';
@@ -37,38 +37,35 @@ describe('a wait', () => {
     expect(wait.signal.reason).toBeInstanceOf(WaitTimeoutError);
   });
 
-  it('without a timeout, or with Infinity, sets no timer', () => {
+  it('sets no timer if the timeout is omitted or Infinity', () => {
     const runtime = new ManualRuntime();
     expect(Wait.start(runtime, {}, '').immediate).toBe(false);
     expect(Wait.start(runtime, { timeoutMs: Infinity }, '').immediate).toBe(false);
     expect(runtime.pendingTimers).toBe(0);
   });
 
-  it('of 0 ms is one attempt, which no timer cuts short', () => {
+  it('makes a single attempt with no timer if the timeout is 0', () => {
     const runtime = new ManualRuntime();
     const wait = Wait.start(runtime, { timeoutMs: 0 }, '');
     expect(wait.immediate).toBe(true);
     expect(runtime.pendingTimers).toBe(0);
   });
 
-  it.each([new Error('stop'), 'stop', 0, null])(
-    'ends with the reason %o of its caller as it is',
-    (reason) => {
-      const caller = new AbortController();
-      const wait = Wait.start(new ManualRuntime(), { signal: caller.signal }, '');
-      caller.abort(reason);
-      expect(wait.signal.reason).toBe(reason);
-    },
-  );
+  it.each([new Error('stop'), 'stop', 0, null])("aborts with the caller's reason %o unchanged", (reason) => {
+    const caller = new AbortController();
+    const wait = Wait.start(new ManualRuntime(), { signal: caller.signal }, '');
+    caller.abort(reason);
+    expect(wait.signal.reason).toBe(reason);
+  });
 
-  it('does not start for a signal that has aborted', () => {
+  it('does not start if the signal is already aborted', () => {
     const runtime = new ManualRuntime();
     const signal = AbortSignal.abort('too late');
     expect(() => Wait.start(runtime, { signal, timeoutMs: 5 }, '')).toThrow('too late');
     expect(runtime.pendingTimers).toBe(0);
   });
 
-  it('ends by the first of several causes, and keeps it', async () => {
+  it('keeps the first of several abort reasons', async () => {
     const runtime = new ManualRuntime();
     const [caller, session] = [new AbortController(), new AbortController()];
     const wait = Wait.start(runtime, { signal: caller.signal, timeoutMs: 10 }, '');
@@ -79,13 +76,13 @@ describe('a wait', () => {
     expect(wait.signal.reason).toBe('session lost');
   });
 
-  it('ends at once by a cause that is there already', () => {
+  it('aborts immediately if abortOn receives an aborted signal', () => {
     const wait = Wait.start(new ManualRuntime(), {}, '');
     wait.abortOn(AbortSignal.abort('closed'));
     expect(wait.signal.reason).toBe('closed');
   });
 
-  it('that is over leaves no timer and no listener behind', () => {
+  it('leaves no timer or listener after end()', () => {
     const runtime = new ManualRuntime();
     const [caller, session] = [new AbortController(), new AbortController()];
     const wait = Wait.start(runtime, { signal: caller.signal, timeoutMs: 10 }, '');
@@ -98,8 +95,8 @@ describe('a wait', () => {
   });
 });
 
-describe('a race of a promise with a signal', () => {
-  it('settles as the promise does, and forgets the signal', async () => {
+describe('raceSignal', () => {
+  it('settles like the promise and removes its abort listener', async () => {
     const { signal } = new AbortController();
     await expect(raceSignal(Promise.resolve(7), signal)).resolves.toBe(7);
     await expect(raceSignal(Promise.reject(new Error('no')), signal)).rejects.toThrow('no');
@@ -107,7 +104,7 @@ describe('a race of a promise with a signal', () => {
     expect(listeners(signal)).toBe(0);
   });
 
-  it('rejects with the reason, and a later rejection of the promise is nobody’s', async () => {
+  it('rejects with the abort reason and suppresses a later rejection of the promise', async () => {
     const abort = new AbortController();
     let reject: (error: Error) => void = () => {};
     const late = new Promise<void>((_, no) => (reject = no));
@@ -121,8 +118,8 @@ describe('a race of a promise with a signal', () => {
   });
 });
 
-describe('a sleep', () => {
-  it('takes as long as it is told', async () => {
+describe('sleep', () => {
+  it('resolves after the given time', async () => {
     const runtime = new ManualRuntime();
     const { signal } = new AbortController();
     let woke = false;
@@ -134,7 +131,7 @@ describe('a sleep', () => {
     expect(listeners(signal)).toBe(0);
   });
 
-  it('ends at once with the reason of its signal, and leaves no timer', async () => {
+  it('rejects immediately with the abort reason and leaves no timer', async () => {
     const runtime = new ManualRuntime();
     const abort = new AbortController();
     const sleeping = sleep(runtime, 50, { signal: abort.signal });

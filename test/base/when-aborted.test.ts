@@ -4,7 +4,7 @@ import { whenAborted } from '../../src/base/when-aborted.js';
 
 const listeners = (signal: AbortSignal): number => getEventListeners(signal, 'abort').length;
 
-it('however many react to a signal, it has one listener, and none when they have gone', () => {
+it('all subscribers of a signal share one listener, which is removed afterward', () => {
   const stop = new AbortController();
   const heard: number[] = [];
   const forget = Array.from({ length: 1_000 }, (_, i) => whenAborted(stop.signal, () => heard.push(i)));
@@ -19,7 +19,7 @@ it('however many react to a signal, it has one listener, and none when they have
   expect(listeners(stop.signal)).toBe(0);
 });
 
-it('one that goes takes no other along, also if it goes twice', () => {
+it('unsubscribing twice does not remove another subscriber', () => {
   const stop = new AbortController();
   let heard = 0;
   const forget = whenAborted(stop.signal, () => heard++);
@@ -31,7 +31,7 @@ it('one that goes takes no other along, also if it goes twice', () => {
   expect(heard).toBe(1);
 });
 
-it('a signal that has aborted is heard at once', () => {
+it('the callback runs immediately if the signal is already aborted', () => {
   let heard = 0;
   whenAborted(AbortSignal.abort(), () => heard++)();
   expect(heard).toBe(1);
