@@ -60,6 +60,16 @@ it.each([
   expect(printed).toContain(`exit ${status}\n`);
 });
 
+it('a result is worded for people on a terminal, and keeps its released wording when piped', async () => {
+  const piped = new ConclaveProgram(['queue', 'dead', 'none', '--all'], {
+    CONCLAVE_ENDPOINTS: server.address,
+  });
+  expect((await piped.feed().ended).stdout).toBe('0 put back\n');
+  await using terminal = new Terminal('queue dead none --all', [server.address]);
+  await terminal.ended;
+  expect(terminal.shown).toContain('0 retried');
+});
+
 it('conclave inspect shows how long a lock has been held and how long its waiters have waited', async () => {
   // `heldSince` is recorded at the first renewal after 5 s, and a session is renewed every third of its TTL.
   await using conclave = await connect({ endpoints: server.address, sessionTtlMs: 18_000 });

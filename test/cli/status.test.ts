@@ -37,7 +37,7 @@ it('shows problems first, then the holders and their ages', async () => {
     QUEUE  READY  OLDEST    RUNNING  WORKERS
     mails  1      3 m 12 s  0        paused
 
-    ELECTION  LEADER  VALUE  FOR       STANDING BY
+    ELECTION  LEADER  VALUE  FOR       CANDIDATES
     cron      worker  eu-1   3 m 12 s  0"
   `);
 });

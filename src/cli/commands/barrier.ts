@@ -2,7 +2,7 @@ import { type Command, command } from '../command.js';
 import { exitStatus } from '../failure.js';
 import type { ValueOption } from '../args/option.js';
 import { parseCount, parseTimeout } from '../args/option-values.js';
-import { escapeControls } from '../io/printing.js';
+import { escapeControls, wording } from '../io/printing.js';
 import { progressBar, StatusLine } from '../io/status-line.js';
 
 const timeout: ValueOption<number> = {
@@ -68,7 +68,10 @@ const arrive = command({
     const remaining = await latch.remaining();
     print(
       { name, isCounted, remaining },
-      `${isCounted ? 'counted' : 'counted before'}, ${remaining} to come`,
+      wording({
+        terminal: `${isCounted ? 'counted' : 'already counted'}, ${remaining} remaining`,
+        piped: `${isCounted ? 'counted' : 'counted before'}, ${remaining} to come`,
+      }),
     );
   },
 });

@@ -13,6 +13,7 @@ import {
   printTable,
   ticketCells,
   warn,
+  wording,
 } from '../io/printing.js';
 
 export const inspect: Command = command({
@@ -53,7 +54,8 @@ function printKind(state: KindInUse, name: string): void {
     ...state.holders.map((ticket) => rowOf('holds', ticket)),
     ...state.waiters.map((ticket, i) => rowOf(String(i + 1), ticket)),
   ];
-  const header = ['PLACE', 'WHO', 'SINCE', 'TOKEN', ...optionalColumns, 'KEY', ...ageColumns];
+  const firstColumns = wording({ terminal: ['POSITION', 'PROCESS'], piped: ['PLACE', 'WHO'] });
+  const header = [...firstColumns, 'SINCE', 'TOKEN', ...optionalColumns, 'KEY', ...ageColumns];
   printTable(header, rows, [...optionalColumns, ...ageColumns]);
 }
 

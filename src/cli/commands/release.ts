@@ -4,7 +4,7 @@ import { exitStatus, Failure, usageError } from '../failure.js';
 import { kindOption, kindsInUse, wordFor } from './kinds.js';
 import { defined, pathOption } from '../args/option.js';
 import { parseInt64, parseTimeout } from '../args/option-values.js';
-import { describeHolder, printLine } from '../io/printing.js';
+import { describeHolder, printLine, wording } from '../io/printing.js';
 
 export const release: Command = command({
   name: 'release',
@@ -60,14 +60,16 @@ the notification arrives, so the system that it writes to should check the fenci
     const named = { kind, ...(typeof place === 'string' ? { name: place } : place) };
     if (force) {
       const hit = await conclave.forceRelease(kind, place, defined({ reason, ticket, fencingToken }));
-      print({ ...named, hit: hit ?? null }, hit ? `released by force: ${describe(hit)}` : 'free');
+      const label = wording({ terminal: 'force-released', piped: 'released by force' });
+      print({ ...named, hit: hit ?? null }, hit ? `${label}: ${describe(hit)}` : 'free');
       if (!hit && typeof place === 'string') await reportEmpty(`${JSON.stringify(place)} is not held`);
       return;
     }
     const asked = await conclave
       .requestRelease(kind, place, { reason, deadlineMs })
       .catch(rethrowUnsupported);
-    if (!isJson) for (const each of asked) printLine(`asked: ${describe(each)}`);
+    const label = wording({ terminal: 'release requested', piped: 'asked' });
+    if (!isJson) for (const each of asked) printLine(`${label}: ${describe(each)}`);
     const deadline = AbortSignal.any([AbortSignal.timeout(deadlineMs), interruption]);
     const isHeld = await Promise.all(asked.map((each) => isStillHeld(conclave, each, deadline)));
     interruption.throwIfAborted();

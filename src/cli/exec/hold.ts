@@ -33,8 +33,9 @@ export const childHelp = `Without CMD, conclave prints the key and the fencing t
 
 CMD receives the key in CONCLAVE_KEY and the fencing token in CONCLAVE_FENCING_TOKEN. Signals sent to conclave are
 forwarded to CMD. On a release request ("conclave release"), CMD receives SIGTERM and has no deadline to exit. If the
-hold is lost, CMD receives SIGTERM, then SIGKILL as soon as another process could take over. A paused process may still
-write after that point. Without a terminal, the child processes of CMD are terminated with it.`;
+hold is lost, CMD receives SIGTERM, then SIGKILL before another process can take over. If one may have taken over
+already, SIGKILL is sent immediately. A paused process may still write after that point. Without a terminal, the child
+processes of CMD are terminated with it.`;
 
 /** Fencing help for resources that have one holder at a time. */
 export const tokenHelp = `Only the system that CMD writes to can reject stale writes. It should store the highest fencing token it has seen and

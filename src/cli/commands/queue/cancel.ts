@@ -1,4 +1,5 @@
 import { type Command, command } from '../../command.js';
+import { wording } from '../../io/printing.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
 
 export const queueCancel: Command = command({
@@ -14,6 +15,11 @@ command receives SIGTERM. If the job still succeeds, it counts as completed.`,
   async run(conclave, { operands: [name, id] }, { print }) {
     const was = await conclave.queue(name).cancel(id);
     if (!was) throw await notFoundFailure(conclave, `no waiting or running job ${JSON.stringify(id)}`);
-    print({ id, was }, was === 'waiting' ? 'cancelled' : 'told to stop');
+    print(
+      { id, was },
+      was === 'waiting'
+        ? 'cancelled'
+        : wording({ terminal: 'cancellation requested', piped: 'told to stop' }),
+    );
   },
 });

@@ -1,7 +1,7 @@
 import type { Conclave } from '../../../index.js';
 import { type Command, command, type Context } from '../../command.js';
 import { oneLine } from '../../failure.js';
-import { printJson, printTable } from '../../io/printing.js';
+import { printJson, printTable, wording } from '../../io/printing.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
 
 const statuses = { 66: 'dead-letter job not found' };
@@ -25,7 +25,7 @@ show" prints for a single job. Retrying a job resets its attempt count.`,
     if (drop !== undefined) return settle(conclave, { name, id: drop, did: 'drop' }, context);
     if (!all) return list(conclave, name, context);
     const retried = await conclave.queue(name).deadLetters.retryAll();
-    context.print({ retried }, `${retried} put back`);
+    context.print({ retried }, wording({ terminal: `${retried} retried`, piped: `${retried} put back` }));
   },
 });
 
@@ -48,7 +48,7 @@ async function settle(
 ): Promise<void> {
   if (!(await conclave.queue(name).deadLetters[did](id)))
     throw await notFoundFailure(conclave, `dead-letter job ${JSON.stringify(id)} not found`);
-  print({ id, did }, did === 'retry' ? 'put back' : 'dropped');
+  print({ id, did }, did === 'retry' ? wording({ terminal: 'retried', piped: 'put back' }) : 'dropped');
 }
 
 async function list(conclave: Conclave, name: string, { isJson, reportEmpty }: Context): Promise<void> {

@@ -4,7 +4,7 @@ import { usageError } from '../../failure.js';
 import { defined } from '../../args/option.js';
 import { parseJson } from '../../io/json.js';
 import { oneOf, parseCount, parseDuration, unexpected } from '../../args/option-values.js';
-import { warn } from '../../io/printing.js';
+import { warn, wording } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';
 import { stdinText } from '../../io/stdin.js';
 
@@ -149,5 +149,5 @@ async function pushLines(
     interruption.removeEventListener('abort', onAbort);
   }
   status.clear();
-  if (!isJson) print(undefined, `${count} put`);
+  if (!isJson) print(undefined, wording({ terminal: `${count} enqueued`, piped: `${count} put` }));
 }

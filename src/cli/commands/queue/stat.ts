@@ -1,7 +1,7 @@
 import { plural } from '../../../base/format.js';
 import type { Queue, QueueState, RunningJob } from '../../../index.js';
 import { type Command, command, type Context } from '../../command.js';
-import { describeHolder, printTable } from '../../io/printing.js';
+import { describeHolder, printTable, wording } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';
 import { observeQueue, type QueueView, remaining } from './observe-state.js';
 
@@ -66,7 +66,11 @@ export function summary(name: string, state: QueueState): string {
     `${running.length} running`,
     `${dead} dead`,
   ];
-  const idle = workers > 0 ? `; ${workers} ${plural(workers, 'worker waits', 'workers wait')}` : '';
+  const label = wording({
+    terminal: plural(workers, 'idle worker'),
+    piped: plural(workers, 'worker waits', 'workers wait'),
+  });
+  const idle = workers > 0 ? `; ${workers} ${label}` : '';
   return `queue ${name}${isPaused ? ', paused' : ''}: ${counts.join(', ')}${idle}`;
 }
 

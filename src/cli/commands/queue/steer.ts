@@ -1,6 +1,6 @@
 import { type Command, command } from '../../command.js';
 import { parseDuration } from '../../args/option-values.js';
-import { printJson, printTable } from '../../io/printing.js';
+import { printJson, printTable, wording } from '../../io/printing.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
 
 export const queuePause: Command = command({
@@ -84,6 +84,6 @@ Jobs that the schedule has already enqueued are kept.`,
   async run(conclave, { operands: [name, schedule] }, { print }) {
     if (!(await conclave.queue(name).unschedule(schedule)))
       throw await notFoundFailure(conclave, `schedule ${JSON.stringify(schedule)} not found`);
-    print({ name, schedule }, 'ended');
+    print({ name, schedule }, wording({ terminal: 'deleted', piped: 'ended' }));
   },
 });

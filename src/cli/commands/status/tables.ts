@@ -45,13 +45,13 @@ export function tablesOf(
       LATER: ({ jobs }) => unlessZero(jobs.grouped + jobs.delayed + jobs.held),
       DEAD: ({ jobs }) => unlessZero(jobs.dead),
       WORKERS: ({ isPaused, workers }) => (isPaused ? 'paused' : `${numberText(workers)} idle`),
-      'IN/OUT A MIN': ({ perMinute }) => (perMinute ? `${perMinute.enqueued}/${perMinute.ended}` : ''),
+      'IN/OUT PER MIN': ({ perMinute }) => (perMinute ? `${perMinute.enqueued}/${perMinute.ended}` : ''),
     }),
     table('election', first.elections, {
       LEADER: holdersOf,
       VALUE: ({ holders }) => holders[0]?.value ?? '',
       FOR: (line) => heldFor(line, now),
-      'STANDING BY': ({ waiterCount }) => numberText(waiterCount),
+      CANDIDATES: ({ waiterCount }) => numberText(waiterCount),
     }),
     table('group', first.groups, {
       MEMBERS: ({ memberCount }) => numberText(memberCount),
@@ -70,7 +70,7 @@ function unlessZero(number: number): string {
 }
 
 function holdersOf({ holders: [first], holderCount }: LineView): string {
-  if (!first) return 'nobody';
+  if (!first) return 'none';
   const name = first.holder?.name ?? 'another program';
   return holderCount > 1 ? `${name} +${numberText(holderCount - 1)}` : name;
 }
