@@ -17,8 +17,8 @@ export interface Cancellable {
 }
 
 /**
- * A request or stream in flight. The server, the caller or the connection can end it. Only the first of them
- * takes effect, so they need no coordination.
+ * A request or stream in flight. The server, the caller or a connection failure can end it. Only the first
+ * attempt to end it takes effect, so the three need no coordination.
  */
 export class ActiveCall {
   readonly #inFlight: LinkedList<ActiveCall>;

@@ -21,8 +21,8 @@ export type GrpcOptions = NonNullable<Etcd3Options['grpcOptions']>;
 /** etcd rejects more frequent pings with "too many pings" and closes the connection. */
 const minKeepaliveMs = 5_000;
 /**
- * The upper limit on message size, larger than any usable response. A message that declares more is rejected
- * unread.
+ * The upper limit on message size, larger than any usable response. A message whose length prefix exceeds the
+ * limit is rejected without being read.
  */
 const maxMessageBytes = 1024 ** 3;
 

@@ -78,7 +78,7 @@ export function openHttp2(socket: Socket, options: Http2Options): Promise<Http2C
     const session = connect('http://localhost', {
       createConnection: () => socket,
       settings: { enablePush: false, initialWindowSize: windowBytes },
-      // Without this, Node refuses new streams while large responses are arriving.
+      // With the default memory limit, Node refuses new streams while large responses are arriving.
       maxSessionMemory: Number.MAX_SAFE_INTEGER,
     });
     session.on('error', reject);
@@ -166,7 +166,7 @@ class NodeHttp2 implements Http2Connection {
       },
       leave: () => {
         activeReceiver = undefined;
-        // Avoid unnecessary resets: many servers treat a thousand of them as an attack and close the
+        // Avoid unnecessary resets: many servers treat a thousand stream resets as an attack and close the
         // connection.
         if (!stream.writableFinished) stream.close(constants.NGHTTP2_CANCEL);
       },

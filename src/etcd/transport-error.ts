@@ -31,16 +31,16 @@ export function asTransportError(error: unknown): TransportError {
 }
 
 /**
- * Returns whether the connection failed, as opposed to the server. etcd's own errors start with
- * `etcdserver:`.
+ * Returns whether the error is a connection failure, as opposed to an error that the server returned. etcd's
+ * own errors start with `etcdserver:`.
  */
 export function isConnectionFailure({ status, detail }: TransportError): boolean {
   return status === 'unavailable' && !detail.startsWith('etcdserver:');
 }
 
 /**
- * Returns whether the server rejected the auth token. It checks the token first, so the request was not
- * applied.
+ * Returns whether the server rejected the auth token. The server checks the token before anything else, so
+ * such a request was not applied.
  */
 export function isStaleToken(error: unknown): boolean {
   if (!(error instanceof TransportError)) return false;

@@ -62,12 +62,13 @@ export interface EngineOptions {
 const version = '3.5.35';
 
 /**
- * History is compacted in batches of this many revisions. Compacting each one is expensive, and 100 extra
- * revisions are harmless.
+ * History is compacted in batches of this many revisions. Compacting after every revision would be expensive,
+ * and keeping 100 extra revisions is harmless.
  */
 const compactionBatchSize = 100;
 /**
- * This exceeds what a write adds on average, because a transaction puts at most 128 keys and each can be
+ * The maximum number of compacted changes that each write purges. Purging keeps up, because a write adds
+ * fewer changes than this on average: a transaction puts at most 128 keys, and each key that was put can be
  * deleted once.
  */
 const maxPurgedPerWrite = 300;
@@ -283,8 +284,8 @@ export class Engine {
   }
 
   /**
-   * Compacts incrementally on each write. There is no timer, so nothing has to wait for one and the retained
-   * history does not depend on time.
+   * Compacts incrementally on each write. Compaction uses no timer, so the amount of retained history does
+   * not depend on time and callers never have to wait for it.
    */
   #compactBefore(revision: number): void {
     if (revision >= Number(this.#store.compactedRevision) + compactionBatchSize)

@@ -8,11 +8,12 @@ export type JournalEntry =
   | { readonly kind: 'compaction'; readonly revision: bigint }
   | { readonly kind: 'term'; readonly raftTerm: bigint }
   | { readonly kind: 'grant'; readonly id: bigint; readonly ttlSeconds: number }
-  /** The preceding revision deleted the lease's keys. */
+  /** The end of a lease. Its keys, if any, were deleted by the preceding `revision` entry. */
   | { readonly kind: 'revocation'; readonly id: bigint }
   /**
-   * Only in an image: the point where its revisions start, followed by the pairs that existed before that
-   * point.
+   * `base` and `pair` entries occur only in the output of `Engine.image`. `base` gives the revision at which
+   * the retained history starts, and the `pair` entries after it are the key-value pairs that already existed
+   * then.
    */
   | ({ readonly kind: 'base' } & Base)
   | { readonly kind: 'pair'; readonly kv: KeyValue };

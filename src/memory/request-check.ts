@@ -3,8 +3,8 @@ import { type KeyText, keyText } from '../store/model/key-text.js';
 import { etcdError } from './etcd-error.js';
 
 /**
- * The limit for each list in a transaction. A nested transaction can use what remains after the longest
- * enclosing list.
+ * The maximum length of each list (`if`, `then`, `else`) in a transaction. For a nested transaction, the
+ * limit is reduced by the length of the longest list of each enclosing transaction.
  */
 const maxOps = 128;
 
@@ -22,7 +22,8 @@ const maxBytes = 1.5 * 1024 * 1024;
 export function checkRequest(op: Op): void {
   checkOp(op, maxOps);
   if (mayWrite(op) && sizeOf(op) > maxBytes) throw etcdError('tooLarge');
-  // Check for duplicates after the limits, which bound the cost of this check.
+  // Check for duplicate keys last. The check is expensive on a large request, and the limits above bound the
+  // size.
   if (op.kind === 'txn') {
     writesOf(op.then);
     writesOf(op.else);
@@ -100,10 +101,11 @@ function writesOf(branch: readonly Op[]): Writes {
 }
 
 /**
- * Adds the writes of a nested transaction. Only one of its branches runs, so both may put the same key.
+ * Adds the writes of a nested transaction. Only one of its branches runs, so both branches may put the same
+ * key.
  *
- * As in etcd, a put in one nested transaction may be followed by a delete of that key in a later one. They
- * run in order.
+ * As in etcd, a put in one nested transaction may be followed by a delete of that key in a later nested
+ * transaction. The put and the delete then run in that order.
  */
 function addNested(writes: Writes, nested: TxnOp): void {
   const branches = [writesOf(nested.then), writesOf(nested.else)];

@@ -37,8 +37,8 @@ export class Watcher {
   }
 
   /**
-   * Returns whether the request specified a start after this revision. A watch without a start revision never
-   * does.
+   * Returns whether the request specified a start revision later than `revision`. Always false for a watch
+   * without a start revision.
    */
   waitsBeyond(revision: bigint): boolean {
     return this.#request.startRevision > revision;
@@ -66,7 +66,10 @@ export class Watcher {
     return before === undefined ? event : { ...event, prevKv: copyOf(before) };
   }
 
-  /** Returns the pair at the previous revision, because one transaction may change a key several times. */
+  /**
+   * Returns the key-value pair as of the previous revision. The previous change to the key would be the wrong
+   * source, because one transaction may change a key several times.
+   */
   #pairBefore({ kv }: KeyChange): StoreEvent['prevKv'] {
     const revision = kv.modRevision - 1n;
     if (kv.createRevision === kv.modRevision || revision < this.#store.compactedRevision) return undefined;

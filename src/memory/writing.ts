@@ -74,8 +74,9 @@ export function runPlan(write: WriteTransaction, plan: TxnPlan): TxnResult {
 
 export function runPut(write: WriteTransaction, op: PutOp): PutResult {
   const before = write.pair(op.key);
-  // The key existed during validation. If this transaction has deleted it since, etcd crashes. The engine
-  // uses the value and lease from the request instead.
+  // With `ignoreValue` or `ignoreLease`, `checkPresent` has verified that the key existed before the
+  // transaction. An earlier step of the same transaction may still have deleted the key. etcd crashes in that
+  // case; the in-memory engine falls back to the value and lease in the request.
   const value = op.ignoreValue && before !== undefined ? before.value : op.value;
   const lease = op.ignoreLease && before !== undefined ? before.lease : op.lease;
   write.put(op.key, value, lease);

@@ -45,7 +45,7 @@ export interface DevServerOptions {
 }
 
 /**
- * A development server that serves the embedded engine over etcd's protocol on the loopback interface.
+ * A development server that serves the in-memory engine over etcd's protocol on the loopback interface.
  *
  * It is not a replacement for etcd in production: it is a single process with no replication or
  * authentication.

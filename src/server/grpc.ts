@@ -28,7 +28,7 @@ export class GrpcHandler {
     const byPath = new Map(rpcs.map((rpc) => [rpc.path, rpc]));
     this.#server = createServer({
       settings: { initialWindowSize: windowBytes },
-      // Otherwise Node rejects new streams while large responses are being sent.
+      // With the default memory limit, Node refuses new streams while large responses are being sent.
       maxSessionMemory: Number.MAX_SAFE_INTEGER,
     });
     this.#server.on('session', (session) => {

@@ -13,7 +13,10 @@ export interface CommitResponse {
   readonly responses: readonly OpResult[];
 }
 
-/** A transaction that writes a key by which it can be recognized later: a ticket, a claim or a receipt. */
+/**
+ * A transaction that writes a key whose presence later proves that the transaction was applied: a ticket (a
+ * key in a wait queue), a job claim, or a receipt (see `Receipts`).
+ */
 export interface SettledCommit<Result> {
   /** The probes to fire before the request is sent and after the response arrives. */
   readonly probes: readonly [sending: Probe, responded: Probe];
@@ -55,9 +58,9 @@ export interface SettledCommit<Result> {
 }
 
 /**
- * Sends a transaction once, guarded by the session's epoch, and determines its outcome before returning. No
- * duplicate request still in flight can take effect afterward. All tickets, claims and receipts are written
- * through this function.
+ * Sends a transaction once, guarded by the session's epoch (see `Epoch`), and determines its outcome before
+ * returning. No duplicate request still in flight can take effect afterward. All tickets, claims and receipts
+ * are written through this function.
  *
  * Call it inside `retry`.
  *

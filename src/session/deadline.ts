@@ -5,7 +5,8 @@ import type { Renewal } from '../store/lease/keep-alive.js';
  * Tracks how long a lease can be trusted, using only the clocks of this process.
  *
  * The server restarts the TTL at some point after a renewal was sent, so `sent + TTL` is never later than the
- * expiry on the server. The margin covers clock drift and the time that a caller needs to stop.
+ * expiry on the server. The deadline is earlier still, by a safety margin (`marginMs`) that covers clock
+ * drift and the time that a caller needs to stop.
  */
 export class Deadline {
   readonly #runtime: Runtime;
@@ -31,8 +32,8 @@ export class Deadline {
   /**
    * Returns whether the wall clock has advanced further than the monotonic clock since the latest accepted
    * renewal was sent. If so, the machine may have been suspended, which stops the monotonic clock on Linux
-   * while etcd's clock keeps running. The threshold is half of the margin, so that an undetected suspension
-   * leaves the rest for clock drift and slow callers.
+   * while etcd's clock keeps running. The threshold is half of the safety margin. A suspension too short to
+   * be detected therefore leaves the other half for clock drift and slow callers.
    */
   isSuspect(): boolean {
     const { sentAt, sentAtWall } = this.#latest;

@@ -104,8 +104,8 @@ export class Epoch {
    * at that revision. Retries until etcd responds. Calls made while a fence is in flight are batched into the
    * next transaction.
    *
-   * @throws SessionLostError if the session is lost first; nothing that depends on its lease can be applied
-   *   after that
+   * @throws SessionLostError if the session is lost first; no request that depends on the session's lease can
+   *   be applied after that
    */
   async fenceThenRead(ops: readonly GetOp[]): Promise<FencedRead> {
     const fenced = new Promise<FencedRead>((resolve) => this.#pending.push({ ops, resolve }));
@@ -144,8 +144,9 @@ export class Epoch {
       {
         signal: this.#ended,
         maxDelayMs: 500,
-        // Retry other errors too, such as a revoked permission. Without the fence, the wait queue would be
-        // blocked permanently.
+        // Retry even errors that are normally final, such as a revoked permission. Until the fence succeeds,
+        // a ticket with an unknown outcome cannot be cleaned up, and it could block its wait queue
+        // permanently.
         shouldRetry: (error) => {
           if (error instanceof NotFoundError) this.#onGone();
           return !this.#ended.aborted && !isConclaveError(error, 'CLOSED');

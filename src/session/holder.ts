@@ -1,4 +1,6 @@
-/** Identifies the process that owns a ticket. It is stored in the value of the ticket. */
+/**
+ * Identifies the process that owns a ticket (a key in a wait queue). It is stored in the value of the ticket.
+ */
 export interface Holder {
   /** The name passed to `connect`. By default, it consists of the host name and the process id. */
   readonly name: string;

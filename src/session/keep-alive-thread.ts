@@ -46,7 +46,8 @@ export class KeepAliveThread {
 
   start(): void {
     const { startThread, maxStallMs, watchHeartbeatMs } = this.#options;
-    // A stall may start just before the next heartbeat is due.
+    // Allow one extra heartbeat interval, because the event loop may become blocked just before a heartbeat
+    // is due.
     const stallTimeoutMs = maxStallMs + this.#heartbeatMs;
     try {
       this.#thread = startThread(
@@ -100,8 +101,9 @@ export class KeepAliveThread {
   }
 
   /**
-   * Schedules the next heartbeat. Only a timer sends heartbeats; checking a hold does not, because an
-   * infinite loop may do that too.
+   * Schedules the next heartbeat. Only a timer sends heartbeats, because a timer proves that the event loop
+   * is running. Checking a hold sends no heartbeat, because code stuck in an infinite loop may keep checking
+   * its hold.
    */
   #scheduleHeartbeat(): void {
     const beat = (): void => {

@@ -120,8 +120,8 @@ export class Keeper {
     const { runtime, stallTimeoutMs } = this.#options;
     this.#watchdog?.cancel();
     if (this.#sessions.size === 0) return;
-    // Let the leases expire instead of revoking them: code that is still running needs the margin to detect
-    // the loss.
+    // Let the leases expire instead of revoking them. Code that is still running needs the safety margin (see
+    // `Deadline`) to detect the loss before another client can take over.
     this.#watchdog = runtime.setTimer(stallTimeoutMs, () => this.#endAll({ kind: 'stalled' }), {
       isLimit: true,
     });

@@ -55,8 +55,8 @@ export async function openLease(
 }
 
 /**
- * Allows an attempt half of the remaining time, so that an unresponsive member leaves time to try the next
- * one.
+ * Returns the timeout for one attempt: half of the remaining time, so that there is time to try another etcd
+ * member if the first is unresponsive.
  */
 function attemptTimeoutMs(remainingMs: number): number {
   return Math.max(500, remainingMs / 2);
@@ -84,7 +84,10 @@ async function createKey(
   return kv;
 }
 
-/** Errors that may be transient. This includes etcd being over quota, which a waiter waits out. */
+/**
+ * Errors that may be transient. Being over quota counts as transient, because a waiter keeps retrying until
+ * etcd has space again.
+ */
 const transientCodes = ['OUTCOME_UNKNOWN', 'NOT_FOUND', 'RESOURCE_EXHAUSTED'] as const;
 
 /**

@@ -11,13 +11,13 @@ const pollMs = 500;
  * Reads a key of the session as it was just before the session ended in etcd. This gives the final outcome of
  * the session's requests.
  *
- * All keys of a lease are deleted in one revision, D, and every request compares the session key. No request
- * of the session is applied from D on, so D - 1 shows everything that was applied. If the session only missed
- * its local deadline, this function waits until the lease expires or is revoked, which happens once it would
- * have expired.
+ * All keys of a lease, including the session key, are deleted in one revision, D. Every request of the
+ * session compares the session key, so none is applied from D on, and D - 1 shows everything that was
+ * applied. If the session has only missed its local deadline, its lease may still exist. This function then
+ * waits until the lease expires, or until the session revokes it at the expected expiry time.
  *
- * D is found by binary search over revisions. A watch from an old revision would make the server scan all of
- * them, and etcd before 3.4.36 can drop the delete event.
+ * D is found by binary search over revisions, not with a watch. A watch from an old revision would make the
+ * server scan every revision since then, and etcd before 3.4.36 can drop the delete event.
  *
  * @throws CompactedError if D - 1 has been compacted; ClosedError; the signal's reason
  */
@@ -51,7 +51,8 @@ async function existedAt(session: Session, revision: bigint, signal: AbortSignal
     const { kvs } = await read(session, session.key, revision, signal);
     return kvs.length > 0;
   } catch (error) {
-    // Assume that it existed. If it did not, D - 1 is compacted too, and the final read reports that.
+    // Assume that the session key existed at the compacted revision. If the assumption is wrong, D - 1 is an
+    // even older revision, so the final read fails with `CompactedError`.
     if (isConclaveError(error, 'COMPACTED')) return true;
     throw error;
   }

@@ -10,8 +10,8 @@ import type { Watch } from '../store/watch/watch.js';
 import type { SessionMessages } from './ticket-messages.js';
 
 /**
- * Something that ends with its session and whose key can also be deleted externally, such as a hold on a
- * ticket.
+ * An object that depends on a session, such as a hold. It ends when the session ends, or when another client
+ * deletes its key.
  */
 export interface Dependent {
   readonly key: string;
@@ -179,8 +179,9 @@ export class SessionMonitor {
 
   async #watchEnded(error: ConclaveError): Promise<void> {
     if (!this.#isWatching() || error instanceof ClosedError) return;
-    // Apart from compaction, the cause is a revoked permission or a rejected login. The deadline and the
-    // periodic resync still protect the session, and the next successful resync reopens the watch.
+    // If the cause is not a compaction, it is a revoked permission or a rejected login. In that case, the
+    // deadline and the periodic resync still protect the session, and the next successful resync reopens the
+    // watch.
     this.#watch = undefined;
     if (!(error instanceof CompactedError)) return;
     // Re-read the keys to cover the compacted revisions, then resume the watch from there.

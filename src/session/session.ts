@@ -19,8 +19,8 @@ import { TicketNames } from './ticket-names.js';
 import { Receipts } from './receipts.js';
 
 /**
- * If the deadline is detected more than this late, its timer did not fire on time and the process counts as
- * stalled.
+ * If the session notices its deadline more than this long after it passed, the deadline timer did not fire on
+ * time. The loss is then reported as `stalled` instead of `expired`.
  */
 const stallMs = 250;
 
@@ -76,8 +76,8 @@ export class Session {
   #renewalWaiters: (() => void)[] = [];
   #renewalRequested = false;
   /**
-   * When a new Raft leader was detected, until that leader renews the lease. Renewals by the previous leader
-   * may have had no effect.
+   * The time at which a new Raft leader was detected. Cleared once that leader renews the lease, because
+   * renewals by the previous leader may have had no effect.
    */
   #doubtedAt: number | undefined;
   /** The error with which etcd rejects renewals, if any. */
@@ -283,8 +283,8 @@ export class Session {
     });
     const drained = Promise.all(stopping).then(() => this.untilBackgroundWorkEnds());
     await settledWithin(this.#runtime, drained, drainTimeoutMs);
-    // Do not check `#dependents`: losing the session clears that list, but callbacks that are still running
-    // need the margin.
+    // Check `running`, not `#dependents`, which is cleared when the session is lost. Callbacks may still be
+    // running then, and revoking the lease would take away the safety margin that they need to stop.
     if (running.size > 0) {
       this.#abandon();
     } else {
@@ -327,8 +327,8 @@ export class Session {
   }
 
   #trust(renewal: Renewal): void {
-    // The deadline is based on a newer renewal from the other thread, and this older renewal cannot confirm
-    // it.
+    // Ignore this renewal if the deadline is already based on a newer one from the other thread. An older
+    // renewal cannot confirm that deadline.
     if (renewal.sentAt < this.#deadline.sentAt) return;
     this.#deadline.renewed(renewal);
     this.#doubtedAt = undefined;
@@ -375,7 +375,7 @@ export class Session {
   /**
    * Revokes the lease of a session that missed its local deadline, so that waiters are not delayed if a
    * leader change extended the lease. Waits until the lease would have expired anyway, because code running
-   * under the session needs the margin to stop.
+   * under the session needs the safety margin (see `Deadline`) to stop.
    */
   #revokeLater(): void {
     const delayMs = this.#deadline.at + this.#deadline.marginMs - this.#runtime.now();

@@ -15,8 +15,8 @@ const maxLines = 10_000;
 export class TicketNames {
   readonly #leaseId: bigint;
   /**
-   * The reusable names of each wait queue. A name never moves to another wait queue, because messages
-   * identify a ticket by name only.
+   * The reusable names of each wait queue. A name is never reused in a different wait queue, because release
+   * messages identify a ticket by its name only.
    */
   readonly #free = new Map<string, string[]>();
   #counter = 0;

@@ -91,7 +91,7 @@ const known = {
 };
 
 /**
- * A client for etcd or the embedded engine, with key-value operations, transactions, leases and watches.
+ * A client for etcd or the in-memory engine, with key-value operations, transactions, leases and watches.
  *
  * Every write has one of three outcomes. It is applied; it is not applied (`UnavailableError`, or an error
  * that explains the rejection); or its outcome is unknown (`OutcomeUnknownError`), in which case it may be
@@ -102,11 +102,11 @@ const known = {
  */
 export class Store {
   readonly lease: Leases;
-  /** Manages cluster membership. Not supported by the embedded engine. */
+  /** Manages cluster membership. Not supported by the in-memory engine. */
   readonly cluster: Cluster;
-  /** Manages users and roles. Not supported by the embedded engine. */
+  /** Manages users and roles. Not supported by the in-memory engine. */
   readonly auth: Auth;
-  /** Provides member status, alarms and snapshots. Not supported by the embedded engine. */
+  /** Provides member status, alarms and snapshots. Not supported by the in-memory engine. */
   readonly maintenance: Maintenance;
   /** The default timeout for a call, in milliseconds. */
   readonly timeoutMs: number;

@@ -86,7 +86,10 @@ export interface AdminTransport {
 
 export interface UnaryOptions {
   readonly signal: Signal;
-  /** Whether a member that has no leader should reject the request immediately instead of waiting for one. */
+  /**
+   * Whether an etcd member that cannot reach a Raft leader should reject the request immediately instead of
+   * waiting for a leader.
+   */
   readonly requireLeader: boolean;
 }
 

@@ -3,7 +3,7 @@ import { DevServer, type DevServerOptions } from '../server/dev-server.js';
 export type { DevServer, DevServerOptions };
 
 /**
- * Starts an etcd-compatible server for tests. It serves the embedded engine over etcd's protocol, in real
+ * Starts an etcd-compatible server for tests. It serves the in-memory engine over etcd's protocol, in real
  * time, on the loopback interface. Any etcd client can use it, including other processes, other languages and
  * `etcdctl`.
  *

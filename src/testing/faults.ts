@@ -97,8 +97,8 @@ export abstract class Faults {
 
   /**
    * Blocks the client's event loop, as a long computation would. This is like `pause`, but the thread of
-   * `keepAlive: 'thread'` keeps running. A hold that the test queries during the stall responds as it would
-   * in the middle of that computation.
+   * `keepAlive: 'thread'` keeps running. If the test checks a hold while the event loop is blocked, it gets
+   * the result that the long computation itself would get.
    */
   stall(client: Party): void {
     this.disturb('stall', client).stall();
@@ -283,9 +283,9 @@ export abstract class Faults {
   }
 
   /**
-   * Makes a watch that starts at a past revision cost its member `ms` for each revision since then. The
-   * member applies nothing during that time, so its responses and all its watch events are delayed. etcd
-   * behaves this way after millions of writes. Pass 0 to undo it.
+   * Makes watches that start at a past revision slow. The member needs `ms` for each revision between the
+   * start revision and the current revision. It applies no writes while it catches up, so its responses and
+   * all its watch events are delayed. etcd behaves this way after millions of writes. Pass 0 to undo it.
    *
    * @throws RangeError if `ms` is negative or not finite
    */

@@ -50,7 +50,7 @@ export type Sent = {
 /** The part of a watch or keep-alive stream that fault injection uses. */
 type OpenStream = Pick<FaultyStream<never, never>, 'kind' | 'endpoint' | 'break'>;
 
-/** The member, not the client, decides when to stop working on a request. */
+/** A signal that never aborts. A member keeps executing a request even if the client has aborted the call. */
 const never = new AbortController().signal;
 
 /**

@@ -7,7 +7,10 @@ import type { Peer } from './peer.js';
 /** A resource that should have been cleaned up. */
 export interface Leak {
   readonly what: string;
-  /** Whether a fault may have caused the leak. If so, it has one lease TTL to disappear. */
+  /**
+   * Whether a fault may have caused the leak. If so, the leak check waits one lease TTL for the resource to
+   * disappear.
+   */
   readonly mayExpire: boolean;
 }
 

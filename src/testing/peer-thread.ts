@@ -10,8 +10,8 @@ import type { Transport } from '../store/transport.js';
 import type { PeerRuntime } from './peer-runtime.js';
 
 /**
- * The keep-alive thread of a simulated process. It runs the real `Keeper`, with timers and connections that a
- * stall does not affect.
+ * The keep-alive thread of a simulated process. It runs the real `Keeper`, with timers and connections that
+ * keep working while the main thread is blocked by `world.stall`.
  */
 export class PeerThread {
   readonly runtime: PeerRuntime;

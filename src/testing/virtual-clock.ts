@@ -7,16 +7,23 @@ export type Drain = () => Promise<void>;
 /** Captured at import, because a test may replace the global with a fake later. */
 const realSetImmediate = setImmediate;
 
-/** The real event loop starts its next turn only when the microtask queue is empty. */
+/**
+ * Waits until no microtasks are left. The real event loop runs a `setImmediate` callback only after the
+ * microtask queue is empty.
+ */
 const drainMicrotasks: Drain = () => new Promise((resolve) => realSetImmediate(resolve));
 
 /**
- * Delays are rounded up to whole ticks. Otherwise, code that waits for a point in time would repeatedly set
- * timers for a rounding remainder (1e-13 ms) too small to move the clock. A power of two keeps sums exact.
+ * Delays are rounded up to whole ticks. Without rounding, code that waits for a point in time would
+ * repeatedly set timers for a floating-point remainder (1e-13 ms) too small to move the clock. The number of
+ * ticks is a power of two, so that sums of delays are exact.
  */
 const ticksPerMs = 1_024;
 
-/** If more timers than this fire without any time passing, it is treated as an infinite loop. */
+/**
+ * The maximum number of timers that may fire at the same virtual time. Beyond that, the clock assumes an
+ * infinite timer loop and throws.
+ */
 const maxStepsAtOneTime = 100_000;
 
 /**
@@ -29,7 +36,10 @@ export class VirtualClock {
   readonly #queue = new TimerQueue();
   readonly #drain: Drain;
   #now = 0;
-  /** Settles when the latest call that advances time does. Those calls run sequentially. */
+  /**
+   * The tail of the queue of calls that advance time. Each new call waits for this promise, so the calls run
+   * sequentially.
+   */
   #turn: Promise<unknown> = Promise.resolve();
   #isSettlingSoon = false;
 

@@ -10,8 +10,9 @@ import type { ToThread } from '../session/thread-protocol.js';
 import type { FromWorker, Secrets, WorkerData } from './worker-data.js';
 
 /**
- * How long to wait for the main thread to read a secret. After waiting for both the certificates and the
- * password, a new stream must still have time to respond before it times out.
+ * How long to wait for the main thread to read a secret. The timeout is short because a new stream may wait
+ * twice, for the certificates and for the password, and must still get its first response before it times
+ * out.
  */
 const secretTimeoutMs = 50;
 

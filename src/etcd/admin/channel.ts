@@ -96,8 +96,8 @@ export class Channel {
   }
 
   /**
-   * Starts an RPC. Checks first that the channel was not closed during preparation, because grpc-js would
-   * throw its own error.
+   * Starts an RPC. The channel may have been closed while the call was being prepared, so this checks for
+   * that first. On a closed channel, grpc-js would throw its own error instead of a `TransportError`.
    */
   #start<R extends Cancellable>(call: ActiveCall, open: () => R): R {
     if (this.#closed) throw closed();

@@ -9,8 +9,8 @@ export type Etcd3 = typeof etcd3;
 
 /**
  * Creates an etcd3 connection pool that is used only for its certificates, channels and protobuf definitions.
- * It gets a single host, so it never selects an endpoint, and no fault policies, so it never retries. It gets
- * no login either, because etcd3 fails to renew its tokens.
+ * The pool gets a single host, so it never selects an endpoint, and no fault policies, so it never retries.
+ * It gets no user name or password either, because etcd3 fails to renew auth tokens.
  */
 export function openPool(
   { ConnectionPool, noop }: Etcd3,

@@ -4,9 +4,9 @@ import type { AdminTransport, UnaryOptions } from '../../store/transport.js';
 import { AdminConnections, type AdminOptions } from './connections.js';
 
 /**
- * Administers a cluster through the npm package `etcd3`, which is loaded on the first call. It uses separate
- * connections, so that a member that spends seconds on its database does not drop the connections of lock
- * holders.
+ * Administers a cluster through the npm package `etcd3`, which is loaded on the first call. Administration
+ * uses separate connections. A member can be unresponsive for seconds while it works on its database, and
+ * that must not cause the connections of lock holders to be dropped.
  */
 export class EtcdAdmin implements AdminTransport {
   readonly admit: AdminTransport['admit'];

@@ -56,7 +56,7 @@ export class Reader {
     const from = this.#at;
     const value = this.#varint();
     if (value <= Number.MAX_SAFE_INTEGER) return BigInt(value);
-    // Decode in two halves, each of which a number represents exactly.
+    // Decode the value in two halves, each small enough for a JavaScript number to represent exactly.
     const middle = from + 7;
     const high = BigInt(this.#digits(middle, this.#at)) << 49n;
     return BigInt.asUintN(64, high + BigInt(this.#digits(from, middle)));

@@ -112,7 +112,7 @@ export class DataFile {
 
   /**
    * Appends one line. Only the disk sync is asynchronous, because on a busy machine each asynchronous step
-   * costs more than all the rest.
+   * takes longer than all the synchronous work combined.
    */
   async #append(value: unknown): Promise<void> {
     const { bytes, checksum } = toLine(value, this.#checksum);
@@ -128,9 +128,9 @@ export class DataFile {
   }
 
   /**
-   * Writes the current state to a new file that replaces the old one. This keeps the file smaller than twice
-   * the state or `minRewriteBytes`, and limits amortized write amplification to a factor of two. If the rewrite
-   * fails, the old file stays in use.
+   * Writes the current state to a new file that replaces the old one. This keeps the file below twice the
+   * size of the state, or below `minRewriteBytes` if that is larger. It also limits amortized write
+   * amplification to a factor of two. If the rewrite fails, the old file stays in use.
    */
   async #rewrite(): Promise<void> {
     const newPath = rewritingPath(this.#path);

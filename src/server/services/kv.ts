@@ -97,9 +97,9 @@ const RequestOp = new Message({
 });
 
 /**
- * The engine's limit on the operations in a list and its enclosing lists combined, enforced here during
- * decoding. A request has room for a million operations, which would take hundreds of megabytes once decoded,
- * or overflow the stack if nested.
+ * The engine's limit on the operations in a list and its enclosing lists combined. It is also enforced here,
+ * during decoding, because a request within the size limit can contain a million operations. Decoding them
+ * all would take hundreds of megabytes, or overflow the stack if they are nested.
  */
 const maxOps = 128;
 
@@ -246,8 +246,8 @@ function comparison(request: ValuesOf<typeof CompareMessage>): Compare {
 const results = { EQUAL: '=', GREATER: '>', LESS: '<', NOT_EQUAL: '!=' } as const;
 
 /**
- * Builds a transaction response. Each result carries the revision at which it ran, which is the transaction's
- * revision from the first change onward.
+ * Builds a transaction response. Each result carries the revision at which its operation ran. Operations
+ * before the first change report the previous revision, and all others report the transaction's new revision.
  */
 function toTxnResponse({ header, ...result }: Answer<TxnResult>): EncodableTxnResponse {
   const after = header.revision;

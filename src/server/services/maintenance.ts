@@ -53,7 +53,10 @@ const HashResponse = new Message({ header, hash: integer(2) });
 
 const MoveLeaderRequest = new Message({ targetID: uint64(1) });
 
-/** The database size of an empty etcd. etcdctl 3.6 divides by the size, which the engine may report as 0. */
+/**
+ * The database size of an empty etcd, used as the minimum size to report. The engine reports 0, and etcdctl
+ * 3.6 divides by the size.
+ */
 const emptyBytes = 20n * 1024n;
 /** etcd's default quota. */
 const quotaBytes = 2n * 1024n ** 3n;

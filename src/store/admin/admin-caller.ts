@@ -49,20 +49,20 @@ export class AdminCaller {
    * Returns the administration transport.
    *
    * @param what the name of the public method, for the error message
-   * @throws UnsupportedError on the embedded engine
+   * @throws UnsupportedError on the in-memory engine
    */
   transport(what: string): AdminTransport {
     if (this.#admin) return this.#admin;
     throw new UnsupportedError(
-      `${what}: not supported by the embedded engine, which has no members, users or database file; connect to an etcd cluster`,
+      `${what}: not supported by the in-memory engine, which has no members, users or database file; connect to an etcd cluster`,
     );
   }
 
   /**
    * Validates the options of a public method and sends its request.
    *
-   * @param request validates the arguments and builds the request; not called on the embedded engine
-   * @throws UnsupportedError on the embedded engine, before any other check; TypeError for invalid options
+   * @param request validates the arguments and builds the request; not called on the in-memory engine
+   * @throws UnsupportedError on the in-memory engine, before any other check; TypeError for invalid options
    */
   async call<M extends AdminMethod>(
     method: M,
@@ -97,7 +97,8 @@ export class AdminCaller {
   }
 
   /**
-   * Queries all endpoints in use concurrently, and returns the first whose member's status matches.
+   * Requests the status from all endpoints in use concurrently, and returns the first endpoint whose status
+   * satisfies `matches`.
    *
    * @returns undefined if every member responded and none matches
    * @throws the error of a member that did not respond, if no other member matches

@@ -21,7 +21,7 @@ export interface NewUserOptions extends CallOptions {
  *
  * Like any write, a change is applied, is not applied, or has an unknown outcome (`OutcomeUnknownError`).
  *
- * @throws (every method, including those of `users` and `roles`) UnsupportedError on the embedded engine,
+ * @throws (every method, including those of `users` and `roles`) UnsupportedError on the in-memory engine,
  *   before any other check; TypeError for invalid arguments, before any I/O; AuthError; UnavailableError
  *   after `timeoutMs` (by default `dialTimeoutMs`); ClosedError
  */

@@ -9,7 +9,8 @@ import { type SyncedEndpoints, syncEndpoints } from './cluster-sync.js';
 export interface MemberListOptions extends CallOptions {
   /**
    * Whether to consult the cluster, so that the list is at least as recent as the call. If false, one member
-   * returns its local view, even when it has no leader. etcd before 3.5 always returns the local view.
+   * returns its local view, even if that member cannot reach a Raft leader. etcd before 3.5 always returns
+   * the local view.
    *
    * @default true
    */
@@ -35,7 +36,7 @@ export interface AddMemberOptions extends CallOptions {
  *
  * With authentication enabled, recent etcd releases require the `root` role for changes.
  *
- * @throws (every method) UnsupportedError on the embedded engine, before any other check; TypeError or
+ * @throws (every method) UnsupportedError on the in-memory engine, before any other check; TypeError or
  *   RangeError for invalid arguments, before any I/O; AuthError; UnavailableError after `timeoutMs` (by
  *   default `dialTimeoutMs`); ClosedError
  */
@@ -140,7 +141,10 @@ export class Cluster {
     return syncEndpoints({ caller: this.#caller, admin, endpoints: this.#endpoints }, members, options);
   }
 
-  /** Finds another member that can handle requests. Ignores errors: the request that follows reports them better. */
+  /**
+   * Finds the endpoint of another member that can handle requests. Errors are ignored here, because the
+   * removal request that follows reports a more useful error.
+   */
   async #endpointOfOtherThan(
     id: bigint,
     signal: AbortSignal | undefined,

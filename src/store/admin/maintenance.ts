@@ -25,7 +25,7 @@ const leaderRetryDelayMs = 100;
  * With authentication enabled, etcd requires the `root` role for some of these calls, depending on its
  * version.
  *
- * @throws (every method) UnsupportedError on the embedded engine, before any other check; TypeError or
+ * @throws (every method) UnsupportedError on the in-memory engine, before any other check; TypeError or
  *   RangeError for invalid arguments, before any I/O; AuthError; UnavailableError after `timeoutMs` (by
  *   default `dialTimeoutMs`, unless stated otherwise); ClosedError; OutcomeUnknownError from methods that
  *   change something
@@ -43,7 +43,10 @@ export class Maintenance {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Returns the status of a member. Works even if the member has no leader. */
+  /**
+   * Returns the status of an etcd member. Works even if the cluster has no Raft leader or the member cannot
+   * reach it.
+   */
   async status(options?: MemberOptions): Promise<MemberStatus> {
     return this.#caller.call('maintenance.status', options, () => ({}));
   }
@@ -71,8 +74,9 @@ export class Maintenance {
    * The member serves no requests in the meantime, so defragment one member at a time, and the leader last.
    * etcd's response has no content.
    *
-   * `timeoutMs` defaults to Infinity, because defragmentation takes seconds per gigabyte and continues after
-   * a timeout. The call rejects if the member goes down.
+   * `timeoutMs` defaults to Infinity, because defragmentation takes seconds per gigabyte and continues on the
+   * member even if the call times out. If the member goes down during defragmentation, the call rejects with
+   * `OutcomeUnknownError`.
    */
   async defragment(options: MemberOptions = {}): Promise<void> {
     const { timeoutMs = Infinity, endpoint = this.#endpoints.pick() } = options;
@@ -147,7 +151,7 @@ export class Maintenance {
     if (endpoint !== undefined) return endpoint;
     const known = this.#endpoints.all.join(', ');
     throw new UnavailableError(
-      `${what}: none of ${known} is the leader; call cluster.sync() to update the endpoints`,
+      `${what}: none of the endpoints (${known}) is the etcd leader; call cluster.sync() to update the endpoints`,
     );
   }
 

@@ -73,9 +73,10 @@ export function changedKeys({ keys }: ChangeSet, results: readonly OpResult[]): 
 }
 
 /**
- * Returns a written key that already existed. Once any client writes that key, no duplicate of the change can
- * be applied, because a mod revision never repeats. A key that did not exist gives no such guarantee, because
- * it may be deleted again.
+ * Returns the anchor of a change: a key that the change writes and that already existed. Once any client
+ * writes that key, no duplicate of the change can be applied, because a mod revision never repeats. A key
+ * that did not exist gives no such guarantee: if it is deleted again, the comparison that requires it to be
+ * missing succeeds again.
  */
 export function anchorOf({ writes }: ChangeSet): KeyValue | undefined {
   return writes.find(({ kv }) => kv !== undefined)?.kv;

@@ -63,8 +63,8 @@ const minResponseTimeoutMs = 500;
 const reconnectMinMs = 20;
 const reconnectMaxMs = 500;
 /**
- * The number of consecutive rejections before the listener is notified. Some etcd versions also report
- * "permission denied" right after a user or role was changed.
+ * The number of consecutive rejections before the listener is notified. A single rejection is not conclusive,
+ * because some etcd versions briefly report "permission denied" after any user or role was changed.
  */
 const refusalsBeforeReport = 4;
 
@@ -329,8 +329,9 @@ export class KeepAlive {
   }
 
   /**
-   * Closes the stream and makes all leases due immediately. Rejected leases keep their backoff, so that two
-   * of them cannot keep triggering each other's retries.
+   * Closes the stream and makes all leases due immediately, except that rejected leases keep their backoff.
+   * Each rejection closes the stream, so without that exception two rejected leases would keep triggering
+   * each other's retries.
    */
   #disconnect(): void {
     this.#stream?.stream.close();
@@ -400,8 +401,8 @@ export class KeepAlive {
 }
 
 /**
- * Allows one renewal in flight per lease unless it is urgent. etcd responds sequentially, so if it is slow,
- * more renewals would only add delay.
+ * Returns whether a renewal may be sent. Each lease has at most one renewal in flight, unless the renewal is
+ * urgent. etcd responds sequentially, so if it is slow, more renewals would only add delay.
  */
 function mayBeSent({ pending, isUrgent }: KeptLease): boolean {
   return pending.length === 0 || isUrgent;

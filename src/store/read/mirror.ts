@@ -66,8 +66,8 @@ const watchLagging = new Error('the watch is lagging');
 const watchMissedChange = new Error('the watch missed a change');
 
 /**
- * Aborts a watch that has been idle for many revisions, so that it can restart at a later one. Otherwise, a
- * reconnect would make etcd scan all the writes since its last event.
+ * Aborts a watch that has been idle for many revisions, so that it can restart at a later revision. Without
+ * the restart, a reconnect would make etcd scan all writes since the watch's last event.
  */
 class FarBehind extends Error {
   /** A revision up to which the range is known to be unchanged. */
@@ -224,8 +224,8 @@ async function resyncPeriodically(
           ? { revision: response.header.revision, kvs: response.kvs }
           : undefined;
       const fault = now && faultIn(delivered, now);
-      // The watch may be about to deliver a change that this read found, but it should have delivered
-      // everything from the previous read.
+      // A mismatch with the current read is not conclusive, because the watch may be about to deliver that
+      // change. The watch should, however, have delivered everything that the previous read found.
       const oldFault = before && faultIn(delivered, before);
       if (now && !fault) onConfirmed?.(readAt);
       if (fault && latestOnly) controller.abort(watchMissedChange);

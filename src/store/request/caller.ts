@@ -44,7 +44,7 @@ export interface Request<T> {
    */
   readonly what: (maxKeys?: number) => string;
   readonly isMutation: boolean;
-  /** Whether a member that has no leader should reject the request. */
+  /** Whether an etcd member that cannot reach a Raft leader should reject the request. */
   readonly requireLeader: boolean;
   /**
    * What the response proves about the state of the cluster. Omitted if the responding member may belong to
@@ -93,8 +93,8 @@ interface Call<T> extends RetryOptions {
  */
 const readAttemptMs = 1_500;
 /**
- * The minimum interval between checks for a replaced cluster. If a check finds none, further stale responses
- * are most likely just stale.
+ * The minimum interval between checks for a replaced cluster. If a check finds that the cluster was not
+ * replaced, further stale responses most likely come from a lagging member.
  */
 const clusterCheckIntervalMs = 10_000;
 
@@ -267,7 +267,8 @@ export class Caller {
     const isTimeout = error.status === 'deadline-exceeded';
     if (outcome === 'unknown') call.maybeDone ??= error;
     if (!isSafeToResend(error, mayHarm) || this.#runtime.now() >= call.until || isPermanent(error)) {
-      // This matters only for writes. For a read, the latest error is more informative.
+      // If an earlier attempt of a write may have been applied, report that unknown outcome. For a read, the
+      // latest error is more informative.
       if (call.maybeDone && outcome === 'not-done' && request.isMutation) throw call.maybeDone;
       // An error such as "connection refused" is more informative than the timeout of the last attempt.
       if (lastError && isTimeout && !(mayHarm && outcome === 'unknown')) throw lastError;

@@ -5,8 +5,8 @@ import { backOffMs } from './retry.js';
 const firstPenaltyMs = 500;
 const maxPenaltyMs = 10_000;
 /**
- * The minimum interval between reconnects. Each reconnect costs a login, and a busy etcd lets some requests
- * time out while it serves many others.
+ * The minimum interval between reconnects. Each reconnect costs a login, and a failure does not prove that
+ * the connection is bad: a busy etcd lets some requests time out while it serves many others.
  */
 const dialEveryMs = 2_000;
 
@@ -25,8 +25,8 @@ const unknownEndpoint = { failures: 0, avoidUntil: 0, writeMs: 0 } as const;
 /** The factor by which the latency estimate decays with each faster write. */
 const latencyDecay = 0.8;
 /**
- * etcd times out a write after 5 s plus two election timeouts. A longer latency was caused by this process or
- * by its own timeout.
+ * The upper limit of `writePatienceMs`. etcd itself times out a write after 5 s plus two election timeouts,
+ * so a longer measured latency reflects a delay or timeout in this process, not the speed of etcd.
  */
 const maxWriteTimeoutMs = 15_000;
 

@@ -52,8 +52,8 @@ interface Batch {
  */
 const maxBatchDelayMs = 20;
 /**
- * The maximum number of urgent transactions that bypass batching concurrently. More would have a noticeable
- * cost.
+ * The maximum number of urgent transactions that bypass batching concurrently. Each one is a separate
+ * request, so a higher limit would have a noticeable cost.
  */
 const maxUrgent = 4;
 /**
@@ -231,8 +231,9 @@ export class GroupCommit {
   }
 
   /**
-   * Packs transactions into as few batches as possible. All batches are sent concurrently. If a conflicting
-   * batch waited for the previous response, a semaphore could grant only one permit per round trip.
+   * Packs transactions into as few batches as possible. All batches are sent concurrently, even those that
+   * conflict. If each had to wait for the response to the previous batch, a semaphore could grant only one
+   * permit per round trip.
    */
   #arrange(members: readonly BatchEntry[]): readonly Batch[] {
     const batches: Batch[] = [];
@@ -261,8 +262,9 @@ export class GroupCommit {
     const [first] = members;
     return (
       first?.endpoint === endpoint &&
-      // Do not batch while connecting. A request that is aborted then was never sent, which the transport can
-      // report only per request.
+      // Do not batch while connecting. If a request is aborted before the connection is open, the transport
+      // reports it as never sent, but it can report that only for a whole request, not for one transaction in
+      // a batch.
       this.#transport.isConnected?.(endpoint) !== false &&
       // Over quota, only deletes succeed, and a put in the same batch would make them fail.
       (!this.#isOverQuota || (firstPut([op]) === undefined) === (firstPut([first.op]) === undefined)) &&
@@ -322,8 +324,9 @@ export class GroupCommit {
 
 /**
  * Combines transactions into one. The server checks only top-level puts against its quota; nested puts
- * succeed even during a `NOSPACE` alarm (measured on 3.4.23). To enforce the quota, the key of `probe`, one
- * of the nested puts, is also put at the top level, in a branch that never runs.
+ * succeed even during a `NOSPACE` alarm (measured on 3.4.23). To enforce the quota, the combined transaction
+ * also has a top-level put, in a branch that never runs. That put uses the key of `probe`, which is one of
+ * the nested puts.
  */
 function combine(ops: readonly TxnOp[], probe: PutOp | undefined): TxnOp {
   return txn({ then: ops, else: probe ? [put(probe.key, '')] : [] });

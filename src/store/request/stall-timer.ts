@@ -1,8 +1,8 @@
 import type { Clock, Runtime, Timer } from '../../base/runtime.js';
 
 /**
- * Each stall counts for at most this long. Counting part of it ensures that timeouts still expire in a
- * CPU-bound process.
+ * The most that one stall (a period in which the event loop is blocked) counts toward a timeout. Counting
+ * part of each stall ensures that timeouts still expire in a CPU-bound process.
  */
 const stepMs = 100;
 

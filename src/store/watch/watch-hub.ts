@@ -217,10 +217,11 @@ export class WatchHub {
     }
     const status = cancelReason.includes('permission denied') ? 'permission-denied' : 'failed-precondition';
     const error = new TransportError(status, cancelReason || `canceled by ${link.endpoint}`);
-    // Any change to a user or role invalidates signed tokens, so a watch that is rejected for its token is
-    // always re-created on a new stream. Some etcd versions report this as "permission denied", so any other
-    // rejection is retried once. The other watches continue on this stream until the new one opens, and one
-    // reconnect covers all watches rejected in the meantime.
+    // A watch that is rejected because of its auth token is always re-created on a new stream, because any
+    // change to a user or role invalidates signed tokens. Some etcd versions report an invalid token as
+    // "permission denied", so a rejection for any other reason is also retried, but only once. The other
+    // watches continue on this stream until the new stream opens, and one reconnect covers all watches
+    // rejected in the meantime.
     if (outcomeOf(error) === 'not-done' || watch.refusals === 0) {
       const attempt = ++watch.refusals;
       report('conclave:retry', () => ({ what, attempt, error }));

@@ -13,8 +13,9 @@ const noWatchId = -1n;
  */
 const maxPendingCreates = 500;
 /**
- * The lag in revisions at which progress is requested. To reopen a watch, etcd scans everything since its
- * start revision, which blocks writes.
+ * Progress is requested once the stream is this many revisions behind the cluster, so that idle watches can
+ * resume from a recent revision. To reopen a watch, etcd scans everything since its start revision, which
+ * blocks writes.
  */
 const farBehind = 10_000n;
 /**
@@ -126,7 +127,8 @@ export class WatchLink {
     const pendingProbe = this.#pendingProbe;
     this.#lastMessageAt = this.#runtime.now();
     this.#pendingProbe = undefined;
-    // After a second of inactivity, the member should have caught up. (A compaction message has no revision.)
+    // The stream was idle for a second before the probe, so the member should have reached the revision that
+    // was known when the probe was sent. (A compaction message has no revision.)
     if (pendingProbe && header.revision !== 0n && header.revision < pendingProbe.revision)
       highWater.onStaleResponse();
     return pendingProbe !== undefined;

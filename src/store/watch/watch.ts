@@ -91,9 +91,9 @@ export class Watch {
   /**
    * Handles a progress notification for `revision`.
    *
-   * @param isInOrder whether all events up to `revision` have been received. This covers only the watches
-   *   that existed when etcd sent the notification, so a revision that is not after this watch's creation is
-   *   ignored.
+   * @param isInOrder whether all events up to `revision` have been received. That guarantee covers only the
+   *   watches that existed when etcd sent the notification, so this watch advances only if `revision` is
+   *   later than the revision at which the watch was created.
    */
   progress(revision: bigint, isInOrder: boolean): void {
     if (isInOrder && this.#createdAt !== undefined && revision > this.#createdAt) this.skipThrough(revision);
