@@ -154,13 +154,14 @@ export class Conclave extends Primitives implements AsyncDisposable {
   }
 
   /**
-   * Removes a ticket without its owner's consent. Use this as a last resort, when a holder is hung but its
-   * session is still alive. The next waiter acquires the lock immediately.
+   * Removes a ticket (the key of a holder or waiter) without its owner's consent. Use this as a last resort,
+   * when a holder is hung but its session is still alive. The next waiter acquires the lock immediately.
    *
    * The owner finds out through its watch. It may keep writing until then, or even later if its process is
    * paused. Only fencing (`guard()` or `fencingToken`) prevents those writes.
    *
-   * This removes only the ticket that it read, never a newer ticket that replaced it.
+   * The call first reads the wait queue and removes only the ticket that it found there, never a newer ticket
+   * that replaced it.
    *
    * @returns the removed ticket, or undefined if there was none or it was already gone
    * @throws OutcomeUnknownError if the outcome could not be determined in time, or if etcd is over quota
@@ -226,9 +227,9 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * attempt that the network silently drops, which the kernel abandons after about two minutes.
    *
    * You can await `close` inside a callback (`run`, `lead` or a queue handler), or in code that a
-   * still-running callback started. There, it resolves once only the holds of such callbacks remain. Those
-   * holds are released when the callbacks return, and shutdown then completes. For any other caller, it
-   * resolves when shutdown is complete.
+   * still-running callback started. In that case, `close` does not wait for the callbacks that called it, and
+   * resolves once all other holds are released. The remaining holds are released when those callbacks return,
+   * which completes the shutdown. For any other caller, `close` resolves when the shutdown is complete.
    *
    * @throws RangeError for an invalid `drainTimeoutMs`, in which case nothing is closed
    */
@@ -298,8 +299,9 @@ export function checkTtl(ttlMs: number, what: string): number {
 }
 
 /**
- * Returns how long a watch may stay silent before it is checked. An unresponsive member is abandoned within a
- * third of the TTL, subject to a minimum that gives a busy member time to respond.
+ * Returns how long a watch may stay silent before it is checked. The interval is chosen so that the client
+ * abandons an unresponsive etcd member within a third of the TTL. It is at least 400 ms, to give a busy
+ * member time to respond.
  */
 export function heartbeatOf(sessionTtlMs: number): number {
   return Math.min(1_000, Math.max(400, sessionTtlMs / 12));

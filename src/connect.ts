@@ -30,8 +30,8 @@ const knownOptions = [
 const memoryScheme = 'memory:';
 const defaultDialTimeoutMs = 5_000;
 /**
- * How many revisions the embedded engine retains, which takes a few megabytes. Each acquire and release pair
- * creates two.
+ * How many revisions the in-memory engine retains. They take a few megabytes. Acquiring and releasing a lock
+ * creates two revisions.
  */
 const keptRevisions = 10_000;
 
@@ -42,8 +42,8 @@ const keptRevisions = 10_000;
  *
  * - `host:port`, `http://host:port[,host:port...]` or `https://...` for an etcd cluster.
  * - `unix:///path` or `unixs://...` for a local etcd socket.
- * - `memory:` for a private embedded engine.
- * - `memory:<name>` for an embedded engine that is shared by name within this process, including with other
+ * - `memory:` for a private in-memory engine.
+ * - `memory:<name>` for an in-memory engine that is shared by name within this process, including with other
  *   copies of this package. It exists as long as at least one Conclave is connected to it. Worker threads do
  *   not share it: each thread gets its own engine, so two threads can hold the same lock.
  *
@@ -87,8 +87,9 @@ export async function connect(target: string | ConnectOptions, ...ignored: unkno
 }
 
 /**
- * Warns about options passed as a second argument. Rejecting them would break an application that runs this
- * way, and honoring them would move it to different keys than its older replicas use.
+ * Warns that options passed as a second argument are ignored. Throwing would break applications that already
+ * pass them. Applying them could change the namespace, so that new replicas would use different keys than old
+ * ones.
  */
 function warnOfIgnored(second: unknown): void {
   const names = typeof second === 'object' && second !== null ? Object.keys(second).join(', ') : '';
@@ -162,8 +163,8 @@ async function connectMemory(target: string, runtime: Runtime, options: ConnectO
     engines.delete(name);
     shared.engine.close();
   };
-  // Count the user only here. The one step that can still fail is opening, which closes the transport on
-  // failure.
+  // Increment the user count as late as possible. Only `openConclave` can still fail, and it then closes the
+  // transport, which decrements the count.
   shared.users++;
   engines.set(name, shared);
   const { dialTimeoutMs = defaultDialTimeoutMs, connectTimeoutMs = defaultDialTimeoutMs } = options;
@@ -172,7 +173,7 @@ async function connectMemory(target: string, runtime: Runtime, options: ConnectO
 }
 
 /**
- * Wraps the transport of an embedded engine so that it does not starve the event loop. `onClosed` is called
+ * Wraps the transport of an in-memory engine so that it does not starve the event loop. `onClosed` is called
  * once.
  */
 function embedded(transport: Transport, runtime: Runtime, onClosed: () => void): Transport {

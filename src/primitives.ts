@@ -275,7 +275,8 @@ export abstract class Primitives {
 
   /**
    * Runs a transaction like `atomically(conclave.store, body)`, but commits it exactly once even if a
-   * response is lost. To detect the outcome, it writes a receipt under the session.
+   * response is lost. The transaction also writes a receipt, which is a key under the session's lease that
+   * shows whether the transaction was applied.
    *
    * @throws OutcomeUnknownError only if the outcome could not be determined in time, or if etcd is over quota
    * @throws SessionLostError on a Conclave created by `withSession`

@@ -31,7 +31,8 @@ export interface BarrierRules {
   readonly keys: BarrierKeys;
   readonly parties: number;
   /**
-   * Whether to reject parties beyond the expected number, and parties that arrive while a round is inside.
+   * Whether to reject parties beyond the expected number, and parties that arrive while those of the previous
+   * round are still inside the barrier.
    */
   readonly isExclusive: boolean;
 }
@@ -39,9 +40,9 @@ export interface BarrierRules {
 /**
  * Decides the outcome of a round from the point of view of one party.
  *
- * A round trips when a party that saw all parties at one revision records that outcome, provided that no
- * other outcome was written and no party withdrew in between. A round breaks when a party records that
- * another party vanished without withdrawing.
+ * A round trips (lets its parties pass) when one party sees all parties at a single revision and records that
+ * outcome. The write succeeds only if no other outcome was written and no party withdrew since that revision.
+ * A round breaks when a party records that another party vanished without withdrawing.
  */
 export class ArrivalDecision implements Decision<ArrivalResult> {
   readonly #rules: BarrierRules;

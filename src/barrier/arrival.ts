@@ -60,9 +60,9 @@ export class Arrival {
   /**
    * Arrives and waits for the other parties.
    *
-   * A party that gives up first checks with etcd whether the round has tripped. If it has, the call still
-   * resolves. The call rejects without knowing the outcome only if etcd does not respond within one request
-   * timeout.
+   * A party that gives up (timeout, signal or close) first checks with etcd whether the round has tripped. If
+   * it has, the call still resolves. If etcd does not respond to that check within one request timeout, the
+   * call rejects with the original error, even though the round may have tripped.
    *
    * @param use called with the ticket in the same event loop turn in which the round is seen to have tripped
    */

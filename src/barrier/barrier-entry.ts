@@ -66,9 +66,9 @@ export class BarrierEntry implements AsyncDisposable {
    * Leaves the barrier and waits until all other parties have left. Costs one round trip and a watch, or two
    * round trips and no watch for the last party. Idempotent: only the options of the first call apply.
    *
-   * The party has left whether the call resolves or rejects. If it stops waiting (timeout, signal or close),
-   * it has gone on without the other parties, so they get `BrokenBarrierError`, unless all of them left
-   * before etcd learned of it.
+   * The party has left whether the call resolves or rejects. A party that stops waiting (timeout, signal or
+   * close) continues without the others, which breaks the round. The other parties then get
+   * `BrokenBarrierError`, unless all of them left before etcd learned that this party had stopped waiting.
    *
    * @throws BrokenBarrierError if another party died inside the barrier, or stopped waiting for the others to
    *   leave
@@ -139,7 +139,8 @@ export class BarrierEntry implements AsyncDisposable {
     const { keys } = this.#arrival;
     const { session } = this.#ticket;
     const line = this.#departures();
-    // Continues after the wait is aborted, because a party that has gone must not remain inside.
+    // This request continues even if the wait is aborted, because a party that has moved on must not remain
+    // inside.
     const taking = takeTicketIf(line.request(session, { entered: ticketNameIn(this.key) }, wait), {
       signal: session.signal,
       retriesUnavailable: true,

@@ -24,9 +24,9 @@ export interface BarrierLineSpec {
 }
 
 /**
- * The party that reads the whole barrier on arrival, by connection and barrier. Parties that arrive while it
- * waits get the state from its view. If each party read for itself, 1,000 parties in one process would read
- * 1,000 tickets each.
+ * For each connection and barrier, the one party that reads the whole barrier on arrival. Parties that arrive
+ * while that party waits get the state from its `LineView`. If each party read for itself, 1,000 parties in
+ * one process would read 1,000 tickets each.
  */
 const readers = new WeakMap<ClientContext, Map<string, BarrierLine>>();
 

@@ -142,8 +142,8 @@ export class BarrierState {
   }
 
   /**
-   * Checks whether all of these tickets still exist. No ticket can be inserted between them, so they all
-   * exist if the first and the last are still the same distance apart.
+   * Checks whether all of these tickets still exist. A new ticket always joins at the back, so none is
+   * missing if the first and the last still exist and are the same distance apart.
    *
    * @param tickets tickets that were adjacent in an earlier state, in order
    */

@@ -5,7 +5,7 @@ import { leaveLine } from '../line/remove-ticket.js';
 import { type BarrierProgress, Arrival } from './arrival.js';
 import { type BarrierOptions, checkParties } from './options.js';
 
-/** A tripped round, as seen by one of its parties. */
+/** A round in which all parties have arrived, as seen by one of those parties. */
 export interface BarrierRound {
   /**
    * The round number, which is an etcd revision. It is the same for all parties of the round, and greater
@@ -50,9 +50,9 @@ export class CyclicBarrier {
    * Waits until all parties have arrived. Costs one round trip and a watch, or two round trips and no watch
    * for the last party.
    *
-   * A party that gives up is not counted. If the round trips before the withdrawal reaches etcd, the call
-   * still resolves. The call rejects without knowing the outcome only if etcd does not respond within one
-   * request timeout.
+   * A party that gives up (timeout, signal or close) withdraws and is not counted. If the round trips before
+   * the withdrawal reaches etcd, the call still resolves. If etcd does not respond to the withdrawal within
+   * one request timeout, the call rejects with the original error, even though the round may have tripped.
    *
    * @throws BrokenBarrierError if a party died; ConflictError if other parties specify a different number of
    *   parties

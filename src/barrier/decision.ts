@@ -13,11 +13,13 @@ export interface Proposal {
   /** Comparisons that succeed as long as the outcome is still valid. */
   readonly if: readonly Compare[];
   /**
-   * Builds the write. It is lazy because an outcome can list 1,000 parties, each of which has this proposal.
+   * Builds the write. It is lazy because an outcome can list 1,000 parties. Each of them creates this
+   * proposal, but usually only one sends it.
    */
   readonly then: () => PutOp;
   /**
-   * Whether this party proposes the outcome without delay. The other parties propose it only if that fails.
+   * Whether this party is the designated proposer, which writes the outcome without delay. The other parties
+   * propose the outcome only if it has not appeared after a delay.
    */
   readonly isMine: boolean;
 }

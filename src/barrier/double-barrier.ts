@@ -7,7 +7,8 @@ import { BarrierEntry } from './barrier-entry.js';
 
 /**
  * A barrier that `parties` processes or tasks enter together and leave together. No party enters until all
- * have arrived, and no party finishes until all have left.
+ * have arrived, and no party finishes until all have left. One such set of parties is a round, and the round
+ * trips when its last party arrives.
  *
  * Guarantees:
  * - No party enters until all parties of the round were waiting at the same etcd revision.
@@ -18,8 +19,8 @@ import { BarrierEntry } from './barrier-entry.js';
  * - If a party dies while waiting to enter and another party detects that, all parties of the round get
  *   `BrokenBarrierError`. A party that gives up (timeout, signal or close) does not break the round, and
  *   another party can take its place. The next round is unaffected.
- * - Parties beyond the expected number, and parties that arrive while a round is inside, get a
- *   `ConflictError` immediately.
+ * - Parties beyond the expected number, and parties that arrive while those of the previous round are still
+ *   inside, get a `ConflictError` immediately.
  *
  * One process can contain several parties. If no party detects a death before the round trips, because all of
  * them were disconnected at the time, the round does not break and waits for one more party.
@@ -42,9 +43,10 @@ export class DoubleBarrier {
    * Waits until all parties have arrived, then enters. Costs one round trip and a watch, or two round trips
    * and no watch for the last party.
    *
-   * A party that gives up is not counted. If the round trips before the withdrawal reaches etcd, the call
-   * still resolves. The call rejects without knowing the outcome only if etcd does not respond within one
-   * request timeout. If the party is inside by then, the other parties see it as dead.
+   * A party that gives up (timeout, signal or close) withdraws and is not counted. If the round trips before
+   * the withdrawal reaches etcd, the call still resolves. If etcd does not respond to the withdrawal within
+   * one request timeout, the call rejects with the original error. If the round did trip in that case, the
+   * other parties see this party as dead.
    *
    * @throws BrokenBarrierError if a party died; ConflictError if all parties have already arrived, if the
    *   previous round is still inside, or if other parties specify a different number of parties

@@ -35,12 +35,11 @@ export interface CloseGateOptions {
  * Guarantees:
  * - A waiter passes if the gate was open at any etcd revision since its call, even if the gate has closed
  *   again.
- * - If several processes close the gate concurrently, one succeeds and the others get an error.
+ * - If several processes close the gate concurrently, one succeeds and the others get `AlreadyExistsError`.
  * - A delayed request to open the gate has no effect if the gate was closed again in the meantime.
  *
- * With `{ path }`, the path is used as the key, as in Go's `recipes.Barrier`, so both libraries can close,
- * open and wait for the same gate. This includes Go clients before 3.6, which wait for a put followed by a
- * delete.
+ * With `{ path }`, the path is used as the key, as in Go's `recipes.Barrier`, so both libraries can share one
+ * gate. This includes Go clients before 3.6, which wait for a put followed by a delete.
  *
  * Not guaranteed: that the gate is still open after a process has passed. With `whileAlive`, the gate also
  * opens if the process that closed it only appears dead, because it was disconnected or paused for longer

@@ -158,8 +158,8 @@ export class CountDownLatch {
   }
 
   /**
-   * Deletes the latch and all its arrivals. The next arrival creates a new latch. Calls that are waiting for
-   * the old latch reject.
+   * Deletes the latch and all its arrivals. The next arrival creates a new latch. Pending `wait` calls on the
+   * old latch reject with `ConflictError`.
    *
    * @throws UnavailableError (nothing was changed); OutcomeUnknownError (the latch may or may not have been
    *   deleted); AuthError

@@ -4,7 +4,8 @@ import type { BarrierKeys } from './barrier-keys.js';
 import type { BarrierState } from './barrier-state.js';
 
 /**
- * The maximum number of these keys that one transaction deletes. etcd allows 128 operations per transaction.
+ * The maximum number of outcome keys that one transaction deletes. etcd allows 128 operations per
+ * transaction.
  */
 const maxRemovals = 50;
 
@@ -32,8 +33,8 @@ export function unneededKeys(keys: BarrierKeys, seen: BarrierState, mine: string
 }
 
 /**
- * Returns an operation that deletes the remaining keys of a barrier if it is empty. etcd must check that,
- * because a party may have just arrived.
+ * Returns an operation that deletes the remaining keys of a barrier if the barrier is empty. The emptiness
+ * check is part of the transaction, because a party may arrive at any moment.
  */
 export function removeAllIf(keys: BarrierKeys, isEmpty: readonly Compare[]): Op {
   return txn({ if: isEmpty, then: [remove(keys.withdrawal), remove(keys.outcomes())] });

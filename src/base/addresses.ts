@@ -6,7 +6,7 @@ const schemes = /^(https?:\/\/|unixs?:)/i;
  * spaces, surrounding quotes, a trailing `/`, and an uppercase or missing scheme. An address without a scheme
  * inherits the scheme of the first address, or else the scheme implied by `hasTls`.
  *
- * The name of an embedded engine (`memory:NAME`) may contain commas.
+ * The name of an in-memory engine (`memory:NAME`) may contain commas.
  *
  * @returns each address as `scheme://host:port`, if it is well formed
  */

@@ -6,7 +6,8 @@ export type Signal = AbortSignal | Cancellation;
 
 /**
  * A lightweight `AbortController` for internal use. The library completes thousands of calls per second and
- * rarely aborts one, and a real controller costs more than a request. Subscribe with `whenAborted`.
+ * rarely aborts one, and creating a real controller for each call would cost more than the request itself.
+ * Subscribe with `whenAborted`.
  */
 export class Cancellation {
   // These are fields instead of accessors, because every step of every call reads them.

@@ -24,8 +24,8 @@ export interface DiagnosticEvents {
   /** A configuration value or setting changed. `revision` is 0n if the fallback is in effect. */
   'conclave:config-changed': { key: string; revision: bigint };
   /**
-   * Either the stored value is unusable and the last good value stays in effect, or the watch failed and will
-   * be retried.
+   * A configuration value could not be updated. Either the stored value is invalid or missing and the last
+   * valid value stays in effect, or the watch failed and will be retried.
    */
   'conclave:config-failed': { key: string; error: unknown };
   'conclave:session-opened': { leaseId: bigint; ttlMs: number };

@@ -51,8 +51,8 @@ export function isConclaveError<Code extends ErrorCode = ErrorCode>(
 }
 
 /**
- * A wait exceeded its `timeoutMs`. Nothing is held, and any ticket left in the wait queue is removed in the
- * background.
+ * A wait exceeded its `timeoutMs`. Nothing is held. If the call had joined a wait queue, its ticket (its key
+ * in etcd) is removed in the background.
  */
 export class WaitTimeoutError extends ConclaveError {
   readonly code = 'WAIT_TIMEOUT';
@@ -237,7 +237,7 @@ export class InvalidValueError extends ConclaveError {
   }
 }
 
-/** The operation is not supported here, for example cluster administration on the embedded engine. */
+/** The operation is not supported here, for example cluster administration on the in-memory engine. */
 export class UnsupportedError extends ConclaveError {
   readonly code = 'UNSUPPORTED';
 }
@@ -265,7 +265,7 @@ export class InvalidRequestError extends ConclaveError {
   readonly code = 'INVALID_REQUEST';
 }
 
-/** The requested revision is newer than the latest revision of the member that responded. */
+/** The requested revision is newer than the latest revision of the etcd member that responded. */
 export class FutureRevisionError extends ConclaveError {
   readonly code = 'FUTURE_REVISION';
 }

@@ -71,7 +71,10 @@ export function parseMessageKey(
   return ticket === undefined ? undefined : { kind: kind as MessageKind, ticket };
 }
 
-/** Returns the key prefix of a session's receipts. */
+/**
+ * Returns the key prefix of a session's receipts. A receipt is a key that a transaction writes so that the
+ * session can later determine whether the transaction was applied.
+ */
 export function receiptPrefix(namespace: string, leaseId: bigint): string {
   return `${namespace}/did/${leaseId.toString(16).padStart(16, '0')}/`;
 }
@@ -191,8 +194,8 @@ const persistentKeyPatterns: readonly RegExp[] = [
 ];
 
 /**
- * Checks whether a key is meant to persist after all clients disconnect, as a setting does and a ticket does
- * not.
+ * Checks whether a key is meant to persist after all clients disconnect. For example, a setting persists and
+ * a ticket does not.
  */
 export function isPersistentKey(key: string): boolean {
   return persistentKeyPatterns.some((pattern) => pattern.test(key));

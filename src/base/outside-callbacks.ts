@@ -12,9 +12,9 @@ export function callbackStorage<T>(): AsyncLocalStorage<T | undefined> {
 /**
  * Runs user code outside the context of any enclosing Conclave callback.
  *
- * A callback can trigger such code without calling it. For example, the first caller to check the clock
- * notifies all other holders of a lost session. The triggered code must not reenter a lock just because that
- * callback holds it. The user's own async contexts are preserved.
+ * A callback can trigger unrelated user code. For example, the first caller that finds the session's deadline
+ * has passed runs the abort listeners of all other holders. Those listeners must not be able to reenter a
+ * lock just because that caller holds it. The user's own async contexts are preserved.
  */
 export function outsideCallbacks(work: () => void): void {
   storages.reduce((inner, storage) => () => storage.run(undefined, inner), work)();

@@ -22,8 +22,8 @@ export interface Runtime {
   probe(name: Probe): void;
   /**
    * Returns a promise to await before completing a call that needs no I/O, or undefined if there is no need
-   * to wait. It returns a promise only after such calls have starved the event loop for a while. Otherwise, a
-   * loop of them would block all timers, including session renewal.
+   * to wait. Without this pause, a loop of such calls would block all timers, including session renewal. A
+   * promise is returned only after such calls have starved the event loop for a while.
    *
    * @default never waits, as in virtual time
    */
@@ -147,8 +147,8 @@ export function sharedClockMs(): number {
 }
 
 /**
- * Keeps the process alive with a timer. Our sockets and background timers do not, so an application that only
- * waits for a signal would exit.
+ * Keeps the process alive with a timer. The library's sockets and background timers do not keep it alive, so
+ * without this timer, an application that only waits for a signal would exit.
  */
 export function keepProcessAlive(runtime: Runtime): Timer {
   let timer = runtime.setTimer(maxTimerMs, renew);

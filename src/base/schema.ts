@@ -116,7 +116,10 @@ function outputOf(result: SchemaResult<unknown>, what: string): unknown {
   throw new InvalidValueError(`${what} is not valid: ${describe(issues)}`, issues);
 }
 
-/** In some libraries, schemas are functions. */
+/**
+ * Returns the schema's `~standard` property. Accepts functions too, because in some libraries a schema is a
+ * function.
+ */
 function standardOf(schema: unknown): unknown {
   if (!isObject(schema) && typeof schema !== 'function') return undefined;
   return '~standard' in schema ? schema['~standard'] : undefined;

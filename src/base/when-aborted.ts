@@ -13,7 +13,7 @@ const listenersBySignal = new WeakMap<AbortSignal, AbortListeners>();
  *
  * Thousands of calls may share one signal, such as the session's signal or the application's shutdown signal.
  * Node scans all listeners of a signal whenever one is added or removed, and warns about a leak when there
- * are more than ten.
+ * are more than ten. This function therefore registers only one Node listener per signal.
  *
  * @param listener must not throw, or the remaining listeners are skipped
  * @returns an idempotent function that removes the listener

@@ -52,7 +52,10 @@ export class ConfigWatcher {
   #seen: ProcessedState | undefined;
   /** The last observed mod revision of each key. */
   #modRevisions = new Map<KeyText, bigint>();
-  /** The `store.generation` in which the last state was observed. */
+  /**
+   * The `store.generation` in which the last state was observed. The generation changes when the etcd cluster
+   * is re-created or restored from a snapshot.
+   */
   #generation = 0;
   #confirmedAt = -Infinity;
 
@@ -163,8 +166,8 @@ export class ConfigWatcher {
     const { store } = this.#connection;
     const states = mirrorChanges(store, this.#spec.target, { signal: this.signal, onConfirmed });
     for await (const state of states) {
-      // A new store generation is always observed first by a read. Its data may reuse revisions that were
-      // seen before.
+      // After the cluster is replaced, the first state always comes from a read. The new cluster may reuse
+      // revision numbers, so forget the last state.
       if (state.readAt !== undefined && this.#generation !== store.generation) {
         this.#seen = undefined;
         this.#generation = store.generation;

@@ -37,7 +37,7 @@ type GoodValues<Value> = Snapshot<ValidValue<Value>>;
 class TreeState<Value> implements Difference {
   readonly revision: bigint;
   readonly good: GoodValues<Value>;
-  /** The names that changed since the previous state (`number - 1`). */
+  /** The names that changed since the previous state. */
   readonly changed: readonly string[];
   readonly removed: readonly string[];
   readonly number: number;
@@ -56,8 +56,8 @@ class TreeState<Value> implements Difference {
   }
 
   /**
-   * The settings as a map. It is built lazily, because with thousands of settings that costs more than
-   * applying one change.
+   * The settings as a map. The map is built on first access, because with thousands of settings, building it
+   * costs more than applying a change.
    */
   get settings(): ReadonlyMap<string, Value> {
     this.#settings ??= this.good.toMap(({ value }) => value);
@@ -126,9 +126,9 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   }
 
   /**
-   * The settings, sorted by name. Empty before `ready`. Performs no I/O, and returns the same object until a
-   * setting changes. Each version is a separate map, so with thousands of settings, retain the values you
-   * need instead of many maps.
+   * The settings, sorted by name. Empty before `ready`. Performs no I/O, and returns the same map until a
+   * setting changes. Every change produces a new, complete map. With thousands of settings, keeping many old
+   * maps therefore uses a lot of memory, so keep only the values that you need.
    */
   get current(): ReadonlyMap<string, Value> {
     return this.#state.settings;
@@ -145,8 +145,8 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   }
 
   /**
-   * Resolves once the stored settings are loaded. From then on, `current` is kept up to date. Invalid
-   * settings do not delay it.
+   * Resolves once the stored settings are loaded, even if some of them are invalid. From then on, `current`
+   * is kept up to date.
    *
    * @throws WaitTimeoutError; the signal's reason; ClosedError; AuthError; TypeError, RangeError for invalid
    *   options
@@ -228,8 +228,8 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   }
 
   /**
-   * Stops the watch and fails all readers with `ClosedError`. `current` keeps its value. Idempotent, and
-   * never rejects.
+   * Stops the watch. Active `changes` and `errors` iterators throw `ClosedError`, and `current` keeps its
+   * value. This method is idempotent and never rejects.
    */
   async close(): Promise<void> {
     await this.#watcher.close();

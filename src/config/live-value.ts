@@ -98,8 +98,8 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   }
 
   /**
-   * An upper bound on how long `current` has been out of date, in milliseconds. Infinity before `ready`. It
-   * stays below 30 s while etcd is reachable, because the client checks every 15 s that the watch has
+   * An upper bound on how long `current` has been out of date, in milliseconds. Infinity before `ready`. The
+   * value stays below 30 s while etcd is reachable, because the client checks every 15 s that the watch has
    * reported all changes.
    */
   get staleMs(): number {
@@ -110,8 +110,8 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    * Resolves once the stored value is loaded. From then on, `current` is kept up to date. Costs one read and
    * one watch, regardless of how often it is called. Keeps waiting while etcd is unreachable.
    *
-   * @throws NotFoundError if nothing is stored, or InvalidValueError if the stored value is invalid, unless
-   *   there is a fallback. The key is still watched, so you can call `ready` again
+   * @throws NotFoundError if nothing is stored, or InvalidValueError if the stored value is invalid. Neither
+   *   is thrown if there is a fallback. The key is still watched afterward, so you can call `ready` again
    * @throws InvalidValueError if the schema rejects the fallback
    * @throws WaitTimeoutError; the signal's reason; ClosedError; AuthError; TypeError, RangeError for invalid
    *   options
@@ -126,9 +126,9 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    * Yields the current value as soon as there is one, and then each new value. Storing the same value again
    * is not a change.
    *
-   * @throws the signal's reason; ClosedError; AuthError if this process lacks permission to read the key. In
-   *   that case `current` keeps its value, the read is retried every 5 s, and a new call to `changes` resumes
-   *   from there
+   * @throws the signal's reason; ClosedError; AuthError if this process lacks permission to read the key.
+   *   After an AuthError, `current` keeps its value and the read is retried every 5 s. Call `changes` again
+   *   to continue from the current value
    */
   async *changes(options: ReadOptions = {}): AsyncGenerator<Value, void, undefined> {
     let last: ValidValue<Value> | undefined;
@@ -194,8 +194,8 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   }
 
   /**
-   * Stops the watch and fails all readers with `ClosedError`. `current` keeps its value. Idempotent, and
-   * never rejects.
+   * Stops the watch. Active `changes` and `errors` iterators throw `ClosedError`, and `current` keeps its
+   * value. This method is idempotent and never rejects.
    */
   async close(): Promise<void> {
     await this.#watcher.close();

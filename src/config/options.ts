@@ -9,9 +9,11 @@ export interface ConfigOptions<Schema extends StandardSchema = StandardSchema, F
    */
   readonly schema?: Schema;
   /**
-   * The value to use until a valid one is stored. Specify it in its stored form.
+   * The value to use until a valid one is stored. Specify it as it would be stored, before any schema
+   * transform.
    *
-   * @default none, so `ready` rejects if no valid value is stored
+   * @default none, so `ready` rejects with `NotFoundError` if no value is stored, or with `InvalidValueError`
+   *   if the stored value is invalid
    */
   readonly fallback?: Fallback;
 }

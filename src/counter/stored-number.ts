@@ -21,8 +21,8 @@ type Next = (value: bigint) => bigint | undefined;
 
 /**
  * A number stored under one key, which many processes may update concurrently. Each update is applied exactly
- * once, even if its response is lost, because its transaction compares the revision that it replaces and
- * writes a receipt.
+ * once, even if its response is lost. Its transaction compares the revision that it replaces, and writes a
+ * receipt (a key that proves that the transaction was applied).
  */
 export class StoredNumber {
   readonly key: string;
@@ -75,7 +75,8 @@ export class StoredNumber {
   }
 
   async #attempt(next: Next, signal: AbortSignal): Promise<boolean> {
-    // A change since the last call does not indicate contention, so the second attempt skips the backoff.
+    // The first try uses the cached value, which may simply be old. Its failure does not indicate contention,
+    // so the second try follows without a backoff.
     const isReplaced = (await this.#try(next, signal)) ?? (await this.#try(next, signal));
     if (isReplaced === undefined) throw conflict;
     return isReplaced;
@@ -107,8 +108,8 @@ export class StoredNumber {
     if (result.isDone) {
       this.#known = { value, modRevision: result.revision };
     } else {
-      // The cached value was wrong, even if it looks newer than the response. etcd may have been restored
-      // from a snapshot.
+      // Discard the cached value even if its revision is higher than the one in the response, because etcd
+      // may have been restored from a snapshot.
       if (this.#known.modRevision === modRevision) this.#known = absent;
       this.#remember(kvsOf(result.responses)[0]);
     }

@@ -54,8 +54,8 @@ export interface Observation {
  * Guarantees:
  *
  * - At any etcd revision there is at most one leader, and its lease has not expired. If a candidate loses its
- *   session while waiting, `campaign` rejects and the candidate never becomes the leader (unlike Go's
- *   `concurrency.Election`).
+ *   session while waiting, `campaign` rejects with `SessionLostError` and the candidate never becomes the
+ *   leader (unlike Go's `concurrency.Election`).
  * - Candidates become leader in FIFO order, unless they yield because of `priority` or `transferTo`.
  * - Each leader's `fencingToken` is greater than the token of every earlier leader.
  * - `observe` reports every leader and every period without a leader, in order.
@@ -64,8 +64,9 @@ export interface Observation {
  * another process has taken over. Guard writes to etcd with `leadership.guard()`, and writes to other systems
  * with `leadership.fencingToken`.
  *
- * If the leader crashes, the next candidate takes over when the lease expires. In the worst case, that takes
- * twice the TTL plus the time that etcd needs to elect its own leader.
+ * If the leader crashes, the next candidate takes over when the lease expires. In the worst case, the etcd
+ * cluster elects a new leader of its own in the meantime, which restarts the lease's TTL. The takeover then
+ * takes twice the TTL plus the duration of that etcd election.
  *
  * The algorithm is the same as in etcd's Go client (`concurrency.Election`). With `{ path }`, the keys are
  * also the same.
@@ -93,8 +94,8 @@ export class Election {
    * candidate. Otherwise it takes one round trip and a watch, and no further request when the candidate
    * becomes leader.
    *
-   * If this rejects, the candidate has left the election. A ticket whose state is unknown is cleaned up in
-   * the background, at the latest when the session ends.
+   * If the call throws, the candidate has left the election. Any ticket (key in the election's wait queue)
+   * that the call may have created is removed in the background, at the latest when the session ends.
    *
    * @param value the value that observers see
    * @throws WaitTimeoutError if `timeoutMs` elapses. The message identifies the leader.
@@ -141,8 +142,8 @@ export class Election {
    * Returns the current leader, which is the first candidate in the wait queue. Takes one read.
    *
    * A crashed leader is reported until its lease expires. With priorities, this may briefly report a
-   * candidate that then yields to a higher-priority candidate, without its `campaign` ever resolving in
-   * between.
+   * candidate that is about to yield to a higher-priority candidate. The yielding candidate never acts as the
+   * leader at that point, because its `campaign` has not resolved.
    */
   async leader(): Promise<Leader | undefined> {
     this.#connection.closing.throwIfAborted();

@@ -26,8 +26,8 @@ export interface AcquirerOptions {
   /** The attributes of the `wait` and `hold` activities. @default not reported, as for internal locks */
   readonly lock?: Omit<LockFacts, 'namespace'>;
   /**
-   * Makes contenders in this process queue locally, so that only the first of them wait in etcd. Requires a
-   * single wait queue.
+   * Makes contenders in this process queue locally, so that only those at the front of the local queue wait
+   * in etcd. Requires a single wait queue.
    *
    * @default every contender waits in etcd
    */
@@ -70,9 +70,10 @@ export class Acquirer {
   /**
    * Joins the wait queue and waits until the ticket is admitted.
    *
-   * On timeout, abort or session loss, this rejects immediately. In the background, the ticket is then handed
-   * to the next local waiter or removed, at the latest when the session ends. This also applies if the
-   * request that creates the ticket is still in flight.
+   * On timeout, abort or session loss, the call rejects immediately with `WaitTimeoutError`, the signal's
+   * reason or `SessionLostError`. In the background, the ticket is then handed to the next local waiter or
+   * removed, at the latest when the session ends. This also applies if the request that creates the ticket is
+   * still in flight.
    */
   acquire<H extends Hold>(spec: TicketSpec, options: WaitOptions, make: MakeHold<H>): Promise<H> {
     return this.#reported(() => this.#acquire(spec, options, make));
@@ -226,14 +227,14 @@ export class Acquirer {
   /**
    * Creates a hold from an admitted ticket.
    *
-   * @throws the wait's abort reason if it was aborted in the meantime, because `close` has already signaled
-   *   all holds to stop and would miss this one
+   * @throws the wait's abort reason if the wait was aborted in the meantime. If `close` aborted it, `close`
+   *   has already signaled all holds to stop and would miss a hold created afterward
    */
   async #grant<H extends Hold>(ticket: Ticket, turn: LocalTurn, wait: Wait, make: MakeHold<H>): Promise<H> {
     try {
       if (ticket.entries.some(({ line }) => line.delay)) await wait.race(untilLockDelaysPass(ticket, wait));
       if (!ticket.session.isValid()) wait.waitReason = noResponse;
-      // Both checks must run in the same tick in which the hold is registered.
+      // The session check and the abort check must run in the same tick in which the hold is registered.
       while (!ticket.session.isValid()) await ticket.session.untilValid(wait.ended);
       wait.ended.throwIfAborted();
       let holding = turn;

@@ -5,8 +5,8 @@ import type { ClientContext } from './client-context.js';
 import { commitExactlyOnceAcrossSessions } from './exactly-once.js';
 
 /**
- * Runs `atomically` and writes a receipt in the same transaction. If the response is lost, the receipt shows
- * whether the writes were applied.
+ * Runs `atomically` and writes an extra key, the receipt, in the same transaction. If the response is lost,
+ * the receipt shows whether the writes were applied.
  */
 export function atomicallyExactlyOnce<T>(
   connection: ClientContext,

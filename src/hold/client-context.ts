@@ -33,8 +33,8 @@ class Task {
   markCalledClose = (): void => {};
   readonly ended = new Promise<void>((resolve) => (this.end = resolve));
   /**
-   * Resolves when the task itself calls `close`. The task may await that call, so other tasks that do the
-   * same must not wait for it.
+   * Resolves when the task itself calls `close`. The task may be awaiting that call, so two tasks that both
+   * call `close` would deadlock if they waited for each other.
    */
   readonly calledClose = new Promise<void>((resolve) => (this.markCalledClose = resolve));
 }
@@ -68,8 +68,8 @@ export class ClientContext {
   readonly #closedController = new AbortController();
   readonly #opening = new Mutex();
   /**
-   * The next attempt to open a session, shared by all calls made before it starts. Sharing it means that
-   * callers that give up leave nothing queued.
+   * The next attempt to open a session, shared by all calls made before it starts. Because it is shared,
+   * callers that give up do not leave their own attempts queued on `#opening`.
    */
   #nextOpening: Promise<Session> | undefined;
   readonly #parent: ClientContext | undefined;
@@ -188,7 +188,7 @@ export class ClientContext {
 
   /**
    * Avoids a deadlock when a callback awaits `close`, which in turn waits for that callback. Resolves when
-   * only the holds of such callbacks remain.
+   * the only remaining holds belong to callbacks that called `close`.
    *
    * @returns undefined if `close` does not wait for the caller
    */

@@ -51,13 +51,15 @@ export type ExactlyOnceResult =
 
 /**
  * Applies `then` in one transaction if the conditions hold when etcd receives it. The transaction is applied
- * once or not at all. If the response is lost, this determines the outcome, even after the session has ended.
+ * once or not at all. It also writes a receipt, which is a key that proves that it was applied. If the
+ * response is lost, this function reads the receipt to determine the outcome, even after the session has
+ * ended.
  *
  * @throws SessionLostError, UnavailableError, NotFoundError (another lease used in `then` is gone) or the
  *   signal's reason (it aborted between attempts). In these cases, nothing was applied.
- * @throws OutcomeUnknownError if the outcome is still unknown a few seconds after the signal aborts or when
- *   the store is closed, if the revision at which the session ended has been compacted, or if etcd is over
- *   quota
+ * @throws OutcomeUnknownError if the outcome cannot be determined. That happens if it is still unknown a few
+ *   seconds after the signal aborts, if the store is closed, if the revision at which the session ended has
+ *   been compacted, or if etcd is over quota.
  */
 export async function commitExactlyOnce(
   session: Session,
@@ -67,7 +69,8 @@ export async function commitExactlyOnce(
   return session.receipts.with((receipt) => {
     const currentParts = (): ExactlyOnceParts => {
       if (typeof request !== 'function') return request;
-      // The transaction compares both revisions.
+      // The transaction compares the revisions of both the session's epoch and the receipt, so etcd has
+      // reached the higher of the two.
       const { revision } = session.epoch;
       return request(receipt.modRevision > revision ? receipt.modRevision : revision);
     };
@@ -199,8 +202,9 @@ async function settle(session: Session, key: string, signal: AbortSignal): Promi
 }
 
 /**
- * Determines the outcome while etcd is over quota, when the fence cannot be written either. etcd did respond,
- * and it still applies the request that crosses the quota. In that case, the receipt exists.
+ * Determines the outcome while etcd is over quota, when `fenceThenRead` cannot write either. No fence is
+ * needed, because etcd did respond. etcd applies the request that crosses the quota even though it reports an
+ * error, and in that case the receipt exists.
  *
  * @throws `error` if the receipt does not exist
  */

@@ -47,8 +47,8 @@ export class Grant implements Note {
   }
 
   /**
-   * Builds the write that records `heldSince`. It compares the mod revision, which never repeats, so a
-   * delayed duplicate or a write that another write overtook has no effect.
+   * Builds the write that records `heldSince`. The write compares the ticket's mod revision, which never
+   * repeats. It therefore has no effect if it arrives twice, or after another write to the ticket.
    */
   writeOn(ticket: KeyValue): TxnOp | undefined {
     const value = withHeldSince(ticket, this.heldSince);
@@ -83,8 +83,8 @@ export class Grant implements Note {
   }
 
   /**
-   * Registers a transaction that may replace this ticket. If it does and `replacedBy` is not called, `leave`
-   * releases the replacement.
+   * Registers a transaction that may replace this ticket. If the transaction creates a new ticket and
+   * `replacedBy` is never called, `leave` releases the new ticket.
    *
    * @returns the result of `taking`
    */

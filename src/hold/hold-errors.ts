@@ -1,6 +1,9 @@
 import { FencedOutError, type HoldFacts, OutcomeUnknownError } from '../base/errors.js';
 
-/** Explains why a hold is unreliable while its session is suspect. */
+/**
+ * Explains why a hold is unreliable while its session is in doubt, which means that the lease may have
+ * expired.
+ */
 export const suspectSessionReason =
   'the wall clock jumped, so the machine may have been suspended; the next lease renewal will show whether the session survived';
 

@@ -132,9 +132,9 @@ export class Hold implements AsyncDisposable {
   /**
    * Returns conditions that fence a `store.txn` with this hold. Use them as `if: [...hold.guard()]`.
    *
-   * etcd evaluates the conditions as true exactly as long as the ticket exists, regardless of what this
-   * process believes. For a write lock, they also become false after a downgrade. Reentrant holds share one
-   * ticket, so their conditions stay true until the last of them is released.
+   * etcd evaluates the conditions as true exactly as long as the hold's ticket (its key in etcd) exists,
+   * regardless of what this process believes. For a write lock, they also become false after a downgrade.
+   * Reentrant holds share one ticket, so their conditions stay true until the last of them is released.
    *
    * Like `isHeld`, this method checks the local clock and may abort `signal`.
    */
@@ -256,7 +256,7 @@ export class Hold implements AsyncDisposable {
     return this.grant.ticket.request.spec;
   }
 
-  /** Like `assertHeld`, but does not throw while the session is only suspect. @throws HoldLostError */
+  /** Like `assertHeld`, but does not throw while the session is only in doubt. @throws HoldLostError */
   protected assertActive(): void {
     this.#checkForLoss();
     if (this.#state !== 'held') throw this.#loss ?? this.#notHeld();
@@ -278,8 +278,8 @@ export class Hold implements AsyncDisposable {
   }
 
   /**
-   * Commits under the session's epoch. This lets a release fence off in-flight commits even if other holds
-   * keep the ticket alive.
+   * Commits with a comparison on the session's epoch (the mod revision of the session's key). A release can
+   * then invalidate in-flight commits by advancing the epoch, even if other holds keep the ticket alive.
    *
    * @returns undefined if the hold's guard failed
    */
@@ -323,8 +323,8 @@ export class Hold implements AsyncDisposable {
     const { session } = this.grant.ticket;
     session.options.runtime.probe('hold.release');
     try {
-      // An unshared ticket is deleted, which fences in-flight commits by itself. If the session ends in the
-      // meantime, that also deletes the ticket.
+      // Only a shared ticket needs this fence, because deleting an unshared ticket already makes in-flight
+      // commits fail. The fence may fail if the session ends, but that deletes the ticket too.
       if (this.#commitsInFlight > 0 && this.grant.isShared)
         await session.epoch.fenceThenRead([]).catch(() => {});
       if (await this.grant.leave()) {

@@ -6,7 +6,8 @@ import type { Session } from '../session/session.js';
 import type { Ticket } from '../line/ticket.js';
 
 /**
- * How long a contender keeps the other contenders of its process waiting locally, where they need no ticket.
+ * How long a contender makes the other contenders in its process wait locally. A contender that waits locally
+ * needs no ticket in etcd.
  *
  * - `until released`: for exclusive locks.
  * - `until granted`: for locks that allow several holders.

@@ -85,9 +85,10 @@ interface Timestamp {
  * Issues the tokens of a rate limit that all processes share.
  *
  * A process reserves tokens in blocks. Each block is a ticket whose weight is the number of tokens, and the
- * ticket remains until `perMs` after its last token was used. The weights of all admitted tickets add up to
- * at most `max`. Every token used in the last `perMs` is therefore covered by an existing ticket. This
- * depends only on the rate of each process's clock, not on the time that it shows.
+ * ticket remains until `perMs` after its last token was used. Every token used in the last `perMs` is
+ * therefore covered by an existing ticket. The weights of all admitted tickets add up to at most `max`, so
+ * the limit holds. This requires the clocks of all processes to run at the same speed, but not to be
+ * synchronized.
  *
  * A block must outlive its process, or a restart would reissue all tokens. An admitted ticket is therefore
  * moved to a sufficiently long lease that is never renewed.
@@ -119,7 +120,8 @@ export class TokenSupply {
   }
 
   /**
-   * Waits for tokens. The order is FIFO by call within this process, and by block across processes.
+   * Waits for tokens. Calls within this process are served in FIFO order. Across processes, blocks are
+   * granted in FIFO order.
    *
    * @throws the abort reason of `wait`; AuthError
    */
@@ -297,7 +299,10 @@ export class TokenSupply {
     ticket.session.runInBackground(leaving());
   }
 
-  /** Schedules cleanup. It is skipped once the client is closed, because the lease then does the cleanup. */
+  /**
+   * Schedules cleanup. The cleanup is skipped once the client is closed, because the keys are then deleted
+   * when their lease expires.
+   */
   #later(delayMs: number, act: () => void): void {
     const { runtime, closing } = this.#connection;
     sleep(runtime, delayMs, { background: true, signal: closing }).then(act, () => {});

@@ -16,7 +16,8 @@ export interface WheneverHeldOptions {
   readonly pauseMs?: number;
   /**
    * Called when the callback throws. The callback is then retried with exponential backoff, which doubles
-   * with each consecutive error up to one minute. Without `onError`, the call rejects with the error.
+   * with each consecutive error up to one minute. Without `onError`, the method that runs the callback (such
+   * as `lead`) rejects with the error.
    */
   readonly onError?: (error: unknown) => void;
 }
@@ -122,8 +123,8 @@ async function runWhileHeld<H extends Hold>(
   try {
     await raceSignal(finished, signal);
   } catch {
-    // Signaled to stop. A callback that outlasts the drain releases its hold when it returns. `close` may cut
-    // the drain short.
+    // The callback was signaled to stop, so wait up to `drainTimeoutMs` for it, or until `close` finishes. A
+    // callback that takes longer releases its hold when it returns.
     const draining = raceSignal(finished, connection.closed);
     if (drainTimeoutMs === Infinity) await draining.catch(() => {});
     else await settledWithin(connection.runtime, draining, drainTimeoutMs);

@@ -17,8 +17,9 @@ export function isAdmittedImmediately(ticket: Ticket): boolean {
 }
 
 /**
- * Resolves when the rule admits a ticket in all its wait queues. The evidence must come from a single
- * revision that contains the ticket and is not older than its create revision.
+ * Resolves when the rule admits a ticket in all its wait queues. The rule must be evaluated on the state at a
+ * single revision. That state must contain the ticket and must not be older than the ticket's create
+ * revision.
  *
  * @param onBlocked called with the tickets ahead, initially and after each observed change
  * @returns `yields` if the ticket wants to move behind a younger ticket; it still exists in that case

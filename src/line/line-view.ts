@@ -28,12 +28,12 @@ interface Waiter {
  * A local replica of one wait queue, shared by all of this client's waiters in it. It uses one watch, and no
  * read per change.
  *
- * The view is always exact at its revision. It starts from a read, or from the response to a take (which
- * lists the wait queue in the same transaction), and then applies watch events.
+ * The view is always exact at its revision. It starts from a read, or from the response to the transaction
+ * that created a ticket, which also lists the wait queue. It then applies watch events.
  *
- * The watch is opened without a start revision, because etcd serves a watch that starts at or before the
- * current revision from its 100 ms catch-up loop. `created` reports the revision R0 after which the watch is
- * complete, and events may be applied only to a view at or above R0.
+ * The watch is opened without a start revision. If a watch starts at or before the current revision, etcd
+ * serves it from a catch-up loop that runs only every 100 ms. Instead, `created` reports the revision after
+ * which the watch delivers every event, and events are applied only once the view has reached that revision.
  */
 export class LineView implements Resyncable {
   readonly #line: Line;
@@ -172,7 +172,8 @@ export class LineView implements Resyncable {
 
   async #readAt(revision: bigint): Promise<LineState> {
     try {
-      // A serializable read is enough. A member either returns exactly this revision or rejects the request.
+      // A serializable read is enough. An etcd member either returns exactly this revision or rejects the
+      // request.
       const { kvs } = await this.#store.get(this.#line.range, { revision, serializable: true });
       return this.#line.stateOf(revision, kvs);
     } catch (error) {
@@ -210,8 +211,9 @@ export class LineView implements Resyncable {
   #onWatchEnded(error: ConclaveError): void {
     this.#watch = undefined;
     if (!(error instanceof CompactedError)) return this.#fail(error);
-    // Only the intermediate changes are lost, so restart the watch and read the wait queue there. A replaced
-    // cluster may be at a lower revision.
+    // A compaction loses only intermediate changes, so restart the watch and read the wait queue at its
+    // starting revision. Reset the view's revision if necessary, because a replaced cluster may be at a lower
+    // one.
     if (error.compactRevision <= this.#revision) this.#revision = 0n;
     this.#runtime.probe('line.compacted');
     this.#watch = this.#open();

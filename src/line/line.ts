@@ -206,7 +206,7 @@ export class Line {
   }
 }
 
-/** A template for count reads. Its range is replaced on use. */
+/** A template for reads that only count keys. `counts` replaces the placeholder range. */
 const counting: GetOp = get('tickets', { countOnly: true });
 
 /**

@@ -67,8 +67,8 @@ export class LockDelay {
   }
 
   /**
-   * Returns the part of a take that writes the marker if the wait queue is empty and unmarked, which makes
-   * the new ticket the holder.
+   * Returns the operation that writes the marker when a ticket is created. It writes only if the wait queue
+   * is empty and has no marker, because the new ticket is then the holder.
    */
   mark(tickets: KeyRange, ticketKey: Uint8Array): TxnOp {
     return txn({

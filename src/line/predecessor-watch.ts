@@ -158,7 +158,7 @@ class TicketWatch implements WatchListener {
 
   /**
    * Watches without a start revision, because etcd delays a watch that starts at or before the current
-   * revision. A read has to cover the gap.
+   * revision. The waiter must therefore re-read to detect a deletion that happened before the watch started.
    */
   #open(): Watch {
     return this.#owner.ticket.session.store.listen(this.ticket, deletions, this);

@@ -27,7 +27,7 @@ export function removeTicket(ticket: Ticket): Promise<TicketRemoval> {
 
 /**
  * Leaves the wait queue. Never rejects. Any failure, such as a revoked permission, is retried until the
- * session ends, because the ticket would block the wait queue for that long.
+ * session ends, because a ticket that is left behind blocks the wait queue until then.
  */
 export async function leaveLine(ticket: Ticket): Promise<void> {
   const { session } = ticket;
@@ -86,8 +86,8 @@ async function removeWithRetry(
     return { existed: existed || attempts.isRepeated || next !== undefined, next };
   } catch (error) {
     if (isConclaveError(error, 'CLOSED')) return { existed: true, next: undefined };
-    // The end of the lease removes the ticket. If that already happened, the hold may have been lost before
-    // this call.
+    // The ticket is deleted together with the lease. If the session was already invalid, or etcd revoked the
+    // lease, the hold may have been lost before this call.
     if (!session.isAlive()) return { existed: wasValid && !isRevoked(session), next: undefined };
     throw error;
   }

@@ -7,13 +7,14 @@ import type { GetResult } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 
 /**
- * How often to re-read even without events. Some etcd versions drop watch events (3.4.23 does around
- * compactions).
+ * How often to re-read the watched keys even if no event has arrived. Some etcd versions drop watch events.
+ * For example, 3.4.23 drops them around compactions.
  */
 const resyncIntervalMs = 15_000;
 /**
- * etcd allows 128 operations per transaction, and a response with thousands of keys would block the event
- * loop.
+ * The maximum number of keys that one batch reads. Each key may need its own operation, so this stays just
+ * below etcd's limit of 128 operations per transaction. It also keeps responses small, because a response
+ * with thousands of keys would block the event loop.
  */
 const maxKeysPerRead = 120;
 
@@ -31,8 +32,8 @@ export interface Resyncable {
 
 export interface PeriodicResyncOptions {
   /**
-   * The delay between two batches. It caps the cost for any number of watchers, but each watcher is resynced
-   * less often.
+   * The delay between two batches of reads. A delay limits the request rate to one batch per delay, no matter
+   * how many watchers there are. In exchange, the more watchers there are, the less often each is resynced.
    *
    * @default 0
    */
@@ -108,8 +109,8 @@ export class PeriodicResync {
       for (const { reads, onResult } of batch)
         onResult(revision, results.slice(next, (next += reads.length)));
     } catch (error) {
-      // One watcher may have lost its permission, so retry each separately. Other errors are left to the next
-      // resync.
+      // An AuthError may concern the keys of only one watcher, so retry each watcher's reads separately.
+      // After any other error, wait for the next resync.
       if (!isConclaveError(error, 'AUTH') || batch.length === 1) return;
       for (const resyncRead of batch) await this.#read([resyncRead]);
     }

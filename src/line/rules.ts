@@ -6,10 +6,10 @@ import { readContent } from './ticket-value.js';
 /**
  * A pure function that decides whether a ticket is admitted, given the older tickets.
  *
- * Lemma: a rule depends only on older tickets, an older ticket's demand never grows, and no ticket can become
- * older. So once a rule holds at a revision at which the ticket exists, it holds for as long as the ticket
- * exists. The evidence may therefore be stale and may come from any member. Every new rule must preserve this
- * property: a younger ticket must never block an older one.
+ * Lemma: once a rule admits an existing ticket, it admits that ticket for as long as the ticket exists. This
+ * is because a rule depends only on older tickets, an older ticket never increases what it requests, and no
+ * new ticket can be inserted ahead. A rule may therefore be evaluated on a stale state from any etcd member.
+ * Every new rule must preserve this property: a younger ticket must never block an older one.
  *
  * @throws ConflictError if the ticket can never be admitted. The ticket is then removed, because it would
  *   block the wait queue forever.
@@ -19,10 +19,11 @@ export type Rule = (older: readonly KeyValue[], mine: KeyValue) => boolean;
 /**
  * A rule that also depends on settings stored with the tickets, such as a limit.
  *
- * The lemma does not cover settings. A setting may change right after it is read, and an admitted ticket is
- * never reevaluated. Such a rule is therefore correct only if a ticket may keep a grant that it got under
- * earlier settings. It can admit more tickets once a setting is stored. It cannot choose a single process to
- * perform an action, because two processes could both read "not done yet" before either writes.
+ * The lemma in `Rule` does not cover settings. A setting may change right after it is read, and an admitted
+ * ticket is never reevaluated. Such a rule is therefore correct only if a ticket may keep a grant that it got
+ * under earlier settings. For example, a rule can safely admit more tickets once a setting is stored. It
+ * cannot choose a single process to perform an action, because two processes could both read "not done yet"
+ * before either writes.
  */
 export interface RuleBySettings {
   /** The rule's author asserts that an admitted ticket stays valid no matter how the settings change. */
@@ -151,7 +152,8 @@ function countIn(settings: readonly KeyValue[], name: string): number | undefine
   if (!stored) return undefined;
   const text = toText(stored.value);
   const count = Number(text);
-  // Accept only the canonical form that we write, because takes compare the string.
+  // Accept only the canonical form that we write, because the transaction that creates a ticket compares the
+  // limit as a string.
   return Number.isInteger(count) && count > 0 && String(count) === text ? count : undefined;
 }
 
@@ -178,7 +180,7 @@ export function divide(rule: Rule | RuleBySettings, { tickets, settings }: LineC
 /**
  * Splits a semaphore's wait queue into holders and waiters. After the limit is lowered, more permits may be
  * in use than it allows. An observer cannot know whether a ticket from before the change was admitted, so the
- * ticket counts as a holder if it would have fit.
+ * ticket counts as a holder if it would have fit under the previous limit.
  */
 export function dividePermits({ tickets, settings }: LineContents): LineDivision {
   const before = countIn(settings, limitBefore) ?? 0;

@@ -5,7 +5,8 @@ import type { Line, LineState } from './line.js';
 import { type LineReads, readsOf, type TicketEntry, statesOf, Ticket, type TicketRequest } from './ticket.js';
 
 /**
- * Defines what a take reads from its wait queues, and how it derives the ticket's position from the results.
+ * Defines what a take (the transaction that creates a ticket) reads from its wait queues, and how the
+ * ticket's position is derived from the results.
  */
 export interface ReadStrategy {
   /** Returns the reads for the transaction that creates the ticket. */

@@ -26,7 +26,7 @@ export interface ConditionalTake extends TakeOptions {
 /**
  * Creates a ticket at the back of every wait queue, and reads the wait queues in the same transaction.
  *
- * If the response is lost, the outcome is determined before anything else happens. When this rejects, either
+ * If the response is lost, the outcome is determined before anything else happens. If the call throws, either
  * the session has ended, or no ticket remains and no duplicate request can create one later.
  *
  * @throws SessionLostError; UnavailableError if etcd is unreachable; ConflictError if a wait queue rejects
@@ -156,7 +156,7 @@ async function tryToTake(
 }
 
 /**
- * Determines the outcome of a take whose response was lost.
+ * Determines whether a request whose response was lost created the ticket.
  *
  * @returns the ticket if it was created, or undefined if it was not and never will be
  */
@@ -166,8 +166,8 @@ async function settle(
   error: unknown,
 ): Promise<Ticket | undefined> {
   if (isSpaceExceeded(error)) {
-    // The fence would need a put. However, etcd did respond, so no duplicate is in flight, and removing any
-    // created keys is enough.
+    // `fenceThenRead` needs a put, which fails while etcd is over quota. However, etcd did respond, so no
+    // duplicate request is in flight, and removing any created keys is enough.
     await removeKeys(request, keys).catch(() => {});
     throw new ResourceExhaustedError('etcd is over its space quota: cannot create a ticket', {
       cause: error,

@@ -41,8 +41,8 @@ export interface TicketRequest {
 }
 
 /**
- * After this long, an operator may have seen the ticket and may refer to it by key, so its name is not
- * reused.
+ * The name of a ticket that existed for this long is not reused, because an operator may have seen the ticket
+ * and may refer to it by key.
  */
 const nameReuseLimitMs = 1_000;
 
@@ -164,7 +164,7 @@ export class Ticket {
 
   /**
    * Returns the operation that deletes a release request for this ticket. Every transaction that removes the
-   * ticket includes it, and no new request can be written afterward.
+   * ticket includes this operation, and no new release request can be written once the ticket is gone.
    */
   removeRequest(): RemoveOp {
     return remove(messageKey(this.session.key, 'ask', ticketNameIn(this.key)));

@@ -10,9 +10,10 @@ import type { OnBlocked, TicketEntry, Ticket } from './ticket.js';
 /**
  * Resolves when the ticket is first in all its wait queues.
  *
- * In each wait queue, it watches the immediate predecessor and re-reads when that ticket is removed, because
- * the predecessor may have given up while older tickets remain. Only such a read counts as evidence: it is
- * taken at one revision and confirms that the ticket still exists in all its wait queues.
+ * In each wait queue, this function watches the immediate predecessor. When that ticket is removed, it
+ * re-reads the wait queues, because the predecessor may have given up while older tickets remain. Only such a
+ * read can admit the ticket, because it is taken at one revision and confirms that the ticket still exists in
+ * all its wait queues.
  *
  * @throws the same errors as `untilAdmitted`
  */
@@ -48,8 +49,8 @@ interface CheckOptions {
 }
 
 /**
- * The state kept while waiting. It copies from the response, because any slice of a response would retain the
- * whole buffer.
+ * The state kept while waiting. Its keys are copied from the response, because a view into the response would
+ * keep the whole buffer in memory.
  */
 interface Ahead {
   readonly revision: bigint;

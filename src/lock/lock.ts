@@ -7,7 +7,8 @@ import type { Hold } from '../hold/hold.js';
 /**
  * The operations common to all locks: `acquire`, `tryAcquire` and `run`.
  *
- * A waiter rejects immediately if its session is lost, regardless of who holds the lock.
+ * If the session is lost, a waiting `acquire` or `run` rejects immediately with `SessionLostError`,
+ * regardless of who holds the lock.
  *
  * Holds from `acquire` are not tracked for reentrancy, unlike holds from `run`. If you acquire an exclusive
  * lock again while you hold it, the call waits forever unless you set `timeoutMs`.
@@ -28,8 +29,8 @@ export class Lock<H extends Hold> {
    * Waits for the lock and acquires it. Takes one round trip if the lock is free. Otherwise it adds a read
    * and a watch, and another read each time its turn may have come.
    *
-   * If this rejects, the lock is not held. A ticket whose state is unknown is removed in the background, at
-   * the latest when the session ends.
+   * If the call throws, the lock is not held. Any ticket (key in the lock's wait queue) that the call may
+   * have created is removed in the background, at the latest when the session ends.
    *
    * @throws WaitTimeoutError if `timeoutMs` elapses. The message identifies the holder.
    * @throws the signal's reason if it aborts

@@ -23,7 +23,8 @@ export interface MutexState {
 }
 
 /**
- * A fair distributed mutex, shared by every process that uses the same name.
+ * A fair distributed mutex, shared by every process that uses the same name. Each contending process has a
+ * ticket, which is a key in the mutex's wait queue.
  *
  * Guarantees:
  *
@@ -31,7 +32,8 @@ export interface MutexState {
  * - The lock is granted in FIFO order, both across processes (by ticket) and within a process. A process that
  *   releases while more of its tasks are waiting moves to the back of the wait queue. A task that gives up
  *   passes its position to the next local task.
- * - A waiter rejects immediately if its session is lost, regardless of who holds the lock.
+ * - If the session is lost, a waiting `acquire` or `run` rejects immediately with `SessionLostError`,
+ *   regardless of who holds the lock.
  *
  * A holder that is paused until its lease expires can resume and continue as if it still held the lock. Guard
  * writes to etcd with `hold.guard()`, and writes to other systems with `hold.fencingToken`.

@@ -36,14 +36,15 @@ const writing = ticketSpec(readersShare, { mode: 'write' });
  *
  * - At any etcd revision, the holders are either all readers or a single writer.
  * - The lock is granted in FIFO order. A waiting writer cannot starve, because later readers wait behind it.
- * - A waiter rejects immediately if its session is lost, regardless of who holds the lock.
+ * - If the session is lost, a waiting `acquire` or `run` rejects immediately with `SessionLostError`,
+ *   regardless of who holds the lock.
  *
  * A holder that is paused until its lease expires can resume and continue as if it still held the lock. A
  * writer's `fencingToken` is greater than the token of every earlier holder. Several readers are valid at the
  * same time, so guard their writes with `hold.guard()` instead of comparing against the highest token seen.
  *
- * It is based on ZooKeeper's read/write lock recipe. In the equivalent in etcd's Go client
- * (`recipes.RWMutex`), writers can starve.
+ * It is based on ZooKeeper's read/write lock recipe. Unlike `recipes.RWMutex` in etcd's Go client, it does
+ * not let writers starve.
  */
 export class RwLock {
   /** The read lock, which is shared with other readers. */
@@ -115,7 +116,7 @@ export class ReadHold extends Hold {
       this.assertActive();
       throw error;
     });
-    this.assertActive(); // if released or lost in the meantime, that path releases the new ticket
+    this.assertActive(); // if this hold was released or lost in the meantime, `Grant.leave` releases the new ticket
     this.#isUpgrading = false;
     if (taken instanceof Ticket) return this.#becomeWriter(taken);
     const exists = taken.some(([, { tickets }]) =>
@@ -134,7 +135,7 @@ export class ReadHold extends Hold {
   async #becomeWriter(ticket: Ticket): Promise<WriteHold> {
     const hold = new WriteHold(this.grant.replacedBy(ticket));
     await this.continueAs(hold);
-    // Do not grant a hold while the session is suspect.
+    // Do not grant a hold while the session is in doubt.
     await ticket.session.untilValid(ticket.session.signal).catch(() => {});
     hold.assertHeld();
     return hold;
@@ -158,7 +159,8 @@ async function exchangeIfAlone(ticket: Ticket): ReturnType<typeof takeTicketIf> 
 }
 
 /**
- * Ordinary ticket values start with their version, so they sort after this string even if they are rewritten
+ * A boundary that lets etcd tell a downgraded ticket from an ordinary one by comparing values. Ordinary
+ * ticket values start with their version (`{"v":`), so they sort after this string even if they are rewritten
  * later.
  */
 const afterFormerWriters = '{"v"';
@@ -187,8 +189,9 @@ export class WriteHold extends Hold {
    *
    * This hold ends, and you must not write under it after the call. Once etcd has applied the downgrade, it
    * rejects earlier writes from this hold that are still in flight (`commit`, `guard`). Other systems cannot
-   * reject them, because the new hold has the same fencing token, so wait for such writes to finish first. A
-   * `write.run` callback continues under the new hold, which is released when the callback returns.
+   * reject such writes, because the new hold has the same fencing token. Wait for your writes to other
+   * systems to finish before you downgrade. A `write.run` callback continues under the new hold, which is
+   * released when the callback returns.
    *
    * @throws HoldLostError if this hold is lost
    * @throws ResourceExhaustedError if etcd is over quota, or AuthError if a permission was revoked. The lock
@@ -208,7 +211,7 @@ export class WriteHold extends Hold {
     await this.continueAs(hold);
     try {
       await new TicketWriter(ticket).write(formerWriter(this.grant));
-      // Do not grant a hold while the session is suspect.
+      // Do not grant a hold while the session is in doubt.
       await ticket.session.untilValid(ticket.session.signal);
       return hold;
     } catch (error) {

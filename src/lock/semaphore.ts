@@ -63,12 +63,12 @@ export interface SemaphoreState {
  * - A grant never raises the permits in use above the limit in effect at its revision.
  * - Permits are granted in FIFO order. A request for many permits cannot starve, because later, smaller
  *   requests wait behind it.
- * - A request for more permits than the limit rejects instead of blocking the wait queue, even if the limit
- *   is lowered while it waits. At most 16 tasks per process wait in etcd; the others find out when they get
- *   there.
+ * - A request for more permits than the stored limit fails with `ConflictError` instead of blocking the wait
+ *   queue, even if the limit is lowered while it waits. At most 16 tasks per process wait in etcd. Further
+ *   tasks queue locally, and get this error only when they reach etcd.
  *
- * A `run` callback that holds permits cannot acquire more. That throws `AlreadyHeldError`, because several
- * such callbacks could deadlock. Acquire all the permits you need in one call.
+ * A `run` callback that holds permits cannot acquire more. Trying to do so throws `AlreadyHeldError`, because
+ * several such callbacks could deadlock. Acquire all the permits you need in one call.
  *
  * Lowering the limit does not revoke permits. A holder that is paused until its lease expires can resume and
  * continue as if it still held its permits. Several holders are valid at the same time, so guard their writes
@@ -104,8 +104,8 @@ export class Semaphore {
    * Waits for permits and acquires them. Takes one round trip if they are available. Otherwise it takes one
    * round trip and a watch, and no further request when other holders release.
    *
-   * If this rejects, no permits are held. A ticket whose state is unknown is removed in the background, at
-   * the latest when the session ends.
+   * If the call throws, no permits are held. Any ticket (key in the semaphore's wait queue) that the call may
+   * have created is removed in the background, at the latest when the session ends.
    *
    * @throws ConflictError if the stored limit differs from the configured limit, if there is no limit, or if
    *   `permits` exceeds the stored limit

@@ -27,8 +27,8 @@ export function assign(shards: number, before: Assignment, members: readonly str
 }
 
 /**
- * Returns how many shards each member may keep. All get an equal share, and members that have more keep one
- * extra until the remainder is used up.
+ * Returns how many shards each member may keep. All members get an equal share. The remainder of the division
+ * goes, one shard each, to members that already own more than that share.
  */
 function quotasOf(shards: number, before: Assignment, members: readonly string[]): Map<string, number> {
   const share = Math.floor(shards / members.length);

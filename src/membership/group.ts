@@ -43,14 +43,14 @@ export interface JoinOptions extends WaitOptions {
  * - A crashed member is removed when its lease expires. A live member that loses its session re-registers
  *   automatically.
  * - `watch` reports every change in order, one complete revision at a time. After a compaction it may skip
- *   changes and resume from the current members. It never reports a change that did not happen, and the
- *   changes always add up to the member list.
+ *   changes and resume from the current members. It never reports a change that did not happen, and applying
+ *   the reported changes in order always produces the reported member list.
  *
- * Not guaranteed: that a listed member is still alive. It may have crashed up to one TTL ago, or up to TTL +
- * election time + TTL ago if etcd has elected a new leader since.
+ * Not guaranteed: that a listed member is still alive. It may have crashed up to one TTL ago. If etcd has
+ * elected a new leader since then, the limit is twice the TTL plus the duration of that election.
  *
- * This is the equivalent of Curator's `GroupMember`, built on tickets. Each id has a wait queue, and the
- * oldest ticket in it is the member.
+ * This is the equivalent of Curator's `GroupMember`. Each id has a wait queue of keys (tickets), and the
+ * owner of the oldest ticket is the member.
  *
  * @typeParam T the value type, as in `Group<Address>`, or the schema that validates the values
  */

@@ -25,7 +25,8 @@ export class ShardCountMismatchError extends ConflictError {}
  */
 export function oldestWithSameCount({ shards, title }: Pick<ShardsLayout, 'shards' | 'title'>): Rule {
   return (older, mine) => {
-    // Only the leader's number matters, because the candidates in between may be about to be rejected too.
+    // Compare only with the leader's shard count, because the candidates between the leader and this one may
+    // be about to be rejected too.
     const other = older[0] && contentOf(older[0])?.parties;
     if (other !== undefined && other !== shards) {
       throw new ShardCountMismatchError(

@@ -40,8 +40,8 @@ export class ShardWorkers {
   }
 
   /**
-   * Acquires these shards and gives up all others. The work on those is signaled to stop, and each shard is
-   * released only after its work finishes.
+   * Acquires these shards and gives up all others. The work on the shards that are given up is signaled to
+   * stop, and each of them is released only after its work finishes.
    *
    * @param reason the reason with which `hold.signal` aborts
    */
@@ -81,8 +81,8 @@ export class ShardWorkers {
     const acquire = async (until: AbortSignal): Promise<Hold> => {
       const release = await this.#turn();
       const acquiring = acquirer.acquire(exclusive, { signal: until }, (grant) => new Hold(grant));
-      // Do not keep the turn for the whole wait, or shards that other members are slow to release would delay
-      // the free ones.
+      // Free the request slot after `turnMs` at the latest. Otherwise, shards that other members are slow to
+      // release would delay the requests for free shards.
       void settledWithin(this.#connection.runtime, acquiring, turnMs).then(release);
       return acquiring;
     };

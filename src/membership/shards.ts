@@ -42,7 +42,7 @@ export interface ShardRunOptions<Membership> extends WheneverHeldOptions {
 /** The state of a shard, as seen by any process. */
 export interface ShardState {
   readonly shard: number;
-  /** The id of the member that the shard is assigned to, or undefined before the first plan. */
+  /** The id of the member that the shard is assigned to, or undefined if no shards have been assigned yet. */
   readonly assignedTo: string | undefined;
   /** The current holder of the shard, or undefined if there is none. */
   readonly owner: TicketInfo | undefined;
@@ -57,15 +57,15 @@ export interface ShardState {
  *   Each owner's `fencingToken` is greater than that of every previous owner.
  * - A shard is handed over only after the work on it has finished. The owner's `signal` aborts, and the owner
  *   keeps the shard until the work stops.
- * - The plan is balanced: the shard counts of any two members differ by at most one. Remaining members keep
- *   their shards up to their share. Only the excess and the shards of departed members move, which is at most
- *   ceil(shards / members) when one member joins or leaves.
+ * - The assignment is balanced: the shard counts of any two members differ by at most one. When the group
+ *   changes, the remaining members keep their shards up to their share. Only the excess and the shards of
+ *   departed members move, which is at most ceil(shards / members) when one member joins or leaves.
  *
- * Not guaranteed: that an owner that was paused past its lease expiry has noticed the loss. Guard writes to
- * etcd with `hold.guard()`, and writes to other systems with `hold.fencingToken`.
+ * Not guaranteed: that an owner notices the loss of a shard if it is paused until its lease expires. Guard
+ * writes to etcd with `hold.guard()`, and writes to other systems with `hold.fencingToken`.
  *
- * One participating member, the leader of the election `<group>/shards`, assigns shards to members. The plan
- * only determines which member requests which mutex, so safety does not depend on it.
+ * One participating member, the leader of the election `<group>/shards`, writes the plan that assigns shards
+ * to members. The plan only determines which member requests which mutex, so safety does not depend on it.
  */
 export class Shards<Membership extends ShardMember = ShardMember> {
   readonly #connection: ClientContext;

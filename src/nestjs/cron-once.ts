@@ -13,7 +13,10 @@ export interface CronOnceOptions
   readonly overlap?: ScheduleOptions['overlap'];
 }
 
-/** How often the schedule is reapplied. Each time costs one read, unless the stored schedule differs. */
+/**
+ * How often the schedule is reapplied. Reapplying it costs one read, plus a write if the stored schedule
+ * differs.
+ */
 const rescheduleMs = 60_000;
 
 /**
@@ -46,8 +49,8 @@ export function CronOnce(
     const queueName = `cron/${application}/${name}`;
     const queue = conclave.queue<null>(queueName, { timeoutMs });
     const schedule = (): Promise<unknown> => queue.schedule(name, timing, null, { ...others, overlap });
-    // The replica that started last may run an old version, so the oldest live replica periodically reapplies
-    // its schedule.
+    // Every replica stores its schedule at startup, and the last one to start may run an old version. The
+    // oldest live replica therefore reapplies its own schedule periodically.
     const reschedule = async ({ signal }: Leadership): Promise<void> => {
       while (true) {
         await schedule();

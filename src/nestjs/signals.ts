@@ -3,8 +3,8 @@ import { whenAborted } from '../base/when-aborted.js';
 
 const signals = ['SIGTERM', 'SIGINT'] as const;
 /**
- * The shutdown functions of all applications in this process. They share one signal listener, because
- * otherwise each would defer to the others.
+ * The shutdown functions of all applications in this process. They share one signal listener. With one
+ * listener each, every application would see the others' listeners and leave the signal to them.
  */
 const shutdowns = new Set<() => Promise<void>>();
 

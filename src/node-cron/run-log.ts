@@ -18,8 +18,9 @@ export interface CronRun {
 }
 
 /**
- * Part of the storage format: a version with a higher limit would mistake a full log for one that has never
- * dropped an entry.
+ * The number of entries in a full log. This number is part of the storage format and must not be raised. A
+ * version with a higher limit would assume that a full log had never dropped an entry, and could claim a
+ * dropped occurrence again.
  */
 const maxRuns = 100;
 

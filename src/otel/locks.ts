@@ -4,8 +4,8 @@ import { enterContext, storeContext } from './hold-context.js';
 import type { Telemetry } from './telemetry.js';
 
 /**
- * These kinds can be held for days. If their spans were active, all work during that time would form one
- * trace, which is sampled entirely or not at all.
+ * The kinds that can be held for days. Their spans are not made the active span. If they were, all work
+ * during the hold would form one trace, which is sampled entirely or not at all.
  */
 const longLivedKinds: readonly LockFacts['kind'][] = ['election', 'shard'];
 

@@ -9,7 +9,10 @@ export interface RowJob<Id> extends JobToPut {
   readonly rowId: Id;
 }
 
-/** The most rejected rows to read past. Each of them is read and validated again with every batch. */
+/**
+ * The maximum number of rejected rows that the relay skips. Each of them is read and validated again with
+ * every batch.
+ */
 const maxRejected = 1_000;
 
 /**

@@ -51,7 +51,7 @@ export interface OutboxOptions<T = unknown, Id extends OutboxId = OutboxId> {
   readonly signal?: AbortSignal | undefined;
   /**
    * Called when `read`, `remove` or an etcd request fails. It is also called, with the row, when a row cannot
-   * be enqueued. The relay keeps running. Without `onError`, the relay rejects with the first error other
+   * be enqueued. The relay keeps running. Without `onError`, `relayOutbox` rejects with the first error other
    * than an etcd outage.
    */
   readonly onError?: (error: unknown, row?: OutboxRow<unknown, Id>) => void;

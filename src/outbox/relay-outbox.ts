@@ -42,8 +42,8 @@ async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): 
   const { queue, name, signal, onError } = checked;
   const { connection } = Queue.partsOf(queue);
   const relay = new Relay(checked);
-  // Do not use the `onError` of `lead`. A relay's term ends only with an error, so the backoff would keep
-  // growing even if errors were months apart.
+  // Do not use the `onError` of `lead`, which resets its backoff when the callback returns. `relay.run` never
+  // returns, so the backoff would keep growing even if errors were months apart.
   const serve = (leadership: Hold): Promise<void> =>
     relay.run(leadership).catch((error: unknown) => {
       leadership.signal.throwIfAborted();

@@ -19,8 +19,8 @@ export interface TakeOptions extends WaitOptions {
  *
  * - There are no fixed windows, so there is no burst at a window boundary.
  * - The limit holds across restarts and crashes, and does not depend on synchronized clocks.
- * - A process reserves up to a fifth of the tokens with one ticket, so it does not write to etcd for every
- *   token.
+ * - A process reserves a block of up to a fifth of the tokens with one key, so it does not write to etcd for
+ *   every token.
  *
  * The full rate of `max` may not be reachable. A process can keep reserved tokens that it does not need for
  * up to a fifth of `perMs`. If it crashes, its tokens become available when their lease expires.
@@ -28,7 +28,8 @@ export interface TakeOptions extends WaitOptions {
  * The rate is not stored in etcd, so configure the same rate in every client. While the rates differ, each
  * client enforces its own.
  *
- * Use one `RateLimiter` object per name in each process, because calls on the same object share tickets.
+ * Use one `RateLimiter` object per name in each process, because only calls on the same object share reserved
+ * blocks.
  */
 export class RateLimiter {
   readonly #connection: ClientContext;
