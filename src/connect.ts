@@ -78,7 +78,7 @@ export async function connect(target: string | ConnectOptions, ...ignored: unkno
     if (others.length > 0) throw new TypeError(`"${first}" cannot be combined with other endpoints`);
     if (hasThread)
       throw new UnsupportedError(
-        `keepAlive: 'thread' is not supported on "${first}", because the embedded engine stalls with the main thread. ` +
+        `keepAlive: 'thread' is not supported on "${first}", because the in-memory engine stalls with the main thread. ` +
           'Omit the option, or connect to etcd or to `conclave dev`.',
       );
     return connectMemory(first, runtime, options);

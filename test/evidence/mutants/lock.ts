@@ -53,7 +53,7 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'an upgrade survives its release',
     file: 'src/lock/rw-lock.ts',
-    find: 'this.assertActive(); // if released or lost in the meantime, that path releases the new ticket',
+    find: 'this.assertActive(); // if this hold was released or lost in the meantime, `Grant.leave` releases the new ticket',
     replace: '',
     test: 'lock-110',
   },
