@@ -5,7 +5,7 @@ import { target } from './target.js';
 
 const conclave = await connect(target);
 const { store } = conclave;
-const busy = setInterval(() => {}, 1_000); // Unlike a connection, the embedded engine does not keep Node running.
+const busy = setInterval(() => {}, 1_000); // Unlike a connection, the in-memory engine does not keep Node running.
 try {
   const { id, ttlSeconds } = await store.lease.grant({ ttlSeconds: 2 });
   await store.put('/test/kept', 'alive', { lease: id });

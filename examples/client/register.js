@@ -19,7 +19,7 @@ async function main() {
     const own = await service.join('10.0.0.1:8080', { id: 'own' });
     const { members } = await service.members();
     console.log(`members: ${members.map(textOf).join(' ')}`);
-    // A child process cannot connect to the embedded engine of this process.
+    // A child process cannot connect to the in-memory engine of this process.
     const other = target === 'memory:' ? undefined : startOther();
     if (!other) void own.leave();
     for await (const { joined, left } of service.watch()) {

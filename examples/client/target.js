@@ -1,7 +1,7 @@
 // Shared by the examples in this folder: selects the endpoint, and formats responses like the Go client.
 import { toText } from 'conclave';
 
-/** The embedded engine if the first argument is `memory:`, otherwise CONCLAVE_ENDPOINTS or the local etcd. */
+/** The in-memory engine if the first argument is `memory:`, otherwise CONCLAVE_ENDPOINTS or the local etcd. */
 export const target =
   process.argv[2] === 'memory:' ? 'memory:' : (process.env.CONCLAVE_ENDPOINTS ?? 'http://127.0.0.1:2379');
 

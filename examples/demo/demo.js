@@ -22,7 +22,7 @@ const firstLeader = 'worker 2';
 async function main() {
   const executable = findEtcd();
   if (!executable) {
-    console.log('Conclave demo: 5 workers in this process, on the embedded engine (no etcd on the PATH).');
+    console.log('Conclave demo: 5 workers in this process, on the in-memory engine (no etcd on the PATH).');
     console.log('Crashes and pauses are simulated. Install etcd to run the demo with real processes.');
     await withConclave(await connect('memory:demo'), (conclave) =>
       runScenario(new ClientPool('memory:demo', conclave.store, sessionTtlMs), conclave),

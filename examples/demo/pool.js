@@ -1,4 +1,4 @@
-// Two ways to run the workers: as child processes on etcd, or as clients of the embedded engine in this process.
+// Two ways to run the workers: as child processes on etcd, or as clients of the in-memory engine in this process.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { connect } from 'conclave';
@@ -61,7 +61,7 @@ export class ProcessPool {
 }
 
 /**
- * Runs each worker as a client of one embedded engine. A client cannot be killed or paused separately from its process,
+ * Runs each worker as a client of one in-memory engine. A client cannot be killed or paused separately from its process,
  * so both faults are simulated: the worker stops in the middle of its work, and the pool revokes its lease. That has the
  * same effect as lease expiry in etcd, without the wait for the TTL.
  */

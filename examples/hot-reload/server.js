@@ -1,6 +1,6 @@
 // An HTTP server that reloads its configuration without a restart.
 //
-//   node examples/hot-reload/server.js                         # embedded engine: serves only the fallback
+//   node examples/hot-reload/server.js                         # in-memory engine: serves only the fallback
 //   node examples/hot-reload/server.js http://127.0.0.1:2379   # etcd
 //   etcdctl put config_key '{"config1":"a","config2":"b"}'
 //

@@ -6,7 +6,7 @@
 //
 //   node examples/transactions/counter.js
 //
-// Uses the etcd at CONCLAVE_ENDPOINTS, or the embedded engine if that variable is not set.
+// Uses the etcd at CONCLAVE_ENDPOINTS, or the in-memory engine if that variable is not set.
 import { atomically, connect, toText } from 'conclave';
 
 const target = process.env.CONCLAVE_ENDPOINTS ?? 'memory:visits';

@@ -5,7 +5,7 @@
 //
 //   node examples/transactions/transfer.js
 //
-// Uses the etcd at CONCLAVE_ENDPOINTS, or the embedded engine if that variable is not set.
+// Uses the etcd at CONCLAVE_ENDPOINTS, or the in-memory engine if that variable is not set.
 import { atomically, connect, prefix, toText } from 'conclave';
 
 const target = process.env.CONCLAVE_ENDPOINTS ?? 'memory:bank';

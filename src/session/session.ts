@@ -42,9 +42,9 @@ interface SessionParts {
  * A lease that is kept alive, together with its session key. Every key that this process owns in etcd is
  * attached to a session.
  *
- * A session is valid, suspect or lost. It becomes suspect when the wall clock jumps ahead, because the
- * machine may have been suspended. A suspect session grants no holds until a renewal sent after the jump
- * succeeds, and then it is valid again.
+ * A session is valid, in doubt or lost. It is in doubt after etcd elects a new leader, and after the wall
+ * clock jumps ahead, because the machine may have been suspended. A session in doubt grants no holds until a
+ * later renewal succeeds, and then it is valid again.
  *
  * Loss is final, and is signaled before etcd can pass any of the session's holds to another client. The
  * exception is an etcd fault that removes the lease early; only fencing at the protected resource guards
@@ -185,7 +185,7 @@ export class Session {
     return false;
   }
 
-  /** Returns whether the session is not lost; it may still be suspect. Checks the clock like `isValid`. */
+  /** Returns whether the session is not lost; it may still be in doubt. Checks the clock like `isValid`. */
   isAlive(): boolean {
     this.options.thread?.catchUp();
     if (this.signal.aborted) return false;
@@ -322,7 +322,7 @@ export class Session {
     if (answeredAt >= this.#deadline.at) return;
     if (raftTerm === this.#raftTerm) this.#trust(renewal);
     // The response arrived before the new leader was detected. It extends the deadline, but the session stays
-    // suspect.
+    // in doubt.
     else if (answeredAt < (this.#doubtedAt ?? -Infinity)) this.#deadline.renewed(renewal);
   }
 

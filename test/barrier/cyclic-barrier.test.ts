@@ -5,4 +5,4 @@ import { cyclicBarrierContract } from './cyclic-barrier.contract.js';
 
 useVirtualClock();
 
-describe('a cyclic barrier on the embedded engine', () => cyclicBarrierContract(memoryBackend));
+describe('a cyclic barrier on the in-memory engine', () => cyclicBarrierContract(memoryBackend));

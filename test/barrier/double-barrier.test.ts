@@ -5,4 +5,4 @@ import { doubleBarrierContract } from './double-barrier.contract.js';
 
 useVirtualClock();
 
-describe('a double barrier on the embedded engine', () => doubleBarrierContract(memoryBackend));
+describe('a double barrier on the in-memory engine', () => doubleBarrierContract(memoryBackend));

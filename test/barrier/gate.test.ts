@@ -5,4 +5,4 @@ import { gateContract } from './gate.contract.js';
 
 useVirtualClock();
 
-describe('a gate on the embedded engine', () => gateContract(memoryBackend));
+describe('a gate on the in-memory engine', () => gateContract(memoryBackend));

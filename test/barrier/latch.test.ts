@@ -5,4 +5,4 @@ import { latchContract } from './latch.contract.js';
 
 useVirtualClock();
 
-describe('a latch on the embedded engine', () => latchContract(memoryBackend));
+describe('a latch on the in-memory engine', () => latchContract(memoryBackend));

@@ -5,4 +5,4 @@ import { roundTrips } from './round-trips.js';
 
 useVirtualClock();
 
-describe('round trips of barriers on the embedded engine', () => roundTrips(memoryBackend));
+describe('round trips of barriers on the in-memory engine', () => roundTrips(memoryBackend));

@@ -5,4 +5,4 @@ import { configContract } from './config.contract.js';
 
 useVirtualClock();
 
-describe('live configuration on the embedded engine', () => configContract(memoryBackend));
+describe('live configuration on the in-memory engine', () => configContract(memoryBackend));

@@ -62,7 +62,7 @@ describe('a running application', () => {
     }
   });
 
-  it('applies configuration changes on the embedded engine and ignores invalid values', async () => {
+  it('applies configuration changes on the in-memory engine and ignores invalid values', async () => {
     const built = (await import(pathToFileURL(join(root, 'dist/index.js')).href)) as {
       connect: typeof connect;
     };

@@ -5,4 +5,4 @@ import { counterContract } from './counter.contract.js';
 
 useVirtualClock();
 
-describe('counters on the embedded engine', () => counterContract(memoryBackend));
+describe('counters on the in-memory engine', () => counterContract(memoryBackend));

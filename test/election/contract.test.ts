@@ -6,4 +6,4 @@ import { elections } from './contract.js';
 
 useVirtualClock();
 
-describe('an election on the embedded engine', () => elections(memoryBackend));
+describe('an election on the in-memory engine', () => elections(memoryBackend));

@@ -5,4 +5,4 @@ import { multiLockContract } from './multi-lock.contract.js';
 
 useVirtualClock();
 
-describe('a multi-lock on the embedded engine', () => multiLockContract(memoryBackend));
+describe('a multi-lock on the in-memory engine', () => multiLockContract(memoryBackend));

@@ -5,4 +5,4 @@ import { mutexContract } from './mutex.contract.js';
 
 useVirtualClock();
 
-describe('a mutex on the embedded engine', () => mutexContract(memoryBackend));
+describe('a mutex on the in-memory engine', () => mutexContract(memoryBackend));

@@ -6,4 +6,4 @@ import { roundTrips } from './round-trips.js';
 
 useVirtualClock();
 
-describe('round trips of locks on the embedded engine', () => roundTrips(memoryBackend));
+describe('round trips of locks on the in-memory engine', () => roundTrips(memoryBackend));

@@ -5,4 +5,4 @@ import { rwLockContract } from './rw-lock.contract.js';
 
 useVirtualClock();
 
-describe('a read/write lock on the embedded engine', () => rwLockContract(memoryBackend));
+describe('a read/write lock on the in-memory engine', () => rwLockContract(memoryBackend));

@@ -5,4 +5,4 @@ import { semaphoreContract } from './semaphore.contract.js';
 
 useVirtualClock();
 
-describe('a semaphore on the embedded engine', () => semaphoreContract(memoryBackend));
+describe('a semaphore on the in-memory engine', () => semaphoreContract(memoryBackend));

@@ -5,4 +5,4 @@ import { membershipContract } from './membership.contract.js';
 
 useVirtualClock();
 
-describe('on the embedded engine', () => membershipContract(memoryBackend));
+describe('on the in-memory engine', () => membershipContract(memoryBackend));

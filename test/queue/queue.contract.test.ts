@@ -5,4 +5,4 @@ import { queueContract } from './queue.contract.js';
 
 useVirtualClock();
 
-describe('a job queue on the embedded engine', () => queueContract(memoryBackend));
+describe('a job queue on the in-memory engine', () => queueContract(memoryBackend));

@@ -5,4 +5,4 @@ import { recipes } from './recipe.contract.js';
 
 useVirtualClock();
 
-describe("Go's queues on the embedded engine", () => recipes(memoryBackend));
+describe("Go's queues on the in-memory engine", () => recipes(memoryBackend));

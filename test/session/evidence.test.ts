@@ -42,7 +42,7 @@ describe('the epoch of a session', () => {
   });
 });
 
-function bound(epoch: Epoch): Pick<Epoch, 'guard' | 'learn'> {
+function bound(epoch: Epoch): Pick<Epoch, 'guard' | 'observe'> {
   return { guard: () => epoch.guard(), observe: (shown) => epoch.observe(shown) };
 }
 

@@ -91,7 +91,7 @@ it.each([
   await expect(connecting).rejects.toThrow(message);
 });
 
-describe('connect to the embedded engine', () => {
+describe('connect to the in-memory engine', () => {
   useVirtualClock();
 
   it('accepts the same options', async () => {

@@ -5,7 +5,7 @@ import { MemoryTransport } from '../../src/memory/transport.js';
 import { Cluster } from '../support/rig/cluster.js';
 import type { Backend } from './contract.js';
 
-/** Starts the embedded engine on the system clock. Unit tests replace that clock with `useVirtualClock`. */
+/** Starts the in-memory engine on the system clock. Unit tests replace that clock with `useVirtualClock`. */
 export async function memoryBackend(): Promise<Backend> {
   const engine = new Engine({ runtime: systemRuntime });
   return {

@@ -6,4 +6,4 @@ import { storeContract } from './contract.js';
 
 useVirtualClock();
 
-describe('the store on the embedded engine', () => storeContract(memoryBackend));
+describe('the store on the in-memory engine', () => storeContract(memoryBackend));

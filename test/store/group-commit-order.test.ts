@@ -6,4 +6,4 @@ import { groupCommitContract } from './group-commit.contract.js';
 
 useVirtualClock();
 
-describe('group commit on the embedded engine', () => groupCommitContract(memoryBackend, 100));
+describe('group commit on the in-memory engine', () => groupCommitContract(memoryBackend, 100));

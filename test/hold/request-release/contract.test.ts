@@ -6,4 +6,4 @@ import { askingContract } from './contract.js';
 
 useVirtualClock();
 
-describe('requestRelease and forceRelease on the embedded engine', () => askingContract(memoryBackend));
+describe('requestRelease and forceRelease on the in-memory engine', () => askingContract(memoryBackend));

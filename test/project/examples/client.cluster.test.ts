@@ -96,7 +96,7 @@ describe('the client examples on etcd', () => {
   });
 });
 
-describe.concurrent('the client examples on the embedded engine', () => {
+describe.concurrent('the client examples on the in-memory engine', () => {
   it.each(programs)('%s prints the expected output', async (program) => {
     expect(await runExample(program, ['memory:'])).toMatch(expectedOutput(program));
   });

@@ -73,7 +73,7 @@ it('the demo records every payment once on a temporary etcd, despite killed and 
   await expectNothingLeft();
 });
 
-it('the demo falls back to the embedded engine if etcd is not installed, and says so', async () => {
+it('the demo falls back to the in-memory engine if etcd is not installed, and says so', async () => {
   const run = demo({ PATH: folder });
   expect([await run.ended, run.output]).toEqual([0, expect.stringMatching(totals)]);
   expect(run.output).toMatch(/^.*PATH/);

@@ -17,7 +17,7 @@ const messages: readonly (readonly [message: string, kept: string])[] = [
 
 /**
  * Some released programs order their steps with timers 20 ms apart, which a busy machine fires together. This `setTimeout`
- * shadows the global one in such a program, and lets the embedded engine finish each step before the next one starts.
+ * shadows the global one in such a program, and lets the in-memory engine finish each step before the next one starts.
  */
 const sequentialTimers = `let previousTimer;
 function setTimeout(callback, ms) {

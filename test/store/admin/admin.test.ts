@@ -184,7 +184,7 @@ function scripted(...endpoints: readonly string[]): {
 }
 
 describe.each(methods)('$name', ({ name, right, wrong }) => {
-  it('is unsupported on the embedded engine, regardless of its arguments', async () => {
+  it('is unsupported on the in-memory engine, regardless of its arguments', async () => {
     const runtime = new ManualRuntime();
     const store = new Store(new MemoryTransport(new Engine({ runtime })), { runtime });
     for (const call of [right, ...wrong]) {

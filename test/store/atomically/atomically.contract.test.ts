@@ -6,4 +6,4 @@ import { memoryBackend } from '../backends.js';
 
 useVirtualClock();
 
-describe('atomically on the embedded engine', () => atomicallyContract(memoryBackend));
+describe('atomically on the in-memory engine', () => atomicallyContract(memoryBackend));

@@ -8,11 +8,11 @@ export interface Backend extends AsyncDisposable {
   readonly endpoints: readonly string[];
   /** Returns the expected header fields other than the revision, from an independent source. */
   identity(): Promise<Omit<Header, 'revision'>>;
-  /** Set for a real etcd, but not for the embedded engine. */
+  /** Set for a real etcd, but not for the in-memory engine. */
   readonly cluster?: Cluster;
 }
 
-/** Uses the embedded engine in real time. The engine exists as long as any client is connected. */
+/** Uses the in-memory engine in real time. The engine exists as long as any client is connected. */
 export async function memoryBackend(): Promise<Backend> {
   return {
     endpoints: ['memory:surface'],

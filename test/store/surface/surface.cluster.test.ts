@@ -8,5 +8,5 @@ for (const version of etcdVersions)
   describe(`the client surface on ${nameOf(version)}`, () =>
     surfaceContract({ start: () => etcdBackend(version), isEtcd: true, lacks: lacks(version) }));
 
-describe('the client surface on the embedded engine', () =>
+describe('the client surface on the in-memory engine', () =>
   surfaceContract({ start: memoryBackend, isEtcd: false }));

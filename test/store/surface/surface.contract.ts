@@ -29,7 +29,7 @@ export interface SurfaceOptions {
 
 /**
  * Checks that `conclave.store` offers the features of etcd's official clients, with one `describe` per
- * feature and one test per claim. The same tests run on every etcd version and on the embedded engine. For
+ * feature and one test per claim. The same tests run on every etcd version and on the in-memory engine. For
  * in-depth tests of the store, see test/store/contract.ts.
  */
 export function surfaceContract({ start, isEtcd, lacks }: SurfaceOptions): void {

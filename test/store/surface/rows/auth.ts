@@ -5,7 +5,7 @@ import type { Surface } from '../surface.js';
 
 export function authRow(surface: Surface, isEtcd: boolean): void {
   if (!isEtcd) {
-    it('fails with UnsupportedError on the embedded engine', async () => {
+    it('fails with UnsupportedError on the in-memory engine', async () => {
       const { auth } = surface.store;
       for (const call of [() => auth.enable(), () => auth.users.list(), () => auth.roles.list()])
         await expect(call()).rejects.toBeInstanceOf(UnsupportedError);

@@ -6,7 +6,7 @@ import type { Surface } from '../surface.js';
 
 export function clusterRow(surface: Surface, isEtcd: boolean): void {
   if (!isEtcd) {
-    it('fails with UnsupportedError on the embedded engine', async () => {
+    it('fails with UnsupportedError on the in-memory engine', async () => {
       const { cluster } = surface.store;
       for (const call of [() => cluster.list(), () => cluster.sync(), () => cluster.remove(1n)])
         await expect(call()).rejects.toBeInstanceOf(UnsupportedError);

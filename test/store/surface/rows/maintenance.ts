@@ -9,7 +9,7 @@ import type { Surface } from '../surface.js';
 
 export function maintenanceRow(surface: Surface, isEtcd: boolean): void {
   if (!isEtcd) {
-    it('fails with UnsupportedError on the embedded engine', async () => {
+    it('fails with UnsupportedError on the in-memory engine', async () => {
       const { maintenance } = surface.store;
       for (const call of [() => maintenance.status(), () => maintenance.alarms(), () => maintenance.hash()])
         await expect(call()).rejects.toBeInstanceOf(UnsupportedError);
