@@ -5,7 +5,7 @@ import type { LineState } from '../line/line.js';
 import type { TicketEntry, Ticket } from '../line/ticket.js';
 import type { Compare, Op, PutOp } from '../store/model/operations.js';
 import { kvsOf } from '../store/model/results.js';
-import { backOffMs } from '../store/request/retry.js';
+import { backoffMs, fastBackoff } from '../store/request/retry.js';
 import type { BarrierState } from './barrier-state.js';
 
 /** An outcome that a party has observed and wants to write. */
@@ -164,7 +164,7 @@ class DecisionProcess<Result> {
         if (!this.#proposal.isMine) await this.#deferToOthers(stopSignal);
         if (await this.#tryProposing(stopSignal)) break;
         // The proposal's comparison failed, or there was no response.
-        await sleep(runtime, runtime.random() * backOffMs(failures, 20, 500), { signal: stopSignal });
+        await sleep(runtime, backoffMs(runtime, failures, fastBackoff), { signal: stopSignal });
       }
     } finally {
       this.#isProposing = false;

@@ -3,7 +3,7 @@ import { ticketNameIn } from '../base/keys.js';
 import type { Ticket } from '../line/ticket.js';
 import { kvsOf } from '../store/model/results.js';
 import { compare, put, remove, txn } from '../store/model/operations.js';
-import { retry } from '../store/request/retry.js';
+import { fastBackoff, retry } from '../store/request/retry.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type ArrivalResult, arrivalResultIn } from './arrival-decision.js';
 import { BarrierState } from './barrier-state.js';
@@ -21,7 +21,7 @@ export async function withdraw(keys: BarrierKeys, ticket: Ticket): Promise<Arriv
   const { session } = ticket;
   const result = await retry(session.options.runtime, () => withdrawOnce(keys, ticket), {
     signal: session.signal,
-    maxDelayMs: 500,
+    backoff: fastBackoff,
     shouldRetry: (error) => session.isAlive() && isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE'),
   });
   if (result === undefined) session.messages.end(ticket.key);

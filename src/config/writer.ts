@@ -6,8 +6,10 @@ import type { ClientContext } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { compare, type Compare, get, type Op, put, remove } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
-import { retry, tryAgain } from '../store/request/retry.js';
+import { type BackoffPolicy, retry, tryAgain } from '../store/request/retry.js';
 import type { ConfigWatcher } from './config-watcher.js';
+
+const updateBackoff: BackoffPolicy = { minMs: 20, maxMs: 200, jitter: 'full' };
 
 /**
  * Controls which value a write may overwrite. By default, it overwrites only the value that this object last
@@ -97,7 +99,7 @@ export class ConfigWriter {
         if (isDone) return revision;
         throw wait.immediate ? wait.timeout() : tryAgain;
       };
-      const revision = await retry(this.#connection.runtime, attempt, { signal, maxDelayMs: 200 });
+      const revision = await retry(this.#connection.runtime, attempt, { signal, backoff: updateBackoff });
       return this.#recordWrite(key, revision, revision);
     });
   }

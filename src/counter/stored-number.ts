@@ -3,9 +3,11 @@ import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { compare, get, put } from '../store/model/operations.js';
 import { kvsOf } from '../store/model/results.js';
 import type { KeyValue } from '../store/model/results.js';
-import { retry } from '../store/request/retry.js';
+import { type BackoffPolicy, retry } from '../store/request/retry.js';
 import type { Wait } from '../base/wait.js';
 import { readNumber } from './number-value.js';
+
+const updateBackoff: BackoffPolicy = { minMs: 4, maxMs: 200, jitter: 'full' };
 
 /** The value according to the most recent response. */
 interface Known {
@@ -55,7 +57,8 @@ export class StoredNumber {
   async replace(next: Next, wait: Wait): Promise<boolean> {
     let conflicts = 0;
     return retry(this.#connection.runtime, () => this.#attempt(next, wait.signal), {
-      ...{ signal: wait.signal, minDelayMs: 4, maxDelayMs: 200 },
+      signal: wait.signal,
+      backoff: updateBackoff,
       shouldRetry: (error) => {
         if (error !== conflict) return false;
         wait.waitReason = `; conflicts with concurrent updates: ${++conflicts}`;

@@ -12,7 +12,7 @@ import {
 } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { type KeyValue, kvsOf, type OpResult } from '../store/model/results.js';
-import { retry } from '../store/request/retry.js';
+import { fastBackoff, retry } from '../store/request/retry.js';
 import type { ClientContext } from './client-context.js';
 import { commitAndSettle } from '../session/commit-and-settle.js';
 import { readFinalValue } from '../session/read-final-value.js';
@@ -76,7 +76,7 @@ export async function commitExactlyOnce(
     };
     return retry(session.options.runtime, () => attempt(session, currentParts(), receipt, signal), {
       signal,
-      maxDelayMs: 500,
+      backoff: fastBackoff,
     });
   });
 }

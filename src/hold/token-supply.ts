@@ -14,7 +14,7 @@ import type { Ticket, TicketRequest } from '../line/ticket.js';
 import { ticketSpec } from '../line/ticket-spec.js';
 import type { Session } from '../session/session.js';
 import { put, txn } from '../store/model/operations.js';
-import { backOffMs, retry } from '../store/request/retry.js';
+import { backoffMs, defaultBackoff, retry } from '../store/request/retry.js';
 import type { ClientContext } from './client-context.js';
 import { isTransient } from './is-transient.js';
 
@@ -207,7 +207,7 @@ export class TokenSupply {
       return;
     }
     this.#waiters.forEach(({ wait }) => (wait.waitReason = `; ${String(error)}`));
-    const retryDelayMs = runtime.random() * backOffMs(failures, 20, 1_000);
+    const retryDelayMs = backoffMs(runtime, failures, defaultBackoff);
     await sleep(runtime, retryDelayMs, { signal: this.#unwanted }).catch(() => {});
   }
 

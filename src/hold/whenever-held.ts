@@ -4,7 +4,7 @@ import { checkTimeout, raceSignal, settledWithin, Wait } from '../base/wait.js';
 import type { ClientContext } from './client-context.js';
 import type { Hold } from './hold.js';
 import { isTransient } from './is-transient.js';
-import { backOffMs } from '../store/request/retry.js';
+import { backoffMs } from '../store/request/retry.js';
 
 /** Options for methods that run a callback whenever a resource is held. */
 export interface WheneverHeldOptions {
@@ -76,8 +76,9 @@ export async function wheneverHeld<H extends Hold>(
   /** The number of consecutive errors. */
   let failures = 0;
   const backOff = (shortestMs: number): Promise<void> => {
-    const delayMs = backOffMs(failures++, shortestMs, Math.max(maxBackoffMs, shortestMs));
-    return sleep(runtime, delayMs * (1 - runtime.random() / 4), { signal: lifetime.signal });
+    const maxMs = Math.max(maxBackoffMs, shortestMs);
+    const delayMs = backoffMs(runtime, failures++, { minMs: shortestMs, maxMs, jitter: 'quarter' });
+    return sleep(runtime, delayMs, { signal: lifetime.signal });
   };
   try {
     while (true) {

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../base/errors.js';
 import { compare, put, remove, txn, type TxnOp } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
-import { retry } from '../store/request/retry.js';
+import { fastBackoff, retry } from '../store/request/retry.js';
 import { readStrategyOf } from './take-reads.js';
 import { namesOf, type Ticket } from './ticket.js';
 
@@ -72,7 +72,7 @@ async function removeWithRetry(
   try {
     const { existed, next } = await retry(session.options.runtime, () => attempt(ticket, attempts), {
       signal: session.signal,
-      maxDelayMs: 500,
+      backoff: fastBackoff,
       shouldRetry: (error) => {
         if (isConclaveError(error, 'OUTCOME_UNKNOWN')) attempts.isRepeated = true;
         else if (!isConclaveError(error, 'UNAVAILABLE')) return false;

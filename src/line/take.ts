@@ -1,7 +1,7 @@
 import { toBytes } from '../base/bytes.js';
 import type { Signal } from '../base/cancellation.js';
 import { isConclaveError, ResourceExhaustedError } from '../base/errors.js';
-import { retry } from '../store/request/retry.js';
+import { fastBackoff, retry } from '../store/request/retry.js';
 import { compare, type Compare, type Op, put, remove } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { isAdmittedImmediately } from './admission.js';
@@ -69,7 +69,7 @@ export async function takeTicketIf(
   try {
     taken = await retry(session.options.runtime, attempt, {
       signal: options.signal,
-      maxDelayMs: 500,
+      backoff: fastBackoff,
       shouldRetry: (error) =>
         Boolean(options.retriesUnavailable) && isConclaveError(error, 'UNAVAILABLE') && session.isAlive(),
     });

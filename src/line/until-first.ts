@@ -3,7 +3,7 @@ import { isConclaveError, UnavailableError } from '../base/errors.js';
 import { raceSignal } from '../base/wait.js';
 import { get, type GetOp } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
-import { retry } from '../store/request/retry.js';
+import { fastBackoff, retry } from '../store/request/retry.js';
 import { PredecessorWatch, type SeenTicket } from './predecessor-watch.js';
 import type { OnBlocked, TicketEntry, Ticket } from './ticket.js';
 
@@ -119,7 +119,7 @@ async function readAtLeast(
   };
   return retry(session.options.runtime, attempt, {
     signal,
-    maxDelayMs: 500,
+    backoff: fastBackoff,
     shouldRetry: (error) => isConclaveError(error, 'UNAVAILABLE'),
   });
 }

@@ -8,7 +8,7 @@ import { type RangeState, readRange } from '../store/read/mirror.js';
 import { noOlderTicket, type Rule } from '../line/rules.js';
 import { contentOf } from '../line/ticket-value.js';
 import { compare, put } from '../store/model/operations.js';
-import { retry } from '../store/request/retry.js';
+import { fastBackoff, retry } from '../store/request/retry.js';
 import { assign } from './assignment.js';
 import { encodePlan, readPlan } from './plan.js';
 import type { ShardsLayout } from './shards-layout.js';
@@ -98,7 +98,7 @@ async function writePlan(
   };
   await retry(runtime, attempt, {
     signal,
-    maxDelayMs: 500,
+    backoff: fastBackoff,
     shouldRetry: (error) => !signal.aborted && (error === planConflict || isRetryable(error)),
   });
 }

@@ -1,5 +1,5 @@
 import { toBytes, toText } from '../base/bytes.js';
-import { retry } from '../store/request/retry.js';
+import { fastBackoff, retry } from '../store/request/retry.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { ticketSpec } from '../line/ticket-spec.js';
 import { Line } from '../line/line.js';
@@ -78,7 +78,7 @@ export async function claim(
   const taken = new Map<string, ClaimedJob>();
   try {
     const found = await retry(session.options.runtime, () => claimOnce(request, claims), {
-      maxDelayMs: 500,
+      backoff: fastBackoff,
     });
     for (const { key, ...seen } of found) {
       const of = claims.find((each) => each.key === key);

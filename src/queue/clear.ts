@@ -5,7 +5,7 @@ import { isConclaveError } from '../base/errors.js';
 import { compare, get, prefix, remove, txn, type TxnOp } from '../store/model/operations.js';
 import { readTogether } from '../store/read/read-together.js';
 import type { KeyValue } from '../store/model/results.js';
-import { retry } from '../store/request/retry.js';
+import { fastBackoff, retry } from '../store/request/retry.js';
 import { nextRunIn } from './held.js';
 import { bodyIn, recordIn } from './job.js';
 import { idIn } from './lane.js';
@@ -82,7 +82,7 @@ async function removeAll(
   if (removals.length === 0) return 0;
   let isRepeated = false;
   const { responses } = await retry(runtime, () => store.txn({ then: removals }), {
-    maxDelayMs: 500,
+    backoff: fastBackoff,
     shouldRetry: (error) => {
       isRepeated ||= isConclaveError(error, 'OUTCOME_UNKNOWN');
       return (

@@ -6,7 +6,7 @@ import type { Hold } from '../hold/hold.js';
 import { isTransient } from '../hold/is-transient.js';
 import type { Session } from '../session/session.js';
 import { compare, get, type GetOp, prefix } from '../store/model/operations.js';
-import { backOffMs } from '../store/request/retry.js';
+import { backoffMs, defaultBackoff } from '../store/request/retry.js';
 import { claim, type ClaimedJob, type ClaimRequest } from './claim.js';
 import { Delivery } from './delivery.js';
 import type { CheckedQueueOptions } from './queue-options.js';
@@ -394,8 +394,7 @@ export class Consumer {
   /** Never rejects. */
   async #pause(failures: number, signal: AbortSignal): Promise<void> {
     const { runtime } = this.#parts.connection;
-    const ceilingMs = backOffMs(failures, 20, 1_000);
-    await sleep(runtime, runtime.random() * ceilingMs, { signal }).catch(() => {});
+    await sleep(runtime, backoffMs(runtime, failures, defaultBackoff), { signal }).catch(() => {});
   }
 }
 

@@ -12,7 +12,7 @@ import type { TxnOp } from '../store/model/operations.js';
 import { readTogether } from '../store/read/read-together.js';
 import type { Reading } from '../store/read/read-batcher.js';
 import type { GetResult, OpResult } from '../store/model/results.js';
-import { backOffMs } from '../store/request/retry.js';
+import { backoffMs, conflictBackoff } from '../store/request/retry.js';
 import type { Lane } from './lane.js';
 import {
   aboveFloors,
@@ -224,7 +224,7 @@ export class Enqueuer {
     const { runtime } = this.#parts.connection;
     wait.waitReason =
       ': concurrent enqueues from other processes kept conflicting with this one. Nothing was enqueued. Retry the call.';
-    await sleep(runtime, runtime.random() * backOffMs(refusals, 5, 500), { signal: wait.signal });
+    await sleep(runtime, backoffMs(runtime, refusals, conflictBackoff), { signal: wait.signal });
   }
 
   #opsFor(jobs: readonly PreparedJob[], revision: bigint): readonly TxnOp[] {

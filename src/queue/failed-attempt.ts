@@ -2,7 +2,7 @@ import { inspect } from 'node:util';
 import { isNativeError } from 'node:util/types';
 import { checkJson } from '../base/json.js';
 import { type Runtime, toDate } from '../base/runtime.js';
-import { backOffMs } from '../store/request/retry.js';
+import { backoffMs, type BackoffPolicy } from '../store/request/retry.js';
 import { attemptOf, type JobRecord, type StoredError } from './job.js';
 import type { DeadReason, KnownJob } from './moves.js';
 import type { Disposition } from './settle.js';
@@ -42,9 +42,8 @@ export function afterFailure(
   const failed = failedRecord(runtime, record, error);
   const job: KnownJob = { id, body, record: { ...failed, because: 'failed' } };
   if (failed.failures >= body.attempts) return { kind: 'dead', job, reason };
-  const { minMs, maxMs } = body.backoff;
-  const ceilingMs = backOffMs(record.failures, minMs, maxMs);
-  return { kind: 'requeue', job, delayMs: delayMs ?? ceilingMs * (1 - runtime.random() / 2) };
+  const backoff: BackoffPolicy = { ...body.backoff, jitter: 'half' };
+  return { kind: 'requeue', job, delayMs: delayMs ?? backoffMs(runtime, record.failures, backoff) };
 }
 
 /** The record once one more attempt has failed. @param error as in `Failure` */

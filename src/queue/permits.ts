@@ -10,7 +10,7 @@ import { Line } from '../line/line.js';
 import { amongTheFirst } from '../line/rules.js';
 import { isTransient } from '../hold/is-transient.js';
 import { type JobsLeft, permitLost, permitSpare } from './consumer.js';
-import { backOffMs } from '../store/request/retry.js';
+import { backoffMs, defaultBackoff } from '../store/request/retry.js';
 import type { QueueParts } from './settle.js';
 
 /**
@@ -99,8 +99,7 @@ export class Permits {
         if (!isTransient(this.#parts.connection, error, 'COMPACTED')) throw error;
         wait.waitReason = `; ${String(error)}`;
         if (wait.immediate && !isConclaveError(error, 'SESSION_LOST')) throw wait.timeout();
-        const ceilingMs = backOffMs(failures, 20, 1_000);
-        await sleep(runtime, runtime.random() * ceilingMs, { signal: wait.signal });
+        await sleep(runtime, backoffMs(runtime, failures, defaultBackoff), { signal: wait.signal });
       }
     }
   }

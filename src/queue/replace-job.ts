@@ -3,7 +3,7 @@ import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { compare, get, put } from '../store/model/operations.js';
 import { kvsOf } from '../store/model/results.js';
-import { backOffMs } from '../store/request/retry.js';
+import { backoffMs, conflictBackoff } from '../store/request/retry.js';
 import { changeWaiting } from './change-job.js';
 import type { NextRunRecord } from './held.js';
 import { encode, freshRecord } from './job.js';
@@ -45,7 +45,7 @@ export async function replaceJob(parts: QueueParts, job: PreparedJob): Promise<R
       if (kvsOf(responses).length === 0) return undefined;
       wait.waitReason =
         ': the job with this id keeps changing state, or another application deleted its queue entry. Nothing was changed. Retry the call, or cancel the job.';
-      await sleep(connection.runtime, connection.runtime.random() * backOffMs(failures, 5, 500), { signal });
+      await sleep(connection.runtime, backoffMs(connection.runtime, failures, conflictBackoff), { signal });
     }
   });
 }

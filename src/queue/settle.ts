@@ -4,7 +4,7 @@ import {
   OutcomeUnknownError,
   ResourceExhaustedError,
 } from '../base/errors.js';
-import { retry, tryAgain } from '../store/request/retry.js';
+import { fastBackoff, retry, tryAgain } from '../store/request/retry.js';
 import type { ClientContext } from '../hold/client-context.js';
 import type { Ticket } from '../line/ticket.js';
 import { compare, get, remove, txn } from '../store/model/operations.js';
@@ -76,7 +76,7 @@ export async function settle(
   const settled = (mayPostpone: boolean): Promise<boolean> =>
     retry(session.options.runtime, () => settlement.attempt(), {
       signal: session.signal,
-      maxDelayMs: 500,
+      backoff: fastBackoff,
       shouldRetry: (error) => {
         if (!isConclaveError(error, 'OUTCOME_UNKNOWN') && !isConclaveError(error, 'UNAVAILABLE'))
           return false;

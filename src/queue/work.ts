@@ -6,7 +6,7 @@ import { outsideCallbacks } from '../base/outside-callbacks.js';
 import { abortWith, checkOptions, checkTimeout, raceSignal, settledWithin, Wait } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import type { Rate } from '../hold/token-supply.js';
-import { backOffMs } from '../store/request/retry.js';
+import { backoffMs, restartBackoff } from '../store/request/retry.js';
 import type { Delivery } from './delivery.js';
 import { checkIntegerRange } from '../base/numbers.js';
 
@@ -39,7 +39,6 @@ export const knownOptions: readonly (keyof WorkOptions)[] = [
   'onError',
 ];
 export const defaultDrainTimeoutMs = 10_000;
-const maxPauseMs = 30_000;
 
 /** Takes the next job. @param onRefused called with what the schema has against a job that was taken meanwhile */
 export type Receive<T> = (
@@ -125,10 +124,11 @@ export async function work<T>(
         }
         tellOrEnd(error, delivery);
         if (isOver()) break;
-        const pauseMs = backOffMs(failures++, 100, maxPauseMs);
+        failures++;
         // A lost delivery is no reason to wait before the next one, which may be here already.
         if (next || isConclaveError(error, 'HOLD_LOST')) continue;
-        await sleep(runtime, pauseMs * (1 - runtime.random() / 2), { signal: over.signal }).catch(() => {});
+        const delayMs = backoffMs(runtime, failures - 1, restartBackoff);
+        await sleep(runtime, delayMs, { signal: over.signal }).catch(() => {});
       }
     }
     await next?.then(

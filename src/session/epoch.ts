@@ -1,5 +1,5 @@
 import { isConclaveError, NotFoundError } from '../base/errors.js';
-import { retry } from '../store/request/retry.js';
+import { fastBackoff, retry } from '../store/request/retry.js';
 import type { Runtime } from '../base/runtime.js';
 import { raceSignal } from '../base/wait.js';
 import {
@@ -143,7 +143,7 @@ export class Epoch {
         ),
       {
         signal: this.#ended,
-        maxDelayMs: 500,
+        backoff: fastBackoff,
         // Retry even errors that are normally final, such as a revoked permission. Until the fence succeeds,
         // a ticket with an unknown outcome cannot be cleaned up, and it could block its wait queue
         // permanently.

@@ -1,6 +1,6 @@
 import { report } from '../base/diagnostics.js';
 import type { Timer } from '../base/runtime.js';
-import { backOffMs } from '../store/request/retry.js';
+import { backoffMs, type BackoffPolicy, restartBackoff } from '../store/request/retry.js';
 import type { Store } from '../store/store.js';
 import { SessionInThread, type SessionToKeep } from './session-in-thread.js';
 import type { Command, FromThread, StartThread, Thread } from './thread-protocol.js';
@@ -11,8 +11,7 @@ export interface KeepAliveThreadOptions {
   readonly watchHeartbeatMs: number;
 }
 
-const restartMinMs = 100;
-const restartMaxMs = 30_000;
+const threadBackoff: BackoffPolicy = { ...restartBackoff, jitter: 'none' };
 
 /**
  * Manages the keep-alive thread from the main thread. It sends heartbeats, dispatches the thread's events to
@@ -116,7 +115,7 @@ export class KeepAliveThread {
   #ended(error: unknown): void {
     this.catchUp();
     this.#thread = undefined;
-    const delayMs = backOffMs(this.#failures++, restartMinMs, restartMaxMs);
+    const delayMs = backoffMs(this.#store.runtime, this.#failures++, threadBackoff);
     this.#restart = this.#store.runtime.setTimer(delayMs, () => this.start(), { background: true });
     report('conclave:retry', () => ({ what: 'keep-alive thread', attempt: this.#failures, error }));
   }

@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
-import { describe, expect, it } from 'vitest';
-import { retry, type RetryOptions, tryAgain } from '../../src/store/request/retry.js';
+import { describe, expect, it, vi } from 'vitest';
+import { backoffMs, retry, type RetryOptions, tryAgain } from '../../src/store/request/retry.js';
 import { ManualRuntime, settled } from './manual-runtime.js';
 
 const error = new Error('no');
@@ -43,8 +43,7 @@ describe('retry', () => {
     const runtime = new ManualRuntime();
     runtime.chance = 0.5;
     const times = await attempts(runtime, {
-      minDelayMs: 100,
-      maxDelayMs: 1_000,
+      backoff: { minMs: 100, maxMs: 1_000, jitter: 'full' },
       shouldRetry: (_, n) => n < 7,
     });
     expect(times).toEqual([0, 50, 150, 350, 750, 1_250, 1_750]);
@@ -54,7 +53,7 @@ describe('retry', () => {
     const runtime = new ManualRuntime();
     runtime.chance = 0.5;
     const times = await attempts(runtime, {
-      minDelayMs: 100,
+      backoff: { minMs: 100, maxMs: 1_000, jitter: 'full' },
       until: 200,
       shouldRetry: () => runtime.now() < 200,
     });
@@ -98,5 +97,21 @@ describe('retry', () => {
     expect(await answering).toContain('together');
     expect(runtime.pendingTimers).toBe(0);
     expect(getEventListeners(abort.signal, 'abort')).toEqual([]);
+  });
+});
+
+describe('backoffMs', () => {
+  it.each([
+    ['full', [25, 50, 75, 75], 4],
+    ['half', [87.5, 175, 262.5, 262.5], 4],
+    ['quarter', [93.75, 187.5, 281.25, 281.25], 4],
+    ['none', [100, 200, 300, 300], 0],
+  ] as const)('doubles up to the limit, and then applies the jitter "%s"', (jitter, expected, draws) => {
+    const runtime = new ManualRuntime();
+    const random = vi.spyOn(runtime, 'random').mockReturnValue(0.25);
+    const policy = { minMs: 100, maxMs: 300, jitter };
+    expect([0, 1, 2, 5_000].map((failures) => backoffMs(runtime, failures, policy))).toEqual(expected);
+    // Simulation seeds depend on the number of random draws.
+    expect(random).toHaveBeenCalledTimes(draws);
   });
 });

@@ -8,7 +8,7 @@ import { Line } from '../../line/line.js';
 import { noOlderTicket } from '../../line/rules.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { backOffMs } from '../../store/request/retry.js';
+import { backoffMs, type BackoffPolicy, restartBackoff } from '../../store/request/retry.js';
 import { promoteDelayed } from './promote-delayed.js';
 import { checkGroups } from './check-groups.js';
 import { fireSchedules } from './fire-schedules.js';
@@ -16,7 +16,7 @@ import { releaseHeld } from './release-held.js';
 import { type RescueOptions, rescueOrphans } from './rescue-orphans.js';
 import type { QueueParts } from '../settle.js';
 
-const maxPauseMs = 30_000;
+const taskBackoff: BackoffPolicy = { ...restartBackoff, minMs: 50 };
 
 /** How long after its last use a process looks whether there is still something to look after; later it looks less often. */
 const unusedMs = 60_000;
@@ -119,10 +119,9 @@ export class Maintenance {
         );
       } catch (error) {
         if (isConclaveError(error, 'SESSION_LOST') && connection.isForOneSession) return;
-        const pauseMs = backOffMs(failures++, 100, maxPauseMs);
         const signal = AbortSignal.any([closing, over]);
         const options = { signal, background: true };
-        await sleep(runtime, pauseMs * (1 - runtime.random() / 2), options).catch(() => {});
+        await sleep(runtime, backoffMs(runtime, failures++, restartBackoff), options).catch(() => {});
       }
     }
   }
@@ -147,10 +146,9 @@ export class Maintenance {
     while (!signal.aborted) {
       const startedAt = runtime.now();
       await task(signal).catch(() => {});
-      if (runtime.now() - startedAt > maxPauseMs) failures = 0;
-      const pauseMs = backOffMs(failures++, 50, maxPauseMs);
+      if (runtime.now() - startedAt > taskBackoff.maxMs) failures = 0;
       const options = { signal, background: true };
-      await sleep(runtime, pauseMs * (1 - runtime.random() / 2), options).catch(() => {});
+      await sleep(runtime, backoffMs(runtime, failures++, taskBackoff), options).catch(() => {});
     }
   }
 }

@@ -4,7 +4,7 @@ import { checkIntegerRange } from '../../base/numbers.js';
 import { checkOptions, raceSignal, Wait, type WaitOptions } from '../../base/wait.js';
 import type { ChangeSet } from './change-set.js';
 import { commit, type Committed } from './commit.js';
-import { retry } from '../request/retry.js';
+import { fastBackoff, retry } from '../request/retry.js';
 import { SnapshotReader } from './snapshot-reader.js';
 import { Staged, type Transaction } from './staged.js';
 import type { Store } from '../store.js';
@@ -87,7 +87,7 @@ export async function runAtomically<T>(
   try {
     return await retry(runtime, () => attempt(committer, body, wait.signal), {
       signal: wait.signal,
-      maxDelayMs: 500,
+      backoff: fastBackoff,
       shouldRetry: (error) => {
         if (!(error instanceof AttemptConflict)) return false;
         conflicts++;

@@ -5,7 +5,7 @@ import type { StoreContext } from '../request/context.js';
 import type { Endpoints } from '../request/endpoints.js';
 import type { HighWater } from '../request/high-water.js';
 import { toConclaveError } from '../request/outcome.js';
-import { backOffMs } from '../request/retry.js';
+import { backoffMs, type BackoffPolicy, fastBackoff } from '../request/retry.js';
 import {
   type KeepAliveCommand,
   type KeepAliveMessage,
@@ -60,8 +60,6 @@ export interface KeepAliveListener {
  * longer.
  */
 const minResponseTimeoutMs = 500;
-const reconnectMinMs = 20;
-const reconnectMaxMs = 500;
 /**
  * The number of consecutive rejections before the listener is notified. A single rejection is not conclusive,
  * because some etcd versions briefly report "permission denied" after any user or role was changed.
@@ -321,7 +319,8 @@ export class KeepAlive {
    */
   #refused(lease: KeptLease, error: TransportError): void {
     this.#disconnect();
-    lease.backoffUntil = this.#runtime.now() + backOffMs(++lease.refusals, reconnectMinMs, lease.ttlMs / 3);
+    const backoff: BackoffPolicy = { ...fastBackoff, maxMs: lease.ttlMs / 3, jitter: 'none' };
+    lease.backoffUntil = this.#runtime.now() + backoffMs(this.#runtime, ++lease.refusals, backoff);
     lease.dueAt = lease.backoffUntil;
     this.#schedule();
     if (lease.refusals >= refusalsBeforeReport)
@@ -356,8 +355,8 @@ export class KeepAlive {
     const now = this.#runtime.now();
     // Try the next endpoint immediately, because leases have little time to spare. Back off only after
     // further failures.
-    const ceilingMs = this.#failures === 1 ? 0 : backOffMs(this.#failures, reconnectMinMs, reconnectMaxMs);
-    this.#connectAt = now + this.#runtime.random() * ceilingMs;
+    const delayMs = backoffMs(this.#runtime, this.#failures, fastBackoff);
+    this.#connectAt = this.#failures === 1 ? now : now + delayMs;
     this.#schedule();
   }
 

@@ -1,9 +1,8 @@
 import type { Runtime } from '../../base/runtime.js';
-import { backOffMs } from './retry.js';
+import { backoffMs, type BackoffPolicy } from './retry.js';
 
-/** How long an endpoint is avoided after its first failure. Doubles with each consecutive failure. */
-const firstPenaltyMs = 500;
-const maxPenaltyMs = 10_000;
+/** How long an endpoint is avoided after a failure. Doubles with each consecutive failure. */
+const penalty: BackoffPolicy = { minMs: 500, maxMs: 10_000, jitter: 'none' };
 /**
  * The minimum interval between reconnects. Each reconnect costs a login, and a failure does not prove that
  * the connection is bad: a busy etcd lets some requests time out while it serves many others.
@@ -118,7 +117,7 @@ export class Endpoints {
     if (!health) return;
     if (wroteAt !== undefined)
       health.writeMs = Math.max(this.#runtime.now() - wroteAt, latencyDecay * health.writeMs);
-    const penaltyMs = backOffMs(health.failures, firstPenaltyMs, maxPenaltyMs);
+    const penaltyMs = backoffMs(this.#runtime, health.failures, penalty);
     health.failures = Math.min(health.failures + 1, 10);
     health.avoidUntil = this.#runtime.now() + penaltyMs;
     if (this.#all.length > 1 || this.#runtime.now() < this.#mayDialAt) return;

@@ -2,16 +2,30 @@ import pRetry from 'p-retry';
 import type { Signal } from '../../base/cancellation.js';
 import { type Runtime, sleep } from '../../base/runtime.js';
 
+/** Exponential backoff. The delay starts at `minMs` and doubles with each failure, up to `maxMs`. */
+export interface BackoffPolicy {
+  readonly minMs: number;
+  readonly maxMs: number;
+  /** The largest part of the delay that is randomly subtracted from it. */
+  readonly jitter: 'full' | 'half' | 'quarter' | 'none';
+}
+
+export const defaultBackoff: BackoffPolicy = { minMs: 20, maxMs: 1_000, jitter: 'full' };
+/** The backoff for requests that other processes may be waiting for, such as the removal of a ticket. */
+export const fastBackoff: BackoffPolicy = { minMs: 20, maxMs: 500, jitter: 'full' };
+/** The backoff after a write to a job queue conflicted with another process. */
+export const conflictBackoff: BackoffPolicy = { minMs: 5, maxMs: 500, jitter: 'full' };
+/** The backoff before a long-running loop, such as a worker, resumes after a failure. */
+export const restartBackoff: BackoffPolicy = { minMs: 100, maxMs: 30_000, jitter: 'half' };
+
 export interface RetryOptions {
   /**
    * Returns whether to retry after this error, or throws a more informative error. Not called for `tryAgain`.
    * @default never retry
    */
   readonly shouldRetry?: (error: unknown, attempt: number) => boolean;
-  /** The maximum backoff before the second attempt. Doubles with each attempt. @default 20 */
-  readonly minDelayMs?: number;
-  /** The upper limit of the backoff. @default 1000 */
-  readonly maxDelayMs?: number;
+  /** @default defaultBackoff */
+  readonly backoff?: BackoffPolicy;
   /**
    * The value of `Runtime.now()` at which a backoff is cut short, to allow a last attempt or a last call of
    * `shouldRetry`.
@@ -32,14 +46,27 @@ export interface RetryOptions {
  */
 export const tryAgain: Error = new Error('try again');
 
-/** Returns the maximum backoff after a number of consecutive failures. It doubles with each failure. */
-export function backOffMs(failures: number, minMs: number, maxMs: number): number {
-  return Math.min(maxMs, minMs * 2 ** failures);
+/** Returns the delay after a number of earlier consecutive failures, which is 0 for the first delay. */
+export function backoffMs(
+  runtime: Runtime,
+  failures: number,
+  { minMs, maxMs, jitter }: BackoffPolicy,
+): number {
+  const ceilingMs = Math.min(maxMs, minMs * 2 ** failures);
+  switch (jitter) {
+    case 'full':
+      return ceilingMs * runtime.random();
+    case 'half':
+      return ceilingMs * (1 - runtime.random() / 2);
+    case 'quarter':
+      return ceilingMs * (1 - runtime.random() / 4);
+    case 'none':
+      return ceilingMs;
+  }
 }
 
 /**
- * Runs `attempt` until it resolves or `shouldRetry` returns false, using exponential backoff with full
- * jitter.
+ * Runs `attempt` until it resolves or `shouldRetry` returns false, using exponential backoff.
  *
  * p-retry drives the loop with a delay of 0 ms. The actual backoff uses the Runtime, so that it follows
  * virtual time. The `signal` option of p-retry is not used, because it would discard a result that arrives
@@ -60,13 +87,12 @@ export async function retry<T>(
   } catch (error) {
     thrown = error;
   }
-  const { shouldRetry = () => false, minDelayMs = 20, maxDelayMs = 1_000, until = Infinity } = options;
+  const { shouldRetry = () => false, backoff = defaultBackoff, until = Infinity } = options;
   const backOffOrThrow = async (failures: number): Promise<void> => {
     if (thrown !== tryAgain && !shouldRetry(thrown, failures)) throw thrown;
-    const ceilingMs = backOffMs(failures - 1, minDelayMs, maxDelayMs);
     const remainingMs = Math.max(0, until - runtime.now());
     const { signal } = options;
-    await sleep(runtime, Math.min(runtime.random() * ceilingMs, remainingMs), { signal });
+    await sleep(runtime, Math.min(backoffMs(runtime, failures - 1, backoff), remainingMs), { signal });
   };
   await backOffOrThrow(1);
   const recording = async (): Promise<T> => {

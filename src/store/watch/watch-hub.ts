@@ -5,15 +5,13 @@ import type { Runtime, Timer } from '../../base/runtime.js';
 import type { StoreContext } from '../request/context.js';
 import type { Endpoints } from '../request/endpoints.js';
 import { outcomeOf, toConclaveError } from '../request/outcome.js';
-import { backOffMs } from '../request/retry.js';
+import { backoffMs, defaultBackoff } from '../request/retry.js';
 import { WatchLink } from './watch-link.js';
 import { Watch, type WatchListener, type WatchSpec } from './watch.js';
 import { type Transport, TransportError, type WatchMessage, type WatchRequest } from '../transport.js';
 
 /** The id in a message that refers to no watch, or to a watch whose creation was rejected. */
 const noWatchId = -1n;
-const reconnectMinMs = 20;
-const reconnectMaxMs = 1_000;
 /** The upper limit of the idle timeout. etcd may need a long time to catch a watch up on missed events. */
 const maxProbeTimeoutMs = 60_000;
 
@@ -179,10 +177,8 @@ export class WatchHub {
 
   #scheduleReconnect(failures: number): void {
     if (this.#reconnect) return;
-    const ceilingMs = backOffMs(failures, reconnectMinMs, reconnectMaxMs);
-    this.#reconnect = this.#runtime.setTimer(this.#runtime.random() * ceilingMs, () => this.#connect(), {
-      background: true,
-    });
+    const delayMs = backoffMs(this.#runtime, failures, defaultBackoff);
+    this.#reconnect = this.#runtime.setTimer(delayMs, () => this.#connect(), { background: true });
   }
 
   #message(link: WatchLink, message: WatchMessage): void {
