@@ -2,7 +2,7 @@ import { isConclaveError, type OutcomeUnknownError } from '../base/errors.js';
 import type { Wait } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import type { Compare, Op } from '../store/model/operations.js';
-import { retry } from '../store/request/retry.js';
+import { isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 
 /**
  * Retries a transaction until etcd responds. Use only for transactions that are safe to apply twice or late.
@@ -23,7 +23,7 @@ export async function commitIdempotent(
       signal,
       shouldRetry: (error) => {
         if (isConclaveError(error, 'OUTCOME_UNKNOWN')) unknown = error;
-        return !signal.aborted && isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE');
+        return !signal.aborted && isUnavailableOrUnknown(error);
       },
     });
   } catch (error) {

@@ -1,11 +1,10 @@
-import { isConclaveError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
 import { type Wait, withOwnSignal } from '../base/wait.js';
 import type { LineState } from '../line/line.js';
 import type { TicketEntry, Ticket } from '../line/ticket.js';
 import type { Compare, Op, PutOp } from '../store/model/operations.js';
 import { kvsOf } from '../store/model/results.js';
-import { backoffMs, fastBackoff } from '../store/request/retry.js';
+import { backoffMs, fastBackoff, isUnavailableOrUnknown } from '../store/request/retry.js';
 import type { BarrierState } from './barrier-state.js';
 
 /** An outcome that a party has observed and wants to write. */
@@ -206,7 +205,7 @@ class DecisionProcess<Result> {
       return this.#update(line.stateOf(header.revision, kvsOf(responses.slice(succeeded ? 1 : 0))));
     } catch (error) {
       stopSignal.throwIfAborted();
-      if (isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN')) return false;
+      if (isUnavailableOrUnknown(error)) return false;
       throw error;
     }
   }

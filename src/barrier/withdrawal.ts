@@ -1,9 +1,8 @@
-import { isConclaveError } from '../base/errors.js';
 import { ticketNameIn } from '../base/keys.js';
 import type { Ticket } from '../line/ticket.js';
 import { kvsOf } from '../store/model/results.js';
 import { compare, put, remove, txn } from '../store/model/operations.js';
-import { fastBackoff, retry } from '../store/request/retry.js';
+import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type ArrivalResult, arrivalResultIn } from './arrival-decision.js';
 import { BarrierState } from './barrier-state.js';
@@ -22,7 +21,7 @@ export async function withdraw(keys: BarrierKeys, ticket: Ticket): Promise<Arriv
   const result = await retry(session.options.runtime, () => withdrawOnce(keys, ticket), {
     signal: session.signal,
     backoff: fastBackoff,
-    shouldRetry: (error) => session.isAlive() && isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE'),
+    shouldRetry: (error) => session.isAlive() && isUnavailableOrUnknown(error),
   });
   if (result === undefined) session.messages.end(ticket.key);
   return result;

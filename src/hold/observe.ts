@@ -1,9 +1,8 @@
-import { isConclaveError } from '../base/errors.js';
 import { checkOptions, raceSignal, Wait } from '../base/wait.js';
 import type { Line, LineState } from '../line/line.js';
 import { mirror, type RangeState } from '../store/read/mirror.js';
 import type { RangeLike } from '../store/model/operations.js';
-import { retry } from '../store/request/retry.js';
+import { retry, whileUnavailable } from '../store/request/retry.js';
 import type { ClientContext } from './client-context.js';
 
 export interface ObserveOptions {
@@ -50,10 +49,11 @@ export async function untilLine(
   predicate: (state: LineState) => boolean,
 ): Promise<void> {
   const { signal } = wait;
-  const now = await retry(store.runtime, () => raceSignal(views.readCurrent(line), signal), {
-    signal,
-    shouldRetry: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),
-  });
+  const now = await retry(
+    store.runtime,
+    () => raceSignal(views.readCurrent(line), signal),
+    whileUnavailable(signal),
+  );
   if (predicate(now)) return;
   if (wait.immediate) throw wait.timeout();
   await views.view(line).until(now, predicate, signal);

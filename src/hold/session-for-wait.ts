@@ -1,6 +1,5 @@
-import { isConclaveError } from '../base/errors.js';
 import type { Wait } from '../base/wait.js';
-import { retry } from '../store/request/retry.js';
+import { isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import type { ClientContext } from './client-context.js';
 import type { Session } from '../session/session.js';
 
@@ -18,8 +17,7 @@ export async function sessionForWait(connection: ClientContext, wait: Wait): Pro
     signal: wait.ended,
     shouldRetry: (error) => {
       wait.waitReason = `; cannot open a session: ${String(error)}`;
-      if (wait.ended.aborted) return false;
-      return isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN');
+      return !wait.ended.aborted && isUnavailableOrUnknown(error);
     },
   });
   wait.waitReason = '';

@@ -1,5 +1,4 @@
 import { Cancellation } from '../base/cancellation.js';
-import { isConclaveError } from '../base/errors.js';
 import { LinkedList } from '../base/linked-list.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { type Runtime, sleep } from '../base/runtime.js';
@@ -14,7 +13,7 @@ import type { Ticket, TicketRequest } from '../line/ticket.js';
 import { ticketSpec } from '../line/ticket-spec.js';
 import type { Session } from '../session/session.js';
 import { put, txn } from '../store/model/operations.js';
-import { backoffMs, defaultBackoff, retry } from '../store/request/retry.js';
+import { backoffMs, defaultBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import type { ClientContext } from './client-context.js';
 import { isTransient } from './is-transient.js';
 
@@ -246,7 +245,7 @@ export class TokenSupply {
       const keep = txn({ if: ticket.guards(), then: [kept] });
       const { succeeded } = await retry(runtime, () => store.commit(keep), {
         signal,
-        shouldRetry: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE') && session.isAlive(),
+        shouldRetry: (error) => isUnavailableOrUnknown(error) && session.isAlive(),
       });
       if (!succeeded) await ticket.explainGone(signal);
       return leased;

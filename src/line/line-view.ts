@@ -1,13 +1,7 @@
 import type { Signal } from '../base/cancellation.js';
-import {
-  CompactedError,
-  type ConclaveError,
-  FutureRevisionError,
-  isConclaveError,
-  UnavailableError,
-} from '../base/errors.js';
+import { CompactedError, type ConclaveError, FutureRevisionError, UnavailableError } from '../base/errors.js';
 import { ReadBatcher } from '../store/read/read-batcher.js';
-import { retry } from '../store/request/retry.js';
+import { isUnavailable, retry } from '../store/request/retry.js';
 import type { Link } from '../base/linked-list.js';
 import type { Runtime } from '../base/runtime.js';
 import { whenAborted } from '../base/when-aborted.js';
@@ -160,7 +154,7 @@ export class LineView implements Resyncable {
     const isCurrent = (): boolean => this.#watch === watch;
     try {
       const state = await retry(this.#runtime, () => this.#readAt(revision), {
-        shouldRetry: (error) => isCurrent() && isConclaveError(error, 'UNAVAILABLE'),
+        shouldRetry: (error) => isCurrent() && isUnavailable(error),
       });
       if (!isCurrent()) return;
       this.#runtime.probe('line.filled');

@@ -1,6 +1,6 @@
 import type { Signal } from '../base/cancellation.js';
 import { toText } from '../base/bytes.js';
-import { isConclaveError, ResourceExhaustedError } from '../base/errors.js';
+import { ResourceExhaustedError } from '../base/errors.js';
 import { type Runtime, sleep } from '../base/runtime.js';
 import {
   compare,
@@ -15,7 +15,7 @@ import {
 } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
-import { retry } from '../store/request/retry.js';
+import { isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import type { LockDelayClock } from './lock-delay-clock.js';
 import type { Session } from '../session/session.js';
 
@@ -128,8 +128,7 @@ export class LockDelay {
         signal,
         shouldRetry: (error) => {
           if (isSpaceExceeded(error)) throw new ResourceExhaustedError(overQuotaMessage, { cause: error });
-          if (signal.aborted) return false;
-          return isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE');
+          return !signal.aborted && isUnavailableOrUnknown(error);
         },
       },
     );

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../base/errors.js';
 import { compare, put, remove, txn, type TxnOp } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
-import { fastBackoff, retry } from '../store/request/retry.js';
+import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import { readStrategyOf } from './take-reads.js';
 import { namesOf, type Ticket } from './ticket.js';
 
@@ -74,8 +74,8 @@ async function removeWithRetry(
       signal: session.signal,
       backoff: fastBackoff,
       shouldRetry: (error) => {
+        if (!isUnavailableOrUnknown(error)) return false;
         if (isConclaveError(error, 'OUTCOME_UNKNOWN')) attempts.isRepeated = true;
-        else if (!isConclaveError(error, 'UNAVAILABLE')) return false;
         if (isSpaceExceeded(error)) attempts.isOverQuota = true;
         return session.isAlive();
       },

@@ -1,7 +1,7 @@
 import { toBytes } from '../base/bytes.js';
 import type { Signal } from '../base/cancellation.js';
-import { isConclaveError, ResourceExhaustedError } from '../base/errors.js';
-import { fastBackoff, retry } from '../store/request/retry.js';
+import { ResourceExhaustedError } from '../base/errors.js';
+import { fastBackoff, isUnavailable, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import { compare, type Compare, type Op, put, remove } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { isAdmittedImmediately } from './admission.js';
@@ -71,7 +71,7 @@ export async function takeTicketIf(
       signal: options.signal,
       backoff: fastBackoff,
       shouldRetry: (error) =>
-        Boolean(options.retriesUnavailable) && isConclaveError(error, 'UNAVAILABLE') && session.isAlive(),
+        Boolean(options.retriesUnavailable) && isUnavailable(error) && session.isAlive(),
     });
     return taken;
   } finally {
@@ -193,10 +193,7 @@ async function removeKeys({ session, lines }: TicketRequest, keys: readonly stri
   await retry(
     session.options.runtime,
     () => session.store.txn({ then: removals }, { timeoutMs, signal: session.signal }),
-    {
-      signal: session.signal,
-      shouldRetry: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE'),
-    },
+    { signal: session.signal, shouldRetry: isUnavailableOrUnknown },
   );
 }
 

@@ -3,7 +3,7 @@ import { type Bytes, equalBytes, toBytes } from '../base/bytes.js';
 import { HoldLostError, isConclaveError, ResourceExhaustedError } from '../base/errors.js';
 import { compare, get, put } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
-import { fastBackoff, retry } from '../store/request/retry.js';
+import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import type { Ticket } from './ticket.js';
 
 /**
@@ -38,8 +38,7 @@ export class TicketWriter {
         backoff: fastBackoff,
         shouldRetry: (error) => {
           if (isSpaceExceeded(error)) throw new ResourceExhaustedError(overQuotaMessage, { cause: error });
-          if (!isConclaveError(error, 'OUTCOME_UNKNOWN') && !isConclaveError(error, 'UNAVAILABLE'))
-            return false;
+          if (!isUnavailableOrUnknown(error)) return false;
           session.assertAlive();
           return true;
         },

@@ -1,9 +1,9 @@
 import type { Signal } from '../base/cancellation.js';
-import { isConclaveError, UnavailableError } from '../base/errors.js';
+import { UnavailableError } from '../base/errors.js';
 import { raceSignal } from '../base/wait.js';
 import { get, type GetOp } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
-import { fastBackoff, retry } from '../store/request/retry.js';
+import { fastBackoff, isUnavailable, retry } from '../store/request/retry.js';
 import { PredecessorWatch, type SeenTicket } from './predecessor-watch.js';
 import type { OnBlocked, TicketEntry, Ticket } from './ticket.js';
 
@@ -120,6 +120,6 @@ async function readAtLeast(
   return retry(session.options.runtime, attempt, {
     signal,
     backoff: fastBackoff,
-    shouldRetry: (error) => isConclaveError(error, 'UNAVAILABLE'),
+    shouldRetry: isUnavailable,
   });
 }

@@ -5,7 +5,7 @@ import { isConclaveError } from '../base/errors.js';
 import { compare, get, prefix, remove, txn, type TxnOp } from '../store/model/operations.js';
 import { readTogether } from '../store/read/read-together.js';
 import type { KeyValue } from '../store/model/results.js';
-import { fastBackoff, retry } from '../store/request/retry.js';
+import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import { nextRunIn } from './held.js';
 import { bodyIn, recordIn } from './job.js';
 import { idIn } from './lane.js';
@@ -85,9 +85,7 @@ async function removeAll(
     backoff: fastBackoff,
     shouldRetry: (error) => {
       isRepeated ||= isConclaveError(error, 'OUTCOME_UNKNOWN');
-      return (
-        isRepeated && isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE') && !connection.closing.aborted
-      );
+      return isRepeated && isUnavailableOrUnknown(error) && !connection.closing.aborted;
     },
   });
   for (const group of groups) onGroup(group);

@@ -11,7 +11,7 @@ import { Hold } from '../hold/hold.js';
 import { TicketWriter } from '../line/ticket-writer.js';
 import { encodeTicket } from '../line/ticket-value.js';
 import { put } from '../store/model/operations.js';
-import { retry } from '../store/request/retry.js';
+import { isUnavailable, retry } from '../store/request/retry.js';
 import {
   beginProcessing,
   beginSending,
@@ -378,7 +378,7 @@ export class Delivery<T = unknown> extends Hold {
       const { isDone } = await retry(
         session.options.runtime,
         () => commitExactlyOnce(session, parts, signal),
-        { signal, shouldRetry: (error) => isConclaveError(error, 'UNAVAILABLE') },
+        { signal, shouldRetry: isUnavailable },
       );
       if (!isDone) this.keyGone(this.key);
     } catch (error) {

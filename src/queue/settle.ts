@@ -4,7 +4,7 @@ import {
   OutcomeUnknownError,
   ResourceExhaustedError,
 } from '../base/errors.js';
-import { fastBackoff, retry, tryAgain } from '../store/request/retry.js';
+import { fastBackoff, isUnavailableOrUnknown, retry, tryAgain } from '../store/request/retry.js';
 import type { ClientContext } from '../hold/client-context.js';
 import type { Ticket } from '../line/ticket.js';
 import { compare, get, remove, txn } from '../store/model/operations.js';
@@ -78,8 +78,7 @@ export async function settle(
       signal: session.signal,
       backoff: fastBackoff,
       shouldRetry: (error) => {
-        if (!isConclaveError(error, 'OUTCOME_UNKNOWN') && !isConclaveError(error, 'UNAVAILABLE'))
-          return false;
+        if (!isUnavailableOrUnknown(error)) return false;
         return (
           session.isAlive() &&
           !(mayPostpone && isSpaceExceeded(error) && settlement.needsSpaceWithoutResult())

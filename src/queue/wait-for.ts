@@ -5,7 +5,7 @@ import { mirror } from '../store/read/mirror.js';
 import { get, type GetOp } from '../store/model/operations.js';
 import { readTogether } from '../store/read/read-together.js';
 import type { GetResult, KeyValue } from '../store/model/results.js';
-import { retry } from '../store/request/retry.js';
+import { isUnavailable, retry } from '../store/request/retry.js';
 import type { FailedAttempt } from './failed-attempt.js';
 import { decode } from './job.js';
 import type { DeadReason, DeadRecord, EndRecord } from './moves.js';
@@ -44,7 +44,7 @@ export async function waitFor(parts: QueueParts, id: string, options: WaitOption
     while (true) {
       const found = await retry(runtime, () => find(parts, id, signal), {
         signal,
-        shouldRetry: (error) => !wait.immediate && !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),
+        shouldRetry: (error) => !wait.immediate && !signal.aborted && isUnavailable(error),
       });
       const end = endIn(found);
       if (end) return end;

@@ -1,10 +1,10 @@
 import type { Signal } from '../base/cancellation.js';
 import { report } from '../base/diagnostics.js';
-import { isConclaveError, SessionLostError, type SessionLostReason } from '../base/errors.js';
+import { SessionLostError, type SessionLostReason } from '../base/errors.js';
 import { receiptPrefix, sessionKey } from '../base/keys.js';
 import { type Link, LinkedList } from '../base/linked-list.js';
 import { PublicAbortController } from '../base/outside-callbacks.js';
-import { retry } from '../store/request/retry.js';
+import { isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import { type Runtime, sleep, type Timer } from '../base/runtime.js';
 import { raceSignal, settledWithin } from '../base/wait.js';
 import type { KeptLease, Renewal } from '../store/lease/keep-alive.js';
@@ -395,8 +395,7 @@ export class Session {
       this.store.lease.revoke(this.leaseId, { timeoutMs: Math.max(0, until - this.#runtime.now()) });
     await retry(this.#runtime, attempt, {
       until,
-      shouldRetry: (error) =>
-        this.#runtime.now() < until && isConclaveError(error, 'OUTCOME_UNKNOWN', 'UNAVAILABLE'),
+      shouldRetry: (error) => this.#runtime.now() < until && isUnavailableOrUnknown(error),
     }).catch(() => {});
   }
 }

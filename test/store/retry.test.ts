@@ -1,6 +1,15 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, it, vi } from 'vitest';
-import { backoffMs, retry, type RetryOptions, tryAgain } from '../../src/store/request/retry.js';
+import { ConflictError, OutcomeUnknownError, UnavailableError } from '../../src/base/errors.js';
+import {
+  backoffMs,
+  isUnavailable,
+  isUnavailableOrUnknown,
+  retry,
+  type RetryOptions,
+  tryAgain,
+  whileUnavailable,
+} from '../../src/store/request/retry.js';
 import { ManualRuntime, settled } from './manual-runtime.js';
 
 const error = new Error('no');
@@ -39,7 +48,7 @@ describe('retry', () => {
     expect(ends).toEqual([]);
   });
 
-  it('backs off exponentially with jitter, up to maxDelayMs', async () => {
+  it('backs off exponentially with jitter, up to the maximum delay', async () => {
     const runtime = new ManualRuntime();
     runtime.chance = 0.5;
     const times = await attempts(runtime, {
@@ -113,5 +122,24 @@ describe('backoffMs', () => {
     expect([0, 1, 2, 5_000].map((failures) => backoffMs(runtime, failures, policy))).toEqual(expected);
     // Simulation seeds depend on the number of random draws.
     expect(random).toHaveBeenCalledTimes(draws);
+  });
+});
+
+describe('retry predicates', () => {
+  const unavailable = new UnavailableError('no leader');
+  const errors = [unavailable, new OutcomeUnknownError('no response'), new ConflictError('changed'), error];
+
+  it('accept an unknown outcome only if their name includes it', () => {
+    expect(errors.map(isUnavailable)).toEqual([true, false, false, false]);
+    expect(errors.map(isUnavailableOrUnknown)).toEqual([true, true, false, false]);
+    const { shouldRetry } = whileUnavailable(new AbortController().signal);
+    expect(errors.map((each) => shouldRetry?.(each, 1))).toEqual([true, false, false, false]);
+  });
+
+  it('reject with the error of the attempt if the signal of whileUnavailable has already aborted', async () => {
+    const options = whileUnavailable(AbortSignal.abort());
+    await expect(retry(new ManualRuntime(), () => Promise.reject(unavailable), options)).rejects.toBe(
+      unavailable,
+    );
   });
 });

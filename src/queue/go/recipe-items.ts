@@ -4,7 +4,7 @@ import { Wait, type WaitOptions } from '../../base/wait.js';
 import { compare, type KeyRange, prefix, remove } from '../../store/model/operations.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { retry } from '../../store/request/retry.js';
+import { isUnavailable, retry } from '../../store/request/retry.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import type { ClientContext } from '../../hold/client-context.js';
 import { type ExactlyOnceParts, commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
@@ -149,7 +149,7 @@ export class RecipeItems {
       signal: wait.signal,
       shouldRetry: (error) => {
         wait.waitReason = `; ${String(error)}`;
-        return !wait.immediate && !wait.signal.aborted && isConclaveError(error, 'UNAVAILABLE');
+        return !wait.immediate && !wait.signal.aborted && isUnavailable(error);
       },
     });
     wait.waitReason = '';

@@ -3,7 +3,7 @@ import { isConclaveError } from '../../base/errors.js';
 import { compare, get, put, prefix, range, remove, txn, type TxnOp } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
-import { retry } from '../../store/request/retry.js';
+import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { WakeTimer } from './wake-timer.js';
 import { bodyIn, encode, recordIn } from '../job.js';
 import { idIn } from '../lane.js';
@@ -223,7 +223,7 @@ class DelayedPromotion {
       const signal = this.#signal;
       await retry(connection.runtime, () => connection.store.txn({ then: moves }, { signal }), {
         signal,
-        shouldRetry: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN'),
+        shouldRetry: (error) => !signal.aborted && isUnavailableOrUnknown(error),
       });
     }
   }

@@ -10,7 +10,7 @@ import {
 import { compare, get, put, txn } from '../model/operations.js';
 import { isSpaceExceeded } from '../request/outcome.js';
 import type { KeyValue, OpResult } from '../model/results.js';
-import { retry } from '../request/retry.js';
+import { isUnavailableOrUnknown, retry } from '../request/retry.js';
 import type { Store } from '../store.js';
 
 /**
@@ -67,10 +67,8 @@ async function settle(store: Store, change: ChangeSet, { anchor, error }: Unknow
   const timeoutMs = Math.ceil(store.timeoutMs / 3); // leaves time to try other members if one is unresponsive
   const response = await retry(store.runtime, () => store.txn(parts, { timeoutMs }), {
     until,
-    shouldRetry: (failure) => {
-      const isRetryable = isConclaveError(failure, 'OUTCOME_UNKNOWN', 'UNAVAILABLE');
-      return isRetryable && !isSpaceExceeded(failure) && store.runtime.now() < until;
-    },
+    shouldRetry: (failure) =>
+      isUnavailableOrUnknown(failure) && !isSpaceExceeded(failure) && store.runtime.now() < until,
   }).catch((failure: unknown) => {
     throw new OutcomeUnknownError(`${error.message}; the attempt to determine the outcome also failed`, {
       cause: failure,

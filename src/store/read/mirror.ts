@@ -4,7 +4,7 @@ import { whenAborted } from '../../base/when-aborted.js';
 import { type KeyText, keyText } from '../model/key-text.js';
 import type { RangeLike } from '../model/operations.js';
 import type { KeyValue, StoreEvent } from '../model/results.js';
-import { retry } from '../request/retry.js';
+import { retry, whileUnavailable } from '../request/retry.js';
 import type { Store } from '../store.js';
 
 /**
@@ -146,10 +146,7 @@ export async function readRange(
     const { header, kvs } = await store.get(target, { signal, keysOnly });
     return { revision: header.revision, kvs, readAt };
   };
-  return retry(store.runtime, read, {
-    signal,
-    shouldRetry: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),
-  });
+  return retry(store.runtime, read, whileUnavailable(signal));
 }
 
 /** The state delivered to the consumer so far, built from a read and the watch that follows it. */

@@ -1,12 +1,13 @@
 import pRetry from 'p-retry';
 import type { Signal } from '../../base/cancellation.js';
+import { isConclaveError } from '../../base/errors.js';
 import { type Runtime, sleep } from '../../base/runtime.js';
 
 /** Exponential backoff. The delay starts at `minMs` and doubles with each failure, up to `maxMs`. */
 export interface BackoffPolicy {
   readonly minMs: number;
   readonly maxMs: number;
-  /** The largest part of the delay that is randomly subtracted from it. */
+  /** The largest fraction of the delay that is subtracted at random. */
   readonly jitter: 'full' | 'half' | 'quarter' | 'none';
 }
 
@@ -45,6 +46,24 @@ export interface RetryOptions {
  * `shouldRetry`.
  */
 export const tryAgain: Error = new Error('try again');
+
+/** Checks whether a request failed without any effect because etcd was unavailable. It is safe to resend. */
+export function isUnavailable(error: unknown): boolean {
+  return isConclaveError(error, 'UNAVAILABLE');
+}
+
+/**
+ * Checks whether etcd was unavailable, or the outcome of a write is unknown. Such a write may still be
+ * applied, so resend it only if a duplicate is harmless, even one that arrives late.
+ */
+export function isUnavailableOrUnknown(error: unknown): boolean {
+  return isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN');
+}
+
+/** Returns the options to retry while etcd is unavailable, until `signal` aborts. */
+export function whileUnavailable(signal: Signal): RetryOptions {
+  return { signal, shouldRetry: (error) => !signal.aborted && isUnavailable(error) };
+}
 
 /** Returns the delay after a number of earlier consecutive failures, which is 0 for the first delay. */
 export function backoffMs(

@@ -682,8 +682,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'a transfer fails when etcd is unavailable',
     file: 'src/hold/observe.ts',
-    find: "shouldRetry: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),",
-    replace: 'shouldRetry: () => false,',
+    find: 'whileUnavailable(signal)',
+    replace: '{ signal }',
     test: 'transfer-outage',
   },
 ];

@@ -543,7 +543,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a step that is done is given up since the store is away for a moment',
     file: 'src/queue/delivery.ts',
-    find: "{ signal, shouldRetry: (error) => isConclaveError(error, 'UNAVAILABLE') },",
+    find: '{ signal, shouldRetry: isUnavailable },',
     replace: '{ signal },',
     test: 'hold-26',
   },

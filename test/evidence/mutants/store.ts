@@ -277,8 +277,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'a broken keep-alive stream is replaced after a pause',
     file: 'src/store/lease/keep-alive.ts',
-    find: 'this.#failures === 1 ? 0 :',
-    replace: 'this.#failures === 0 ? 0 :',
+    find: 'this.#failures === 1 ? now :',
+    replace: 'this.#failures === 0 ? now :',
     test: 'store-24',
   },
   {
@@ -399,8 +399,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'an observer gives up while the store is away',
     file: 'src/store/read/mirror.ts',
-    find: "shouldRetry: (error) => !signal.aborted && isConclaveError(error, 'UNAVAILABLE'),",
-    replace: 'shouldRetry: () => false,',
+    find: 'whileUnavailable(signal)',
+    replace: '{ signal }',
     test: 'election-27',
   },
   {
