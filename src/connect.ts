@@ -169,14 +169,14 @@ async function connectMemory(target: string, runtime: Runtime, options: ConnectO
   engines.set(name, shared);
   const { dialTimeoutMs = defaultDialTimeoutMs, connectTimeoutMs = defaultDialTimeoutMs } = options;
   const resolved = { ...options, runtime, dialTimeoutMs, connectTimeoutMs };
-  return openConclave(embedded(transport, runtime, releaseEngine), resolved);
+  return openConclave(withEventLoopYields(transport, runtime, releaseEngine), resolved);
 }
 
 /**
  * Wraps the transport of an in-memory engine so that it does not starve the event loop. `onClosed` is called
  * once.
  */
-function embedded(transport: Transport, runtime: Runtime, onClosed: () => void): Transport {
+function withEventLoopYields(transport: Transport, runtime: Runtime, onClosed: () => void): Transport {
   let isClosed = false;
   return {
     endpoints: transport.endpoints,

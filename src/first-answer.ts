@@ -59,10 +59,10 @@ export async function waitForFirstResponse(
   options: FirstAnswerOptions & { readonly runtime: Runtime; readonly dialTimeoutMs: number },
 ): Promise<void> {
   const { runtime, dialTimeoutMs, connectTimeoutMs = dialTimeoutMs, signal, onUnavailable } = options;
-  const until = runtime.now() + connectTimeoutMs;
+  const deadline = runtime.now() + connectTimeoutMs;
   const attemptMs = Math.max(dialTimeoutMs, shortestAttemptMs);
   for (;;) {
-    const leftMs = Math.max(0, until - runtime.now());
+    const leftMs = Math.max(0, deadline - runtime.now());
     try {
       const timeoutMs = Math.min(attemptMs, leftMs);
       await store.get(sessionKey(namespace, 0n), { countOnly: true, timeoutMs, signal });

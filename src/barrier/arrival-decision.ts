@@ -144,7 +144,7 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
         compare.modRevision(keys.withdrawal, '=', withdrawal?.modRevision ?? 0n),
       ],
       then: outcome,
-      isMine: first !== undefined && isSame(first, this.#mine),
+      isDesignatedProposer: first !== undefined && isSame(first, this.#mine),
     };
   }
 }

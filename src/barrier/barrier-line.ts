@@ -38,7 +38,7 @@ export class BarrierLine {
   readonly #connection: ClientContext;
   readonly #keys: BarrierKeys;
   readonly #line: Line;
-  #seen: BarrierState | undefined;
+  #lastState: BarrierState | undefined;
 
   constructor(connection: ClientContext, keys: BarrierKeys, { ticketPrefix, opsToLeave }: BarrierLineSpec) {
     this.#connection = connection;
@@ -48,8 +48,8 @@ export class BarrierLine {
       ticketPrefix,
       title: keys.title,
       opsToLeave: (ticketKey) => [
-        ...(this.#seen ? unneededKeys(keys, this.#seen, ticketKey) : []),
-        ...opsToLeave(ticketKey, this.#line, this.#seen),
+        ...(this.#lastState ? unneededKeys(keys, this.#lastState, ticketKey) : []),
+        ...opsToLeave(ticketKey, this.#line, this.#lastState),
       ],
     });
   }
@@ -71,7 +71,7 @@ export class BarrierLine {
   /** Waits for the decision. See `untilDecided` in decision.ts. */
   untilDecided<Result>(ticket: Ticket, decision: Decision<Result>, wait: Wait): Promise<Result> {
     return untilDecided(ticket, decision, wait, {
-      stateOf: (state) => (this.#seen = barrierStateOf(this.#keys, state)),
+      stateOf: (state) => (this.#lastState = barrierStateOf(this.#keys, state)),
       onDecided: () => this.end(),
     });
   }

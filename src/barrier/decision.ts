@@ -20,7 +20,7 @@ export interface Proposal {
    * Whether this party is the designated proposer, which writes the outcome without delay. The other parties
    * propose the outcome only if it has not appeared after a delay.
    */
-  readonly isMine: boolean;
+  readonly isDesignatedProposer: boolean;
 }
 
 /**
@@ -100,7 +100,8 @@ class DecisionProcess<Result> {
     return withOwnSignal(this.#wait.signal, async (stopSignal) => {
       if (this.#update(taken)) return this.#outcome();
       // The last party to arrive does not need a watch.
-      if (this.#proposal?.isMine && (await this.#tryProposing(stopSignal))) return this.#outcome();
+      if (this.#proposal?.isDesignatedProposer && (await this.#tryProposing(stopSignal)))
+        return this.#outcome();
       if (this.#wait.immediate) throw this.#wait.timeout();
       session.options.runtime.probe('barrier.waiting');
       await new Promise<void>((resolve, reject) => {
@@ -160,7 +161,7 @@ class DecisionProcess<Result> {
     this.#isProposing = true;
     try {
       for (let failures = 0; this.#proposal; failures++) {
-        if (!this.#proposal.isMine) await this.#deferToOthers(stopSignal);
+        if (!this.#proposal.isDesignatedProposer) await this.#deferToOthers(stopSignal);
         if (await this.#tryProposing(stopSignal)) break;
         // The proposal's comparison failed, or there was no response.
         await sleep(runtime, backoffMs(runtime, failures, fastBackoff), { signal: stopSignal });

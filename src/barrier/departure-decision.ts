@@ -52,7 +52,7 @@ export class DepartureDecision implements Decision<Outcome | 'gone'> {
     return {
       if: [compare.createRevision(key, '=', 0n)],
       then: () => put(key, encodeOutcome(outcome)),
-      isMine: first !== undefined && isSame(first, this.#mine),
+      isDesignatedProposer: first !== undefined && isSame(first, this.#mine),
     };
   }
 }

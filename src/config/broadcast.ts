@@ -6,7 +6,7 @@ import { Pipe } from '../base/pipe.js';
  */
 export class Broadcast<T extends object> {
   /** The items that a new reader receives first. */
-  present: readonly T[] = [];
+  initialItems: readonly T[] = [];
   readonly #limit: number;
   readonly #readers = new Set<Pipe<T>>();
   #end: { readonly reason: unknown } | undefined;
@@ -16,9 +16,9 @@ export class Broadcast<T extends object> {
     this.#limit = limit;
   }
 
-  /** @param present the items that future readers receive first */
-  send(item: T, present: readonly T[] = [item]): void {
-    this.present = present;
+  /** @param initialItems the items that future readers receive first */
+  send(item: T, initialItems: readonly T[] = [item]): void {
+    this.initialItems = initialItems;
     for (const reader of this.#readers) reader.push(item);
   }
 
@@ -37,7 +37,7 @@ export class Broadcast<T extends object> {
   async *read(signal: AbortSignal | undefined): AsyncGenerator<T, void, undefined> {
     if (this.#end) throw this.#end.reason;
     const reader = new Pipe<T>(signal, this.#limit);
-    for (const item of this.present) reader.push(item);
+    for (const item of this.initialItems) reader.push(item);
     this.#readers.add(reader);
     try {
       yield* reader;

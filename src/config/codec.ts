@@ -56,10 +56,10 @@ export class Codec<T> {
    */
   fallback(value: unknown): ValidValue<T> | Promise<ValidValue<T>> {
     const json = JSON.parse(textOf(value)) as unknown;
-    const good = (output: unknown): ValidValue<T> => ({ ...frozen<T>(output, json), revision: 0n });
-    if (!this.#schema) return good(json);
+    const toValidValue = (output: unknown): ValidValue<T> => ({ ...frozen<T>(output, json), revision: 0n });
+    if (!this.#schema) return toValidValue(json);
     const output = validateMaybeSync(this.#schema, structuredClone(json), `the fallback of ${this.#title}`);
-    return output instanceof Promise ? output.then(good) : good(output);
+    return output instanceof Promise ? output.then(toValidValue) : toValidValue(output);
   }
 
   async #check(json: unknown, what: string): Promise<Omit<ValidValue<T>, 'revision'>> {

@@ -49,7 +49,7 @@ export class ConfigWatcher {
   readonly #states = new Broadcast<ProcessedState>(1);
   readonly #controller = new AbortController();
   #running: Promise<void> | undefined;
-  #seen: ProcessedState | undefined;
+  #lastState: ProcessedState | undefined;
   /** The last observed mod revision of each key. */
   #modRevisions = new Map<KeyText, bigint>();
   /**
@@ -68,20 +68,20 @@ export class ConfigWatcher {
   }
 
   /** The state that `onChange` processed last. */
-  get seen(): ProcessedState | undefined {
-    return this.#seen;
+  get lastState(): ProcessedState | undefined {
+    return this.#lastState;
   }
 
   /**
    * Returns the key's mod revision in the last processed state, or 0n if the key did not exist or there is no
    * state yet.
    */
-  seenAt(key: string): bigint {
-    return (this.#seen && this.#modRevisions.get(keyText(toBytes(key)))) ?? 0n;
+  modRevisionOf(key: string): bigint {
+    return (this.#lastState && this.#modRevisions.get(keyText(toBytes(key)))) ?? 0n;
   }
 
   /**
-   * An upper bound on how long `seen` has been out of date, in milliseconds. Infinity before the first state.
+   * An upper bound on how long `lastState` has been out of date, in milliseconds. Infinity before the first state.
    */
   get staleMs(): number {
     return this.#connection.runtime.now() - this.#confirmedAt;
@@ -120,7 +120,7 @@ export class ConfigWatcher {
   }
 
   /** Resolves once the state at this revision has been processed, or after a timeout. Never rejects. */
-  async until(revision: bigint): Promise<void> {
+  async untilProcessed(revision: bigint): Promise<void> {
     if (!this.#running || this.signal.aborted) return;
     const options = { timeoutMs: this.#connection.store.timeoutMs };
     const processed = withWait(this.#connection, options, this.#spec.title, async ({ signal }) => {
@@ -169,7 +169,7 @@ export class ConfigWatcher {
       // After the cluster is replaced, the first state always comes from a read. The new cluster may reuse
       // revision numbers, so forget the last state.
       if (state.readAt !== undefined && this.#generation !== store.generation) {
-        this.#seen = undefined;
+        this.#lastState = undefined;
         this.#generation = store.generation;
       }
       await raceSignal(this.#spec.onChange(state), this.signal); // async validation may never settle
@@ -180,7 +180,7 @@ export class ConfigWatcher {
   }
 
   #record({ revision, events, kvs }: RangeChange): void {
-    this.#seen = { revision };
+    this.#lastState = { revision };
     if (!events) this.#modRevisions = new Map([...kvs].map(([key, { modRevision }]) => [key, modRevision]));
     for (const { type, kv } of events ?? []) {
       if (type === 'delete') this.#modRevisions.delete(keyText(kv.key));

@@ -2,7 +2,7 @@ import type { Codec, ValidValue } from './codec.js';
 
 /** The value that applies while none is stored. It is also validated by the schema. */
 export class Fallback<T> {
-  #state: { readonly good?: ValidValue<T> | undefined; readonly validationError?: unknown } = {};
+  #state: { readonly valid?: ValidValue<T> | undefined; readonly validationError?: unknown } = {};
   #checking: Promise<unknown> | undefined;
 
   /**
@@ -11,13 +11,13 @@ export class Fallback<T> {
    */
   constructor(codec: Codec<T>, value: unknown) {
     if (value === undefined) return;
-    const good = codec.fallback(value);
-    if (!(good instanceof Promise)) {
-      this.#state = { good };
+    const valid = codec.fallback(value);
+    if (!(valid instanceof Promise)) {
+      this.#state = { valid };
       return;
     }
-    this.#checking = good.then(
-      (checked) => (this.#state = { good: checked }),
+    this.#checking = valid.then(
+      (checked) => (this.#state = { valid: checked }),
       (validationError: unknown) => (this.#state = { validationError }),
     );
   }
@@ -29,7 +29,7 @@ export class Fallback<T> {
    */
   get now(): ValidValue<T> | undefined {
     if (this.#state.validationError) throw this.#state.validationError;
-    return this.#state.good;
+    return this.#state.valid;
   }
 
   /**

@@ -31,28 +31,28 @@ interface Difference {
   readonly removed: readonly string[];
 }
 
-type GoodValues<Value> = Snapshot<ValidValue<Value>>;
+type ValidValues<Value> = Snapshot<ValidValue<Value>>;
 
 /** The valid settings at one revision. */
 class TreeState<Value> implements Difference {
   readonly revision: bigint;
-  readonly good: GoodValues<Value>;
+  readonly valid: ValidValues<Value>;
   /** The names that changed since the previous state. */
   readonly changed: readonly string[];
   readonly removed: readonly string[];
-  readonly number: number;
+  readonly sequence: number;
   #settings: ReadonlyMap<string, Value> | undefined;
 
   constructor(
     revision: bigint,
-    good: GoodValues<Value>,
-    from?: Difference & { readonly after: TreeState<Value> },
+    valid: ValidValues<Value>,
+    from?: Difference & { readonly previousState: TreeState<Value> },
   ) {
     this.revision = revision;
-    this.good = good;
+    this.valid = valid;
     this.changed = from?.changed ?? [];
     this.removed = from?.removed ?? [];
-    this.number = from ? from.after.number + 1 : 0;
+    this.sequence = from ? from.previousState.sequence + 1 : 0;
   }
 
   /**
@@ -60,7 +60,7 @@ class TreeState<Value> implements Difference {
    * costs more than applying a change.
    */
   get settings(): ReadonlyMap<string, Value> {
-    this.#settings ??= this.good.toMap(({ value }) => value);
+    this.#settings ??= this.valid.toMap(({ value }) => value);
     return this.#settings;
   }
 }
@@ -69,7 +69,7 @@ class TreeState<Value> implements Difference {
 interface Entry<Value> {
   readonly modRevision: bigint;
   /** The last valid value since the key was created. */
-  readonly good: ValidValue<Value> | undefined;
+  readonly valid: ValidValue<Value> | undefined;
   readonly problem: InvalidValueError | undefined;
 }
 
@@ -163,8 +163,8 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   async *changes(options: ReadOptions = {}): AsyncGenerator<SettingsChange<Value>, void, undefined> {
     let last: TreeState<Value> | undefined;
     for await (const state of this.#watcher.read(this.#changes, options, 'changes')) {
-      const isNext = state.number - 1 === last?.number;
-      const { changed, removed } = isNext ? state : differenceBetween(last?.good, state.good);
+      const isNext = state.sequence - 1 === last?.sequence;
+      const { changed, removed } = isNext ? state : differenceBetween(last?.valid, state.valid);
       const { revision } = state;
       const change: SettingsChange<Value> = {
         get settings() {
@@ -213,8 +213,8 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     options: WaitOptions = {},
   ): Promise<bigint> {
     return this.#writer.update(this.#keyOf(name), options, async (kv) => {
-      const good = kv && (await this.#codec.read(kv));
-      return this.#codec.encode(await change(good?.value));
+      const valid = kv && (await this.#codec.read(kv));
+      return this.#codec.encode(await change(valid?.value));
     });
   }
 
@@ -251,7 +251,7 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     if (this.#watcher.signal.aborted) return; // closed during validation
     validated.sort(([one], [other]) => (one < other ? -1 : 1));
     this.#reportProblems(validated);
-    this.#adopt(change.revision, validated);
+    this.#updateState(change.revision, validated);
     for (const [name, entry] of validated) {
       if (entry) this.#entries.set(name, entry);
       else this.#entries.delete(name);
@@ -262,25 +262,25 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
   #touchedBy({ events, kvs }: RangeChange): readonly Touched[] {
     const nameOf = ({ key }: KeyValue): string => toText(key).slice(this.prefix.length);
     if (events) return events.map(({ type, kv }) => [nameOf(kv), type === 'put' ? kv : undefined]);
-    const present = new Map([...kvs.values()].map((kv) => [nameOf(kv), kv]));
-    const gone = [...this.#entries.keys()].filter((name) => !present.has(name));
-    return [...present, ...gone.map((name) => [name, undefined] as const)];
+    const latest = new Map([...kvs.values()].map((kv) => [nameOf(kv), kv]));
+    const deletedNames = [...this.#entries.keys()].filter((name) => !latest.has(name));
+    return [...latest, ...deletedNames.map((name) => [name, undefined] as const)];
   }
 
   async #validate([name, kv]: Touched): Promise<ValidatedSetting<Value>> {
     if (!kv) return [name, undefined];
     const { modRevision } = kv;
-    const known = this.#entries.get(name);
-    if (this.#watcher.seen && known?.modRevision === modRevision) return [name, known];
+    const existing = this.#entries.get(name);
+    if (this.#watcher.lastState && existing?.modRevision === modRevision) return [name, existing];
     // If the key was deleted and re-created, the old value does not apply.
-    const last = known && known.modRevision >= kv.createRevision ? known.good : undefined;
+    const last = existing && existing.modRevision >= kv.createRevision ? existing.valid : undefined;
     try {
-      const good = await this.#codec.read(kv);
+      const valid = await this.#codec.read(kv);
       // An unchanged value keeps its object identity.
-      const value = last && isSame(last, good) ? last.value : good.value;
-      return [name, { modRevision, good: { ...good, value }, problem: undefined }];
+      const value = last && isSame(last, valid) ? last.value : valid.value;
+      return [name, { modRevision, valid: { ...valid, value }, problem: undefined }];
     } catch (error) {
-      return [name, { modRevision, good: last, problem: error as InvalidValueError }];
+      return [name, { modRevision, valid: last, problem: error as InvalidValueError }];
     }
   }
 
@@ -288,29 +288,29 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
     const affected = validated.filter(([name, entry]) => entry?.problem !== this.#entries.get(name)?.problem);
     if (affected.length === 0) return;
     for (const [name, entry] of affected) this.#invalid = this.#invalid.with(name, entry?.problem);
-    const present = [...this.#invalid.toMap((problem) => problem).values()];
-    this.#problems.present = present;
+    const latest = [...this.#invalid.toMap((problem) => problem).values()];
+    this.#problems.initialItems = latest;
     for (const [, entry] of affected) {
       const problem = entry?.problem;
       if (!problem?.storedAt) continue;
-      this.#problems.send(problem, present);
+      this.#problems.send(problem, latest);
       report('conclave:config-failed', () => ({ key: problem.storedAt?.key ?? this.prefix, error: problem }));
     }
   }
 
-  #adopt(revision: bigint, validated: readonly ValidatedSetting<Value>[]): void {
-    let { good } = this.#state;
+  #updateState(revision: bigint, validated: readonly ValidatedSetting<Value>[]): void {
+    let { valid } = this.#state;
     const changed: string[] = [];
     const removed: string[] = [];
     for (const [name, entry] of validated) {
-      const [last, now] = [good.get(name), entry?.good];
+      const [last, now] = [valid.get(name), entry?.valid];
       if (last === now || (last && now && isSame(last, now))) continue;
-      good = good.with(name, now);
+      valid = valid.with(name, now);
       (now ? changed : removed).push(name);
     }
-    const isFirst = this.#changes.present.length === 0;
+    const isFirst = this.#changes.initialItems.length === 0;
     if (!isFirst && changed.length + removed.length === 0) return;
-    this.#state = new TreeState(revision, good, { changed, removed, after: this.#state });
+    this.#state = new TreeState(revision, valid, { changed, removed, previousState: this.#state });
     this.#changes.send(this.#state);
     for (const name of [...changed, ...removed])
       report('conclave:config-changed', () => ({ key: this.prefix + name, revision }));
@@ -318,15 +318,18 @@ export class LiveSettings<Value, Input = Value> implements AsyncDisposable {
 }
 
 /** Computes the difference for a reader that missed intermediate states or has not seen any state. */
-function differenceBetween<Value>(before: GoodValues<Value> | undefined, now: GoodValues<Value>): Difference {
-  const last = before?.toMap((good) => good) ?? new Map<string, ValidValue<Value>>();
-  const present = now.toMap((good) => good);
+function differenceBetween<Value>(
+  before: ValidValues<Value> | undefined,
+  now: ValidValues<Value>,
+): Difference {
+  const last = before?.toMap((valid) => valid) ?? new Map<string, ValidValue<Value>>();
+  const latest = now.toMap((valid) => valid);
   const isChanged = (name: string): boolean => {
-    const [known, good] = [last.get(name), present.get(name)];
-    return !known || !good || !isSame(known, good);
+    const [existing, valid] = [last.get(name), latest.get(name)];
+    return !existing || !valid || !isSame(existing, valid);
   };
   return {
-    changed: [...present.keys()].filter(isChanged),
-    removed: [...last.keys()].filter((name) => !present.has(name)),
+    changed: [...latest.keys()].filter(isChanged),
+    removed: [...last.keys()].filter((name) => !latest.has(name)),
   };
 }

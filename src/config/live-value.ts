@@ -56,7 +56,7 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   readonly #writer: ConfigWriter;
   readonly #changes = new Broadcast<ValidValue<Value>>(maxBuffered);
   readonly #problems = new Broadcast<ConfigProblem>(maxBuffered);
-  #good: ValidValue<Value> | undefined;
+  #lastValid: ValidValue<Value> | undefined;
 
   /**
    * @internal Performs no I/O.
@@ -87,14 +87,14 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    *   fallback
    */
   get current(): Value {
-    const good = this.#good ?? this.#fallback.now;
-    if (good) return good.value;
+    const valid = this.#lastValid ?? this.#fallback.now;
+    if (valid) return valid.value;
     throw new NotFoundError(`${this.#title} has no value and no fallback. Await ready() before reading it`);
   }
 
   /** The revision at which `current` was stored, or 0n for the fallback. */
   get revision(): bigint {
-    return this.#good?.revision ?? 0n;
+    return this.#lastValid?.revision ?? 0n;
   }
 
   /**
@@ -118,8 +118,8 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    */
   async ready(options: WaitOptions = {}): Promise<void> {
     await this.#watcher.ready(options);
-    const [problem] = this.#problems.present;
-    if (!this.#good && problem) throw problem;
+    const [problem] = this.#problems.initialItems;
+    if (!this.#lastValid && problem) throw problem;
   }
 
   /**
@@ -132,10 +132,10 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    */
   async *changes(options: ReadOptions = {}): AsyncGenerator<Value, void, undefined> {
     let last: ValidValue<Value> | undefined;
-    for await (const good of this.#watcher.read(this.#changes, options, 'changes')) {
+    for await (const valid of this.#watcher.read(this.#changes, options, 'changes')) {
       // A slow reader may have missed the value between two equal values.
-      if (!last || !isSame(last, good)) yield good.value;
-      last = good;
+      if (!last || !isSame(last, valid)) yield valid.value;
+      last = valid;
     }
   }
 
@@ -177,9 +177,9 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
    */
   async update(change: (value: Value) => Input | Promise<Input>, options: WaitOptions = {}): Promise<bigint> {
     return this.#writer.update(this.key, options, async (kv) => {
-      const good = kv ? await this.#codec.read(kv) : await this.#fallback.settled();
-      if (!good) throw this.#notFoundError();
-      return this.#codec.encode(await change(good.value));
+      const valid = kv ? await this.#codec.read(kv) : await this.#fallback.settled();
+      if (!valid) throw this.#notFoundError();
+      return this.#codec.encode(await change(valid.value));
     });
   }
 
@@ -208,11 +208,11 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
   async #applyChange({ kvs, revision }: RangeChange): Promise<void> {
     const [kv] = kvs.values();
     // The same value was read again, for example after a compaction.
-    if (this.#watcher.seen && this.#watcher.seenAt(this.key) === (kv?.modRevision ?? 0n)) return;
+    if (this.#watcher.lastState && this.#watcher.modRevisionOf(this.key) === (kv?.modRevision ?? 0n)) return;
     const found = await this.#validate(kv, revision);
     if (this.#watcher.signal.aborted) return; // closed during validation
     if (found instanceof Error) this.#reportProblem(found);
-    else this.#adopt(found, []);
+    else this.#setCurrent(found, []);
   }
 
   async #validate(kv: KeyValue | undefined, revision: bigint): Promise<ValidValue<Value> | ConfigProblem> {
@@ -228,20 +228,20 @@ export class LiveValue<Value, Input = Value> implements AsyncDisposable {
     report('conclave:config-failed', () => ({ key: this.key, error: problem }));
     this.#problems.send(problem);
     // If there has been no valid value yet, the fallback applies.
-    const fallback = this.#good ? undefined : this.#fallback.now;
-    if (fallback) this.#adopt(fallback, [problem]);
+    const fallback = this.#lastValid ? undefined : this.#fallback.now;
+    if (fallback) this.#setCurrent(fallback, [problem]);
   }
 
-  #adopt(good: ValidValue<Value>, problems: readonly ConfigProblem[]): void {
-    this.#problems.present = problems;
-    const last = this.#good;
-    if (last && isSame(last, good)) {
-      this.#good = { ...last, revision: good.revision };
+  #setCurrent(valid: ValidValue<Value>, problems: readonly ConfigProblem[]): void {
+    this.#problems.initialItems = problems;
+    const last = this.#lastValid;
+    if (last && isSame(last, valid)) {
+      this.#lastValid = { ...last, revision: valid.revision };
       return;
     }
-    this.#good = good;
-    this.#changes.send(good);
-    report('conclave:config-changed', () => ({ key: this.key, revision: good.revision }));
+    this.#lastValid = valid;
+    this.#changes.send(valid);
+    report('conclave:config-changed', () => ({ key: this.key, revision: valid.revision }));
   }
 
   #notFoundError(revision?: bigint): NotFoundError {

@@ -23,8 +23,8 @@ export class Snapshot<T extends object> {
     const part = this.#parts[partIndex] ?? [];
     const next = part.findIndex(([each]) => each >= name);
     const at = next < 0 ? part.length : next;
-    const known = part[at]?.[0] === name ? 1 : 0;
-    const changed = part.toSpliced(at, known, ...(value ? [[name, value] as const] : []));
+    const deleteCount = part[at]?.[0] === name ? 1 : 0;
+    const changed = part.toSpliced(at, deleteCount, ...(value ? [[name, value] as const] : []));
     return new Snapshot(this.#parts.toSpliced(partIndex, 1, ...split(changed)));
   }
 

@@ -155,19 +155,19 @@ export class ConfigWriter {
    * was never read.
    */
   #knownRevision(key: string): bigint {
-    const { seen } = this.#watcher;
+    const { lastState } = this.#watcher;
     const own = this.#own.get(key);
     const isOfThisStore = own?.generation === this.#connection.store.generation;
-    if (own && isOfThisStore && (!seen || seen.revision < own.revision)) return own.modRevision;
+    if (own && isOfThisStore && (!lastState || lastState.revision < own.revision)) return own.modRevision;
     this.#own.delete(key);
-    return this.#watcher.seenAt(key);
+    return this.#watcher.modRevisionOf(key);
   }
 
   /** Records a write, and resolves once the watch has reported it. */
   async #recordWrite(key: string, revision: bigint, modRevision: bigint): Promise<bigint> {
     const { generation } = this.#connection.store;
     this.#own.set(key, { revision, modRevision, generation });
-    await this.#watcher.until(revision);
+    await this.#watcher.untilProcessed(revision);
     return revision;
   }
 
@@ -179,7 +179,7 @@ export class ConfigWriter {
   #expectation(ifRevision: bigint | undefined): string {
     if (ifRevision === 0n) return 'expected no value';
     if (ifRevision !== undefined) return `expected revision ${ifRevision}`;
-    if (this.#watcher.seen) return 'the key has changed since this object last saw it';
+    if (this.#watcher.lastState) return 'the key has changed since this object last saw it';
     return 'this object has not read the key yet. Call ready() first, or pass ifRevision or force';
   }
 }

@@ -34,7 +34,7 @@ interface Addition {
  */
 export class Counter {
   readonly #connection: ClientContext;
-  readonly #number: StoredNumber;
+  readonly #stored: StoredNumber;
   #waiting: Addition[] = [];
   #isBusy = false;
 
@@ -42,7 +42,7 @@ export class Counter {
   constructor(connection: ClientContext, name: string) {
     this.#connection = connection;
     const key = counterKey(connection.namespace, name);
-    this.#number = new StoredNumber(connection, key, `counter ${JSON.stringify(name)}`);
+    this.#stored = new StoredNumber(connection, key, `counter ${JSON.stringify(name)}`);
   }
 
   /**
@@ -72,7 +72,7 @@ export class Counter {
    * @throws UnavailableError if etcd is unreachable
    */
   async get(): Promise<CounterState> {
-    return this.#number.read();
+    return this.#stored.read();
   }
 
   /**
@@ -83,8 +83,8 @@ export class Counter {
    */
   async compareAndSet(expected: bigint | number, value: bigint | number): Promise<boolean> {
     const [from, to] = [toInt64(expected, 'expected'), toInt64(value, 'value')];
-    return withStoreTimeout(this.#connection, `${this.#number.title}: compareAndSet`, (wait) =>
-      this.#number.replace((current) => (current === from ? to : undefined), wait),
+    return withStoreTimeout(this.#connection, `${this.#stored.title}: compareAndSet`, (wait) =>
+      this.#stored.replace((current) => (current === from ? to : undefined), wait),
     );
   }
 
@@ -95,8 +95,8 @@ export class Counter {
    */
   async set(value: bigint | number): Promise<void> {
     const checked = toInt64(value, 'value');
-    const what = `${this.#number.title}: set`;
-    return withStoreTimeout(this.#connection, what, (wait) => this.#number.overwrite(checked, wait));
+    const what = `${this.#stored.title}: set`;
+    return withStoreTimeout(this.#connection, what, (wait) => this.#stored.overwrite(checked, wait));
   }
 
   /**
@@ -110,7 +110,7 @@ export class Counter {
   async *observe(
     options: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<CounterState, void, undefined> {
-    const { key, title } = this.#number;
+    const { key, title } = this.#stored;
     let last: bigint | undefined;
     for await (const { kvs, revision } of observe(this.#connection, key, options, `${title}: observe`)) {
       const value = readNumber(kvs[0], title);
@@ -142,8 +142,8 @@ export class Counter {
       sums = additions.map(({ amount }) => (isInRange(sum + amount) ? (sum += amount) : undefined));
       return sums.every((each) => each === undefined) ? undefined : sum;
     };
-    const { title } = this.#number;
-    await withStoreTimeout(this.#connection, `${title}: add`, (wait) => this.#number.replace(next, wait));
+    const { title } = this.#stored;
+    await withStoreTimeout(this.#connection, `${title}: add`, (wait) => this.#stored.replace(next, wait));
     additions.forEach(({ amount, resolve, reject }, i) => {
       const sum = sums[i];
       if (sum !== undefined) resolve(sum);

@@ -52,7 +52,7 @@ const maxBatchSize = 1_000_000;
 export class Ids {
   readonly #connection: ClientContext;
   readonly #block: number;
-  readonly #number: StoredNumber;
+  readonly #stored: StoredNumber;
   #blocks: Block[] = [];
   #waiting: Waiting[] = [];
   #isReserving = false;
@@ -64,7 +64,7 @@ export class Ids {
     checkOptions(options, ['block'], title);
     this.#connection = connection;
     this.#block = checkIntegerRange(options.block ?? 100, 'block', { max: maxBatchSize });
-    this.#number = new StoredNumber(connection, key, title);
+    this.#stored = new StoredNumber(connection, key, title);
   }
 
   /**
@@ -125,15 +125,15 @@ export class Ids {
     const requested = this.#waiting.reduce((sum, { count }) => sum + count, 0);
     const size = BigInt(Math.max(requested - this.#left(), this.#block));
     let first = 0n;
-    const after = (value: bigint): bigint => {
+    const reserveFrom = (value: bigint): bigint => {
       first = value < 1n ? 1n : value;
       if (first + size <= maxInt64) return first + size;
-      throw new ConflictError(`${this.#number.title}: the 64-bit ID range is exhausted`);
+      throw new ConflictError(`${this.#stored.title}: the 64-bit ID range is exhausted`);
     };
-    const { title } = this.#number;
+    const { title } = this.#stored;
     try {
       await withStoreTimeout(this.#connection, `${title}: reserve`, (wait) =>
-        this.#number.replace(after, wait),
+        this.#stored.replace(reserveFrom, wait),
       );
       this.#blocks.push({ next: first, end: first + size });
     } catch (error) {

@@ -10,13 +10,13 @@ import { readNumber } from './number-value.js';
 const updateBackoff: BackoffPolicy = { minMs: 4, maxMs: 200, jitter: 'full' };
 
 /** The value according to the most recent response. */
-interface Known {
+interface CachedValue {
   readonly value: bigint;
   /** 0n if the key does not exist. */
   readonly modRevision: bigint;
 }
 
-const absent: Known = { value: 0n, modRevision: 0n };
+const absent: CachedValue = { value: 0n, modRevision: 0n };
 
 /** Computes the new value from the old value. Returns undefined to leave it unchanged. */
 type Next = (value: bigint) => bigint | undefined;
@@ -30,8 +30,8 @@ export class StoredNumber {
   readonly key: string;
   readonly title: string;
   readonly #connection: ClientContext;
-  #known = absent;
-  /** The `store.generation` in which `#known` was read. */
+  #cached = absent;
+  /** The `store.generation` in which `#cached` was read. */
   #generation = 0;
 
   constructor(connection: ClientContext, key: string, title: string) {
@@ -74,7 +74,7 @@ export class StoredNumber {
       { if: [], then: [put(this.key, String(value))] },
       wait.signal,
     );
-    this.#known = { value, modRevision: result.revision };
+    this.#cached = { value, modRevision: result.revision };
   }
 
   async #attempt(next: Next, signal: AbortSignal): Promise<boolean> {
@@ -85,12 +85,12 @@ export class StoredNumber {
     return isReplaced;
   }
 
-  /** @returns undefined if another client changed the value first, in which case `#known` is up to date */
+  /** @returns undefined if another client changed the value first, in which case `#cached` is up to date */
   async #try(next: Next, signal: AbortSignal): Promise<boolean | undefined> {
     const { store } = this.#connection;
-    if (this.#generation !== store.generation) this.#known = absent;
+    if (this.#generation !== store.generation) this.#cached = absent;
     this.#generation = store.generation;
-    let { value: before, modRevision } = this.#known;
+    let { value: before, modRevision } = this.#cached;
     let value = next(before);
     if (value === undefined) {
       // The cached value may be stale.
@@ -109,20 +109,20 @@ export class StoredNumber {
       signal,
     );
     if (result.isDone) {
-      this.#known = { value, modRevision: result.revision };
+      this.#cached = { value, modRevision: result.revision };
     } else {
       // Discard the cached value even if its revision is higher than the one in the response, because etcd
       // may have been restored from a snapshot.
-      if (this.#known.modRevision === modRevision) this.#known = absent;
+      if (this.#cached.modRevision === modRevision) this.#cached = absent;
       this.#remember(kvsOf(result.responses)[0]);
     }
     return result.isDone ? true : undefined;
   }
 
-  #remember(kv: KeyValue | undefined): Known {
+  #remember(kv: KeyValue | undefined): CachedValue {
     const known = { value: readNumber(kv, this.title), modRevision: kv?.modRevision ?? 0n };
     // Responses may arrive out of order.
-    if (known.modRevision >= this.#known.modRevision || kv === undefined) this.#known = known;
+    if (known.modRevision >= this.#cached.modRevision || kv === undefined) this.#cached = known;
     return known;
   }
 }

@@ -23,7 +23,7 @@ const unsupportedOptions: Readonly<Record<string, string>> = {
     'gRPC deadlines depend on the wall clock; use the timeoutMs and signal options of each call',
 };
 
-const known: readonly string[] = ['hosts', 'credentials', 'auth', 'grpcOptions'];
+const supportedOptions: readonly string[] = ['hosts', 'credentials', 'auth', 'grpcOptions'];
 
 /** The etcd3 options, converted to the names of `EtcdTransportOptions`. */
 interface FromEtcd3 {
@@ -38,7 +38,7 @@ export function fromEtcd3(options: Etcd3Options): FromEtcd3 {
   for (const name of Object.keys(options)) {
     const reason = unsupportedOptions[name];
     if (reason !== undefined) throw new TypeError(`etcd3.${name} is not supported: ${reason}`);
-    if (!known.includes(name)) throw new TypeError(`etcd3.${name} is not supported`);
+    if (!supportedOptions.includes(name)) throw new TypeError(`etcd3.${name} is not supported`);
   }
   const { hosts, auth, credentials } = options;
   if (auth && 'callOptions' in auth) throw new TypeError('etcd3.auth.callOptions is not supported');

@@ -52,7 +52,9 @@ export function fromGrpcOptions(options: GrpcOptions): ConnectionOptions {
  * administration, which uses grpc-js.
  */
 export function warnAboutUnsupported(options: GrpcOptions): void {
-  const others = Object.keys(options).filter((name) => !known.includes(name) && !alreadyWarned.has(name));
+  const others = Object.keys(options).filter(
+    (name) => !supportedOptions.includes(name) && !alreadyWarned.has(name),
+  );
   if (others.length === 0) return;
   for (const name of others) alreadyWarned.add(name);
   process.emitWarning(
@@ -62,7 +64,7 @@ export function warnAboutUnsupported(options: GrpcOptions): void {
 }
 
 const alreadyWarned = new Set<string>();
-const known: readonly string[] = [
+const supportedOptions: readonly string[] = [
   'grpc.keepalive_time_ms',
   'grpc.keepalive_timeout_ms',
   'grpc.ssl_target_name_override',

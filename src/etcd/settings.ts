@@ -69,10 +69,10 @@ function merged({ endpoints, etcd3, username, password, tls }: EtcdTransportOpti
     ...(password !== undefined && { password }),
     ...(tls && { tls }),
   };
-  const theirs = etcd3 ? fromEtcd3(etcd3) : undefined;
-  for (const name of Object.keys(theirs ?? {}))
+  const etcd3Options = etcd3 ? fromEtcd3(etcd3) : undefined;
+  for (const name of Object.keys(etcd3Options ?? {}))
     if (name in own) throw new TypeError(`${name} is specified twice: directly and in the etcd3 option`);
-  return { endpoints: [], ...theirs, ...own };
+  return { endpoints: [], ...etcd3Options, ...own };
 }
 
 /** @throws TypeError if the endpoint is invalid */

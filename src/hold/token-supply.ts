@@ -146,9 +146,9 @@ export class TokenSupply {
       });
       const forget = whenAborted(wait.ended, () => {
         // An oversized block may take a long time to reserve, and only the first waiter needs it.
-        const isForIt = this.#waiters.first === link.value && count > this.#share;
+        const isOnlyForThisWaiter = this.#waiters.first === link.value && count > this.#share;
         this.#waiters.remove(link);
-        if (this.#waiters.isEmpty || isForIt) this.#unwanted.abort(notWanted);
+        if (this.#waiters.isEmpty || isOnlyForThisWaiter) this.#unwanted.abort(notWanted);
         reject(wait.ended.reason);
       });
       wait.waitReason = this.#exhaustedReason;

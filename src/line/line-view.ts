@@ -77,7 +77,7 @@ export class LineView implements Resyncable {
         };
         this.#waiters.add(waiter);
         forget = whenAborted(signal, () => reject(signal.reason));
-        if (!this.#adopt(base)) this.#notify(waiter);
+        if (!this.#replaceIfNewer(base)) this.#notify(waiter);
         this.#watch ??= this.#open();
       });
     } finally {
@@ -88,7 +88,7 @@ export class LineView implements Resyncable {
   }
 
   #notify(waiter: Waiter): void {
-    if (waiter.predicate(this.#now())) this.#waiters.delete(waiter);
+    if (waiter.predicate(this.#currentState())) this.#waiters.delete(waiter);
   }
 
   #changed(): void {
@@ -96,13 +96,13 @@ export class LineView implements Resyncable {
     for (const waiter of [...this.#waiters]) this.#notify(waiter);
   }
 
-  #now(): LineState {
+  #currentState(): LineState {
     this.#state ??= this.#line.stateOf(this.#revision, [...this.#kvs.values()]);
     return this.#state;
   }
 
   /** Replaces the view with a complete state if that state is newer. @returns true if it was newer */
-  #adopt({ revision, tickets, settings }: LineState): boolean {
+  #replaceIfNewer({ revision, tickets, settings }: LineState): boolean {
     if (revision <= this.#revision) return false;
     this.#revision = revision;
     this.#kvs.clear();
@@ -158,7 +158,7 @@ export class LineView implements Resyncable {
       });
       if (!isCurrent()) return;
       this.#runtime.probe('line.filled');
-      this.#adopt(state);
+      this.#replaceIfNewer(state);
     } catch (error) {
       if (isCurrent()) this.#fail(error);
     }
@@ -193,10 +193,10 @@ export class LineView implements Resyncable {
     const watch = this.#watch;
     return {
       reads: [get(this.#line.range)],
-      keys: Math.max(1, this.#kvs.size),
+      keyCount: Math.max(1, this.#kvs.size),
       onResult: (revision, [response]) => {
         if (!response || !watch || this.#watch !== watch) return;
-        this.#adopt(this.#line.stateOf(revision, response.kvs));
+        this.#replaceIfNewer(this.#line.stateOf(revision, response.kvs));
         watch.skipThrough(revision);
       },
     };

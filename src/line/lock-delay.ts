@@ -45,13 +45,13 @@ export class LockDelay {
   readonly key: string;
   readonly delayMs: number;
   readonly #runtime: Runtime;
-  readonly #seen: LockDelayClock;
+  readonly #delayClock: LockDelayClock;
 
   constructor(runtime: Runtime, key: string, delayMs: number, seen: LockDelayClock) {
     this.#runtime = runtime;
     this.key = key;
     this.delayMs = delayMs;
-    this.#seen = seen;
+    this.#delayClock = seen;
   }
 
   read(): GetOp {
@@ -99,11 +99,11 @@ export class LockDelay {
       );
       const modRevision = marker?.modRevision ?? 0n;
       const now = this.#runtime.now();
-      const waitedMs = now - this.#seen.since(this.key, modRevision, now);
+      const waitedMs = now - this.#delayClock.since(this.key, modRevision, now);
       await sleep(this.#runtime, Math.max(0, this.delayMs - waitedMs), { signal });
       marker = await this.#tryMark(ticket, compare.modRevision(this.key, '=', modRevision), signal);
     }
-    this.#seen.forget(this.key);
+    this.#delayClock.forget(this.key);
   }
 
   /**

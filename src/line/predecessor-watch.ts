@@ -93,12 +93,12 @@ export class PredecessorWatch implements Resyncable {
     ];
     return {
       reads: tickets.map(({ key }) => get(key, { keysOnly: true })),
-      keys: tickets.length,
+      keyCount: tickets.length,
       onResult: (revision, results) => {
         const exists = (ticket: { readonly createRevision: bigint }, i: number): boolean =>
           results[i]?.kvs[0]?.createRevision === ticket.createRevision;
         if (!tickets.every(exists)) this.recheck(revision);
-        else for (const each of watches) each.passOver(revision);
+        else for (const each of watches) each.confirmExistsAt(revision);
       },
     };
   }
@@ -130,7 +130,7 @@ class TicketWatch implements WatchListener {
   }
 
   /** Records that the ticket existed at `revision`, so a resumed watch need not request earlier events. */
-  passOver(revision: bigint): void {
+  confirmExistsAt(revision: bigint): void {
     this.#watch.skipThrough(revision);
   }
 

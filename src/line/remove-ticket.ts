@@ -3,7 +3,7 @@ import { compare, put, remove, txn, type TxnOp } from '../store/model/operations
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import { readStrategyOf } from './take-reads.js';
-import { namesOf, type Ticket } from './ticket.js';
+import { namePoolOf, type Ticket } from './ticket.js';
 
 /** The result of removing a ticket. */
 export interface TicketRemoval {
@@ -44,7 +44,7 @@ export async function leaveLine(ticket: Ticket): Promise<void> {
  */
 export async function requeueTicket(ticket: Ticket): Promise<TicketRemoval> {
   const { messages } = ticket.session;
-  const name = ticket.session.nextTicketName(ticket.title, namesOf(ticket.request.lines));
+  const name = ticket.session.nextTicketName(ticket.title, namePoolOf(ticket.request.lines));
   const nextKeys = ticket.entries.map(({ line }) => line.keyOf(name));
   let removed: TicketRemoval | undefined;
   try {

@@ -22,7 +22,7 @@ const maxKeysPerRead = 120;
 export interface ResyncRead {
   readonly reads: readonly GetOp[];
   /** The approximate number of keys that the reads return. */
-  readonly keys: number;
+  readonly keyCount: number;
   readonly onResult: (revision: bigint, results: readonly GetResult[]) => void;
 }
 
@@ -90,10 +90,10 @@ export class PeriodicResync {
     let count = 0;
     for (let link = this.#due.at(-1); link; link = this.#due.at(-1)) {
       const resyncRead = link.isLinked ? link.value.resyncRead() : undefined;
-      if (batch.length > 0 && resyncRead && count + resyncRead.keys > maxKeysPerRead) break;
+      if (batch.length > 0 && resyncRead && count + resyncRead.keyCount > maxKeysPerRead) break;
       this.#due.pop();
       if (resyncRead) batch.push(resyncRead);
-      count += resyncRead?.keys ?? 0;
+      count += resyncRead?.keyCount ?? 0;
     }
     return batch;
   }

@@ -195,12 +195,12 @@ export function dividePermits({ tickets, settings }: LineContents): LineDivision
 
 function partition(
   tickets: readonly KeyValue[],
-  holds: (mine: KeyValue, older: readonly KeyValue[]) => boolean,
+  isHolder: (mine: KeyValue, older: readonly KeyValue[]) => boolean,
 ): LineDivision {
   const holders: KeyValue[] = [];
   const waiters: KeyValue[] = [];
   tickets.forEach((mine, position) =>
-    (holds(mine, tickets.slice(0, position)) ? holders : waiters).push(mine),
+    (isHolder(mine, tickets.slice(0, position)) ? holders : waiters).push(mine),
   );
   return { holders, waiters };
 }

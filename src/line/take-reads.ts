@@ -30,9 +30,9 @@ export function readStrategyOf({ spec, reads }: TicketRequest): ReadStrategy {
 
 const fullRead: ReadStrategy = {
   readsOnCreate: readsOf,
-  ticketFromCreate: (...args) => Ticket.among(...args, true),
+  ticketFromCreate: (...args) => Ticket.fromReads(...args, true),
   readsToFind: readsOf,
-  ticketFromFind: (...args) => Ticket.among(...args),
+  ticketFromFind: (...args) => Ticket.fromReads(...args),
   linesIn: (seen, lines) => statesOf(lines, seen),
 };
 

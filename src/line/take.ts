@@ -8,7 +8,7 @@ import { isAdmittedImmediately } from './admission.js';
 import { leaveLine } from './remove-ticket.js';
 import { commitAndSettle } from '../session/commit-and-settle.js';
 import { readStrategyOf } from './take-reads.js';
-import { namesOf, type TicketRequest, statesOf, Ticket } from './ticket.js';
+import { namePoolOf, type TicketRequest, statesOf, Ticket } from './ticket.js';
 
 export interface TakeOptions {
   /** Stops further attempts. The outcome of an in-flight attempt is still determined. */
@@ -57,7 +57,7 @@ export async function takeTicketIf(
   options: ConditionalTake,
 ): Promise<Ticket | NotTaken> {
   const { session, lines } = request;
-  const line = namesOf(lines);
+  const line = namePoolOf(lines);
   const name = session.nextTicketName(request.title, line);
   const keys = lines.map((line) => line.keyOf(name));
   let taken: Ticket | NotTaken | undefined;

@@ -99,7 +99,7 @@ export class Ticket {
    *
    * @param gotResponse true if the results come from the transaction that created the ticket
    */
-  static among(
+  static fromReads(
     seen: LineReads,
     request: TicketRequest,
     keys: readonly string[],
@@ -193,9 +193,9 @@ export class Ticket {
     this.#isGone = true;
     const { names, messages } = this.session;
     messages.end(this.key);
-    const line = namesOf(this.request.lines);
-    const isKnown = this.session.options.runtime.now() - this.#takenAt >= nameReuseLimitMs;
-    if (line === undefined || !isSettled || !this.#gotResponse || isKnown) return;
+    const line = namePoolOf(this.request.lines);
+    const mayHaveBeenSeen = this.session.options.runtime.now() - this.#takenAt >= nameReuseLimitMs;
+    if (line === undefined || !isSettled || !this.#gotResponse || mayHaveBeenSeen) return;
     names.recycle(line, ticketNameIn(this.key));
   }
 
@@ -216,7 +216,7 @@ export class Ticket {
  * Returns the ID of the pool of reusable ticket names for these wait queues, or undefined if names are not
  * reused.
  */
-export function namesOf(lines: readonly Line[]): string | undefined {
+export function namePoolOf(lines: readonly Line[]): string | undefined {
   let names: string | undefined;
   for (const { reusesNames, prefix } of lines) {
     if (!reusesNames) return undefined;

@@ -184,10 +184,10 @@ export class Semaphore {
     const limitKey = compare.modRevision(this.#limitKey, '=', limitRevisionIn(state.settings));
     // Record for `inspect` how many permits may be in use beyond the new limit.
     const used = totalWeight(dividePermits(state).holders);
-    const taken = before === undefined || used === Infinity ? limit : Math.max(before, used);
+    const maxInUse = before === undefined || used === Infinity ? limit : Math.max(before, used);
     const settings = [
       put(this.#limitKey, String(limit)),
-      put(this.#line.prefix + limitBefore, String(taken)),
+      put(this.#line.prefix + limitBefore, String(maxInUse)),
     ];
     const { isDone } = await commitExactlyOnceAcrossSessions(
       this.#connection,

@@ -94,8 +94,8 @@ export class Group<T = StandardSchema<string>> {
       .finally(() => checking.end());
     const ticketValue = new MemberTicketValue(connection, text);
     const acquirer = new Acquirer(connection, { lines: [line], title: line.title });
-    const acquire = (until: WaitOptions): Promise<Registration> =>
-      acquirer.acquire(ticketValue.spec, until, (grant) => new Registration(grant, ticketValue));
+    const acquire = (waitOptions: WaitOptions): Promise<Registration> =>
+      acquirer.acquire(ticketValue.spec, waitOptions, (grant) => new Registration(grant, ticketValue));
     const parts = { connection, id, title: line.title, values: this.#values, ticketValue, acquire };
     const { timeoutMs } = wait;
     const left = timeoutMs === undefined ? {} : { timeoutMs: Math.max(0, timeoutMs - checking.waitedMs()) };

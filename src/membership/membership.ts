@@ -124,14 +124,14 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
 
   async #keepRegistered(first: Registration): Promise<void> {
     const { connection, title, acquire } = this.#parts;
-    let waiting: Registration | undefined = first;
+    let initialRegistration: Registration | undefined = first;
     await wheneverHeld(
       connection,
       {
         title,
         acquire: async (signal) => {
-          const registration = waiting ?? (await acquire({ signal }));
-          waiting = undefined;
+          const registration = initialRegistration ?? (await acquire({ signal }));
+          initialRegistration = undefined;
           return registration;
         },
         work: async (registration: Registration) => this.#untilEnded(registration),

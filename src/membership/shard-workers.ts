@@ -78,9 +78,9 @@ export class ShardWorkers {
       lock: { kind: 'shard', name: this.#layout.nameOf(shard) },
       queuesLocally: 'until released',
     });
-    const acquire = async (until: AbortSignal): Promise<Hold> => {
+    const acquire = async (acquireSignal: AbortSignal): Promise<Hold> => {
       const release = await this.#turn();
-      const acquiring = acquirer.acquire(exclusive, { signal: until }, (grant) => new Hold(grant));
+      const acquiring = acquirer.acquire(exclusive, { signal: acquireSignal }, (grant) => new Hold(grant));
       // Free the request slot after `turnMs` at the latest. Otherwise, shards that other members are slow to
       // release would delay the requests for free shards.
       void settledWithin(this.#connection.runtime, acquiring, turnMs).then(release);

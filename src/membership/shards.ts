@@ -195,7 +195,8 @@ export class Shards<Membership extends ShardMember = ShardMember> {
       connection,
       {
         title,
-        acquire: (until) => acquirer.acquire(spec, { signal: until }, (grant) => new Hold(grant)),
+        acquire: (acquireSignal) =>
+          acquirer.acquire(spec, { signal: acquireSignal }, (grant) => new Hold(grant)),
         work: (hold) => plan(connection, this.#layout, { signal: hold.signal, guard: () => hold.guard() }),
         isFinal: (error) => error instanceof ShardCountMismatchError,
       },

@@ -27,7 +27,7 @@ import { checkRequest } from './request-check.js';
 import { type ServedStream, StreamSet } from './served-stream.js';
 import { WatcherGroup } from './watcher.js';
 import { WatchStream } from './watch-stream.js';
-import { checkLease, checkPlan, checkPresent, planTxn, runPlan, runPut, runRemove } from './writing.js';
+import { checkLease, checkPlan, checkKeyExists, planTxn, runPlan, runPut, runRemove } from './writing.js';
 
 type Handlers = { readonly [M in Method]: (request: Calls[M]['request']) => Calls[M]['response'] };
 
@@ -265,7 +265,7 @@ export class Engine {
     checkRequest(op);
     if (this.noSpace) throw etcdError('noSpace');
     checkLease(op, (lease) => this.#lessor.has(lease));
-    checkPresent(this.#store, op);
+    checkKeyExists(this.#store, op);
     return this.#write((write) => runPut(write, op));
   }
 

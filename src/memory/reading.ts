@@ -35,7 +35,7 @@ export function checkRevision(view: View, revision: bigint): void {
  * Returns true if every key in the comparison's range satisfies it. An empty range is treated as one key that
  * was never written.
  */
-export function holds(view: View, compare: Compare): boolean {
+export function evaluateCompare(view: View, compare: Compare): boolean {
   const kvs = [...view.pairs(compare.range)];
   if (compare.target === 'value')
     return kvs.length > 0 && kvs.every((kv) => satisfies(compareBytes(kv.value, compare.operand), compare));

@@ -1,7 +1,7 @@
 import type { GetOp, Op, PutOp, RemoveOp, TxnOp } from '../store/model/operations.js';
 import type { OpResult, PutResult, RemoveResult, TxnResult } from '../store/model/results.js';
 import type { View, WriteTransaction } from './mvcc.js';
-import { checkRevision, copyOf, holds, read } from './reading.js';
+import { checkRevision, copyOf, evaluateCompare, read } from './reading.js';
 import { etcdError } from './etcd-error.js';
 
 /** Returns whether a lease exists. */
@@ -19,7 +19,7 @@ export interface TxnPlan {
 
 /** Evaluates all comparisons, including nested ones, against the state before the transaction. */
 export function planTxn(view: View, txn: TxnOp): TxnPlan {
-  const succeeded = txn.if.every((compare) => holds(view, compare));
+  const succeeded = txn.if.every((compare) => evaluateCompare(view, compare));
   const branch: readonly Op[] = succeeded ? txn.then : txn.else;
   return {
     kind: 'plan',
@@ -38,7 +38,7 @@ export function checkPlan(view: View, plan: TxnPlan, leaseExists: LeaseCheck): v
   const steps = flatten(plan);
   for (const step of steps) {
     if (step.kind !== 'put') continue;
-    checkPresent(view, step);
+    checkKeyExists(view, step);
     checkLease(step, leaseExists);
   }
   // In a transaction, a negative revision counts as compacted. In a standalone read, it means the current
@@ -47,7 +47,7 @@ export function checkPlan(view: View, plan: TxnPlan, leaseExists: LeaseCheck): v
 }
 
 /** @throws TransportError if the put keeps the current value or lease, and the key does not exist */
-export function checkPresent(view: View, { key, ignoreValue, ignoreLease }: PutOp): void {
+export function checkKeyExists(view: View, { key, ignoreValue, ignoreLease }: PutOp): void {
   if ((ignoreValue || ignoreLease) && view.pair(key) === undefined) throw etcdError('keyNotFound');
 }
 
@@ -74,7 +74,7 @@ export function runPlan(write: WriteTransaction, plan: TxnPlan): TxnResult {
 
 export function runPut(write: WriteTransaction, op: PutOp): PutResult {
   const before = write.pair(op.key);
-  // With `ignoreValue` or `ignoreLease`, `checkPresent` has verified that the key existed before the
+  // With `ignoreValue` or `ignoreLease`, `checkKeyExists` has verified that the key existed before the
   // transaction. An earlier step of the same transaction may still have deleted the key. etcd crashes in that
   // case; the in-memory engine falls back to the value and lease in the request.
   const value = op.ignoreValue && before !== undefined ? before.value : op.value;

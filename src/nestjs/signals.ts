@@ -12,13 +12,13 @@ const shutdowns = new Set<() => Promise<void>>();
  * Runs `shutDown` before the process exits on a signal that has no other listener. A second signal terminates
  * the process immediately.
  *
- * @param until unregisters `shutDown` when it aborts
+ * @param unregisterSignal unregisters `shutDown` when it aborts
  */
-export function beforeFatalSignal(shutDown: () => Promise<void>, until: AbortSignal): void {
+export function beforeFatalSignal(shutDown: () => Promise<void>, unregisterSignal: AbortSignal): void {
   // Prepend the listener, so that it can count `once` listeners before they are removed.
   if (shutdowns.size === 0) for (const signal of signals) process.prependListener(signal, onSignal);
   shutdowns.add(shutDown);
-  whenAborted(until, () => {
+  whenAborted(unregisterSignal, () => {
     shutdowns.delete(shutDown);
     if (shutdowns.size === 0) stopListening();
   });

@@ -241,7 +241,7 @@ function ticketOf(
     revision: claim.modRevision,
     results: [{ kind: 'get' as const, kvs: [claim], more: false, count: 1 }],
   };
-  const ticket = Ticket.among(seen, { lines: [line], title, session, spec: claimSpec, views }, [key]);
+  const ticket = Ticket.fromReads(seen, { lines: [line], title, session, spec: claimSpec, views }, [key]);
   if (!ticket) throw new TypeError(`${toText(claim.key)} is not a claim`);
   return ticket;
 }

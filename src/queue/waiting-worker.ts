@@ -169,7 +169,7 @@ export class WaitingWorker implements Resyncable {
     const reads = this.#search.readsOfAny();
     return {
       reads,
-      keys: reads.length,
+      keyCount: reads.length,
       onResult: (_revision, results) => {
         const isMissed = this.#jobs.all.length === 0 && this.#search.showsAny(results);
         if (isMissed && watch && watch === this.#watch) void this.#reload(watch);

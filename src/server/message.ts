@@ -89,11 +89,11 @@ export class Message<F extends Fields = Fields> {
   }
 
   toJson(values: Encodable<F>): Record<string, unknown> {
-    const said = Object.entries(this.fields).flatMap(([name, field]) => {
+    const nonZeroEntries = Object.entries(this.fields).flatMap(([name, field]) => {
       const value: unknown = values[name];
       return isZero(field, value) ? [] : [[name, field.toJson(value)] as const];
     });
-    return Object.fromEntries(said);
+    return Object.fromEntries(nonZeroEntries);
   }
 
   /** @throws MalformedMessage */
@@ -239,12 +239,12 @@ export function enumList<const EnumName extends string>(
   number: number,
   known: readonly [EnumName, ...EnumName[]],
 ): Field<readonly EnumName[]> {
-  const one = enumField(number, known);
+  const elementField = enumField(number, known);
   return {
-    ...list(one),
+    ...list(elementField),
     read: (from, before) => {
       const values = (before ?? []) as EnumName[]; // the array is created here for the first value, so it is safe to mutate
-      for (const index of from.integers()) values.push(one.fromJson(index));
+      for (const index of from.integers()) values.push(elementField.fromJson(index));
       return values;
     },
   };

@@ -24,7 +24,7 @@ interface KeptSession {
   readonly monitor: SessionMonitor;
   readonly keys: LinkedList<MonitoredKey>;
   readonly links: Map<number, Link<MonitoredKey>>;
-  readonly tell: (event: ThreadEvent) => void;
+  readonly emit: (event: ThreadEvent) => void;
 }
 
 /**
@@ -57,7 +57,7 @@ export class Keeper {
         return this.#end(message.leaseId);
       case 'remember': {
         const { id, key, createRevision } = message;
-        const keyGone = (): void => session.tell({ kind: 'key-gone', id });
+        const keyGone = (): void => session.emit({ kind: 'key-gone', id });
         session.links.set(id, session.keys.add({ key, createRevision, keyGone, note: undefined }));
         return;
       }
@@ -93,12 +93,12 @@ export class Keeper {
     const { runtime, send } = this.#options;
     const { leaseId, key, createRevision, ttlMs } = command;
     const { generation, context } = store;
-    const tell = (event: ThreadEvent): void =>
+    const emit = (event: ThreadEvent): void =>
       send({ ...event, leaseId, raftTerm: context.highWater.latest.raftTerm });
     const onGone = (): void => this.#end(leaseId, { kind: 'gone' });
     const lease = store.lease.keep(leaseId, command, {
-      renewed: (renewal) => tell({ kind: 'renewed', renewal, answeredAt: runtime.now() }),
-      doubted: () => (store.generation === generation ? tell({ kind: 'new-term' }) : onGone()),
+      renewed: (renewal) => emit({ kind: 'renewed', renewal, answeredAt: runtime.now() }),
+      doubted: () => (store.generation === generation ? emit({ kind: 'new-term' }) : onGone()),
       gone: onGone,
       refused: () => {}, // the main thread gets the same rejection and records the reason
       mayRenew: () => true, // this thread does not know the deadline, which the main thread's renewals also extend
@@ -109,10 +109,10 @@ export class Keeper {
       createRevision,
       intervalMs: ttlMs,
       dependents: keys,
-      messages: { receive: (_kind, _ticket, kv) => tell({ kind: 'message', kv }) },
+      messages: { receive: (_kind, _ticket, kv) => emit({ kind: 'message', kv }) },
       onGone,
     });
-    this.#sessions.set(leaseId, { lease, monitor, keys, links: new Map(), tell });
+    this.#sessions.set(leaseId, { lease, monitor, keys, links: new Map(), emit });
     this.#expectHeartbeat();
   }
 
@@ -138,6 +138,6 @@ export class Keeper {
     session.lease.stop();
     session.monitor.stop();
     if (this.#sessions.size === 0) this.#watchdog?.cancel();
-    if (event) session.tell(event);
+    if (event) session.emit(event);
   }
 }

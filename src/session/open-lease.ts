@@ -36,7 +36,7 @@ export async function openLease(
   options: SessionOptions,
 ): Promise<{ lease: Lease; kv: Origin }> {
   const { runtime, namespace, ttlMs, holder } = options;
-  const until = runtime.now() + store.timeoutMs;
+  const deadline = runtime.now() + store.timeoutMs;
   const lease = await store.lease.grant({ ttlSeconds: ttlMs / 1_000 }).catch((error: unknown) => {
     throw asUnavailable(error);
   });
@@ -44,8 +44,8 @@ export async function openLease(
   const value = JSON.stringify({ v: 1, holder });
   runtime.probe('session.granted');
   try {
-    const kv = await retry(runtime, () => createKey(store, key, value, lease.id, until - runtime.now()), {
-      shouldRetry: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN') && runtime.now() < until,
+    const kv = await retry(runtime, () => createKey(store, key, value, lease.id, deadline - runtime.now()), {
+      shouldRetry: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN') && runtime.now() < deadline,
     });
     return { lease, kv };
   } catch (error) {

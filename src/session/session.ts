@@ -390,12 +390,12 @@ export class Session {
    * Revokes the lease, retrying for up to one request timeout. If that fails, the lease expires on its own.
    */
   async #revoke(): Promise<void> {
-    const until = this.#runtime.now() + this.requestTimeoutMs;
+    const retryDeadline = this.#runtime.now() + this.requestTimeoutMs;
     const attempt = (): Promise<unknown> =>
-      this.store.lease.revoke(this.leaseId, { timeoutMs: Math.max(0, until - this.#runtime.now()) });
+      this.store.lease.revoke(this.leaseId, { timeoutMs: Math.max(0, retryDeadline - this.#runtime.now()) });
     await retry(this.#runtime, attempt, {
-      until,
-      shouldRetry: (error) => this.#runtime.now() < until && isUnavailableOrUnknown(error),
+      until: retryDeadline,
+      shouldRetry: (error) => this.#runtime.now() < retryDeadline && isUnavailableOrUnknown(error),
     }).catch(() => {});
   }
 }

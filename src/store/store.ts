@@ -80,7 +80,7 @@ export interface CommitOptions extends CallOptions {
 
 const call = ['signal', 'timeoutMs'];
 const restrictions = ['minModRevision', 'maxModRevision', 'minCreateRevision', 'maxCreateRevision'];
-const known = {
+const allowedOptions = {
   call,
   put: [...call, 'lease', 'prevKv', 'ignoreValue', 'ignoreLease'],
   get: [...call, 'limit', 'revision', 'sort', 'serializable', 'keysOnly', 'countOnly', ...restrictions],
@@ -180,7 +180,7 @@ export class Store {
    * @throws UnavailableError or AuthError; nothing was written
    */
   async put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<Answer<PutResult>> {
-    checkOptions(options, known.put, 'store.put');
+    checkOptions(options, allowedOptions.put, 'store.put');
     return this.#caller.call('put', put(key, value, options), options);
   }
 
@@ -192,7 +192,7 @@ export class Store {
    *   reached it yet; UnavailableError; AuthError
    */
   async get(target: RangeLike, options: GetOptions & CallOptions = {}): Promise<Answer<GetResult>> {
-    checkOptions(options, known.get, 'store.get');
+    checkOptions(options, allowedOptions.get, 'store.get');
     return this.#caller.call('get', get(target, options), options);
   }
 
@@ -202,7 +202,7 @@ export class Store {
    * @throws the same errors as `put`
    */
   async remove(target: RangeLike, options: RemoveOptions & CallOptions = {}): Promise<Answer<RemoveResult>> {
-    checkOptions(options, known.remove, 'store.remove');
+    checkOptions(options, allowedOptions.remove, 'store.remove');
     return this.#caller.call('remove', remove(target, options), options);
   }
 
@@ -218,8 +218,8 @@ export class Store {
     parts: TxnParts<Then, Else>,
     options: CallOptions = {},
   ): Promise<Answer<TxnResult<Then, Else>>> {
-    checkOptions(parts, known.parts, 'store.txn');
-    checkOptions(options, known.call, 'store.txn');
+    checkOptions(parts, allowedOptions.parts, 'store.txn');
+    checkOptions(options, allowedOptions.call, 'store.txn');
     // The transport does not know the types of the branches, but the server returns one result per operation.
     return (await this.#caller.call('txn', txn(parts), options)) as Answer<TxnResult<Then, Else>>;
   }
@@ -231,7 +231,7 @@ export class Store {
    */
   async do<O extends Op>(op: O, options: CallOptions = {}): Promise<Answer<ResultOf<O>>> {
     checkOp(op);
-    checkOptions(options, known.call, 'store.do');
+    checkOptions(options, allowedOptions.call, 'store.do');
     return (await this.#caller.call(op.kind, op, options)) as Answer<ResultOf<O>>;
   }
 
@@ -268,7 +268,7 @@ export class Store {
     revision: bigint,
     options: CallOptions & { readonly physical?: boolean } = {},
   ): Promise<{ readonly header: Header }> {
-    checkOptions(options, known.compact, 'store.compact');
+    checkOptions(options, allowedOptions.compact, 'store.compact');
     checkInt64(revision, 'revision');
     return this.#caller.call('compact', { revision, physical: options.physical ?? false }, options);
   }

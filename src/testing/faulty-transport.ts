@@ -51,7 +51,7 @@ export type Sent = {
 type OpenStream = Pick<FaultyStream<never, never>, 'kind' | 'endpoint' | 'break'>;
 
 /** A signal that never aborts. A member keeps executing a request even if the client has aborted the call. */
-const never = new AbortController().signal;
+const neverAborted = new AbortController().signal;
 
 /**
  * One client's simulated network. It wraps any transport and injects faults.
@@ -254,12 +254,12 @@ export class FaultyTransport implements Transport {
     requireLeader: boolean,
   ): Promise<Calls[M]['response']> {
     const { revisions } = this.#options;
-    const options = { signal: never, requireLeader };
+    const options = { signal: neverAborted, requireLeader };
     const { lag, endpoint } = route;
     if (lag && method === 'get' && isStaleRead(request as GetOp, lag)) {
       const revision = revisions.ago(lag.ms);
       const old: Calls[M]['request'] = { ...request, revision };
-      const response = await this.#inner.unary(endpoint, method, old, options).catch(isCompacted);
+      const response = await this.#inner.unary(endpoint, method, old, options).catch(ignoreCompacted);
       if (response) return { ...response, header: { ...response.header, revision } };
     }
     const response = await this.#inner.unary(endpoint, method, request, options);
@@ -304,7 +304,7 @@ function isStaleRead(request: GetOp, { readsStale }: Lag): boolean {
  * Ignores a compaction error. If the stale revision was compacted, the member would have caught up, so it
  * reads the current revision.
  */
-function isCompacted(error: unknown): undefined {
+function ignoreCompacted(error: unknown): undefined {
   if (error instanceof TransportError && error.detail.includes('compacted')) return undefined;
   throw error;
 }

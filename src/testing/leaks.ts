@@ -52,7 +52,7 @@ export function findLeaks({ engine, peers, mayRemain }: LeakScope): Leak[] {
    * Returns whether a lease is meant to keep its keys after its client has closed, even if those keys were
    * deleted since.
    */
-  const isKeeping = (id: bigint): boolean => {
+  const isPersistentLease = (id: bigint): boolean => {
     const { keys: attached } = engine.execute('leaseTimeToLive', { id, keys: true });
     const leaseKeys = attached.length > 0 ? attached.map((key) => textOf({ key })) : keysEverPut(id, peers);
     return leaseKeys.length > 0 && leaseKeys.every(isMeantToStay);
@@ -66,8 +66,8 @@ export function findLeaks({ engine, peers, mayRemain }: LeakScope): Leak[] {
   return [
     ...keys.map((kv) => leak(`key ${textOf(kv)}`, kv.lease)),
     ...leases
-      .filter((id) => !isCrashed(id) && !isKeeping(id))
-      .map((id) => leak(`lease ${id.toString(16)}${by(ownerOf(id))}`, id)),
+      .filter((id) => !isCrashed(id) && !isPersistentLease(id))
+      .map((id) => leak(`lease ${id.toString(16)}${ownerSuffix(ownerOf(id))}`, id)),
     ...peers.filter(({ activity }) => activity !== 'crashed').flatMap(leaksOf),
   ];
 }
@@ -116,7 +116,7 @@ function keysPut(lease: bigint, ops: readonly Op[]): readonly string[] {
   });
 }
 
-function by(owner: Peer | undefined): string {
+function ownerSuffix(owner: Peer | undefined): string {
   return owner === undefined ? '' : ` of ${owner.name}`;
 }
 

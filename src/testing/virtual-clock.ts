@@ -24,7 +24,7 @@ const ticksPerMs = 1_024;
  * The maximum number of timers that may fire at the same virtual time. Beyond that, the clock assumes an
  * infinite timer loop and throws.
  */
-const maxStepsAtOneTime = 100_000;
+const maxTimersPerInstant = 100_000;
 
 /**
  * A clock that advances only when instructed.
@@ -40,8 +40,8 @@ export class VirtualClock {
    * The tail of the queue of calls that advance time. Each new call waits for this promise, so the calls run
    * sequentially.
    */
-  #turn: Promise<unknown> = Promise.resolve();
-  #isSettlingSoon = false;
+  #lastAdvance: Promise<unknown> = Promise.resolve();
+  #isFlushScheduled = false;
 
   /** @param drain waits until no microtasks are left. @default one turn of the real event loop */
   constructor(drain: Drain = drainMicrotasks) {
@@ -73,10 +73,10 @@ export class VirtualClock {
    */
   soon(callback: () => void): void {
     this.setTimer(0, callback);
-    if (this.#isSettlingSoon) return;
-    this.#isSettlingSoon = true;
-    void this.#inTurn(async () => {
-      this.#isSettlingSoon = false;
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
+    void this.#runSerialized(async () => {
+      this.#isFlushScheduled = false;
       await this.#advanceTo(this.#now);
     });
   }
@@ -89,7 +89,7 @@ export class VirtualClock {
   advance(ms: number): Promise<void> {
     if (!Number.isFinite(ms) || ms < 0)
       throw new RangeError(`cannot advance time by ${ms} ms: the value must be finite and at least 0`);
-    return this.#inTurn(() => this.#advanceTo(this.#now + ms));
+    return this.#runSerialized(() => this.#advanceTo(this.#now + ms));
   }
 
   /** Runs everything that is due at the current time. */
@@ -99,7 +99,7 @@ export class VirtualClock {
 
   /** Advances to the next timer if it is due by `limit`. Resolves to whether there was such a timer. */
   step(limit: number): Promise<boolean> {
-    return this.#inTurn(async () => {
+    return this.#runSerialized(async () => {
       await this.#drain();
       const { nextAt } = this;
       if (nextAt === undefined || nextAt > limit) return false;
@@ -108,9 +108,9 @@ export class VirtualClock {
     });
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#turn.then(work);
-    this.#turn = done.catch(() => {}); // the caller gets the error
+  #runSerialized<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.#lastAdvance.then(work);
+    this.#lastAdvance = done.catch(() => {}); // the caller gets the error
     return done;
   }
 
@@ -118,7 +118,7 @@ export class VirtualClock {
     await this.#drain();
     for (let steps = 0, timer = this.#queue.takeDue(end); timer; timer = this.#queue.takeDue(end)) {
       steps = timer.at > this.#now ? 0 : steps + 1;
-      if (steps > maxStepsAtOneTime)
+      if (steps > maxTimersPerInstant)
         throw new Error(
           `infinite timer loop at ${this.#now} ms: timers keep setting new timers without any time passing`,
         );

@@ -117,7 +117,7 @@ export class World extends Faults implements AsyncDisposable {
   readonly #inner: Transport;
   readonly #revisions: RevisionHistory;
   readonly #catchUp: CatchUp;
-  readonly #remaining: string[] = [];
+  readonly #allowedPrefixes: string[] = [];
   readonly #probes = new ProbeHooks();
   #disposed: Promise<void> | undefined;
 
@@ -305,7 +305,7 @@ export class World extends Faults implements AsyncDisposable {
    * no other keys are checked.
    */
   allowKeys(start: string): void {
-    this.#remaining.push(start);
+    this.#allowedPrefixes.push(start);
   }
 
   // Disposal
@@ -344,7 +344,7 @@ export class World extends Faults implements AsyncDisposable {
       findLeaks({
         engine: this.engine,
         peers: this.peers,
-        mayRemain: (key) => this.#remaining.some((start) => key.startsWith(start)),
+        mayRemain: (key) => this.#allowedPrefixes.some((start) => key.startsWith(start)),
       });
     const limit = this.now() + longestLeaseMs(this.engine) + graceMs;
     let leaks = find();

@@ -2,7 +2,7 @@ import { cpSync, rmSync } from 'node:fs';
 import { createConnection, createServer, type Server } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { connect, isConclaveError, prefix } from '../../src/index.js';
-import { throughTheLog } from '../../src/store/request/proof.js';
+import { raftNoOpTxn } from '../../src/store/request/proof.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { etcdVersions, nameOf, skipWithout } from '../support/rig/etcd-version.js';
 import { guardMs, patience } from '../support/rig/patience.js';
@@ -64,11 +64,11 @@ describe.each(etcdVersions.map((version) => ({ version, name: nameOf(version) })
     const login = { username: 'app', password: 'secret', namespace: 'app' };
     await using conclave = await connect({ endpoints, ...login });
     const before = await conclave.store.get(prefix('app/'));
-    const { header } = await conclave.store.do(throughTheLog);
+    const { header } = await conclave.store.do(raftNoOpTxn);
     expect([header.revision, header.raftTerm]).toEqual([before.header.revision, before.header.raftTerm]);
     await using root = await connect({ endpoints, username: 'root', password: 'secret' });
     const { raftAppliedIndex } = await root.store.maintenance.status();
-    await conclave.store.do(throughTheLog);
+    await conclave.store.do(raftNoOpTxn);
     await expect
       .poll(async () => (await root.store.maintenance.status()).raftAppliedIndex)
       .toBeGreaterThan(raftAppliedIndex);

@@ -36,7 +36,7 @@ export async function openData(
   options: Omit<EngineOptions, 'clusterId' | 'past' | 'journal'>,
 ): Promise<Data> {
   try {
-    const file = await existing(path);
+    const file = await ensureFile(path);
     const lock = await lockFile(file);
     const unlock = (): Promise<void> => new Promise((resolve) => lock.close(() => resolve()));
     const { engine, dataFile } = await load(file, options).catch(async (error: unknown) => {
@@ -64,7 +64,7 @@ export async function openData(
  *
  * @returns the real path, so that two names for one file are treated as the same file
  */
-async function existing(path: string): Promise<string> {
+async function ensureFile(path: string): Promise<string> {
   const contents = await stat(path).catch(() => undefined);
   if (contents && !contents.isFile())
     throw new ConflictError(`${path} is not a regular file. Specify a file to store the data in`);

@@ -24,7 +24,7 @@ export const memberName = 'conclave-dev';
  * changes are rejected.
  */
 export function administrationServices(engine: Engine, address: () => string): readonly Rpc[] {
-  const now = (): Header => engine.execute('status', {}).header;
+  const currentHeader = (): Header => engine.execute('status', {}).header;
   return [
     unary(
       {
@@ -34,9 +34,12 @@ export function administrationServices(engine: Engine, address: () => string): r
         response: MemberListResponse,
       },
       () => {
-        const { memberId: ID } = now();
+        const { memberId: ID } = currentHeader();
         const urls = [address()];
-        return { header: now(), members: [{ ID, name: memberName, peerURLs: urls, clientURLs: urls }] };
+        return {
+          header: currentHeader(),
+          members: [{ ID, name: memberName, peerURLs: urls, clientURLs: urls }],
+        };
       },
     ),
     unary(
@@ -46,11 +49,11 @@ export function administrationServices(engine: Engine, address: () => string): r
         request: EmptyRequest,
         response: AuthStatusResponse,
       },
-      () => ({ header: now(), authRevision: 1n }),
+      () => ({ header: currentHeader(), authRevision: 1n }),
     ),
     ...Object.entries(emptyResponses).map(([path, httpPath]) =>
       unary({ path, httpPaths: [httpPath], request: EmptyRequest, response: HeaderResponse }, () => ({
-        header: now(),
+        header: currentHeader(),
       })),
     ),
     ...rejectedMethods.flatMap(([status, text, paths]) =>

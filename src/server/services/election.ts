@@ -52,8 +52,8 @@ export function electionService(engine: Engine): readonly Rpc[] {
       return { header: ifLeading(engine, own, remove(own.key)).header };
     }),
     unary({ ...name('Leader'), request: LeaderRequest, response: LeaderResponse }, (request) => {
-      const { kv, header: now } = leaderOf(engine, request.name);
-      if (kv) return { header: now, kv };
+      const { kv, header: responseHeader } = leaderOf(engine, request.name);
+      if (kv) return { header: responseHeader, kv };
       throw new TransportError('unknown', 'election: no leader');
     }),
     stream({ ...name('Observe'), request: LeaderRequest, response: LeaderResponse }, (caller) => ({
@@ -69,8 +69,12 @@ function requireLeaderKey(own: Leader | undefined): Leader {
 }
 
 function proclaim(engine: Engine, own: Leader, value: Uint8Array): Header {
-  const { succeeded, header: now } = ifLeading(engine, own, put(own.key, value, { lease: own.lease }));
-  if (succeeded) return now;
+  const { succeeded, header: responseHeader } = ifLeading(
+    engine,
+    own,
+    put(own.key, value, { lease: own.lease }),
+  );
+  if (succeeded) return responseHeader;
   throw new TransportError('unknown', 'election: not leader');
 }
 
@@ -84,8 +88,8 @@ function leaderOf(
   name: Uint8Array,
 ): { readonly header: Header; readonly kv: KeyValue | undefined } {
   const first = get(waitQueueRange(name), { sort: ['create', 'ascend'], limit: 1 });
-  const { header: now, kvs } = engine.execute('get', first);
-  return { header: now, kv: kvs[0] };
+  const { header: responseHeader, kvs } = engine.execute('get', first);
+  return { header: responseHeader, kv: kvs[0] };
 }
 
 /** Streams the current leader, each new leader, and every value that a leader proclaims. */
@@ -96,10 +100,10 @@ function observe(
 ): void {
   let lastSentRevision = 0n;
   const sendLeader = (): void => {
-    const { header: now, kv } = leaderOf(engine, name);
+    const { header: responseHeader, kv } = leaderOf(engine, name);
     if (!kv || kv.modRevision === lastSentRevision) return;
     lastSentRevision = kv.modRevision;
-    caller.send({ header: now, kv });
+    caller.send({ header: responseHeader, kv });
   };
   const watch = engine.watchStream({ message: sendLeader, ended: (error) => caller.end(error) });
   whenAborted(caller.signal, () => watch.close());

@@ -30,8 +30,8 @@ export function lockService(engine: Engine): readonly Rpc[] {
           engine.execute('remove', remove(key));
           throw error;
         }
-        const { header: now, kvs } = engine.execute('get', get(key));
-        if (kvs.length > 0) return { header: now, key };
+        const { header: responseHeader, kvs } = engine.execute('get', get(key));
+        if (kvs.length > 0) return { header: responseHeader, key };
         throw new TransportError('unknown', 'mutex: session is expired');
       },
     ),

@@ -66,7 +66,7 @@ export function maintenanceService(engine: Engine): readonly Rpc[] {
     path: `/etcdserverpb.Maintenance/${method}`,
     httpPaths: httpMethod === undefined ? [] : [`/v3/maintenance/${httpMethod}`],
   });
-  const now = (): Header => engine.execute('status', {}).header;
+  const currentHeader = (): Header => engine.execute('status', {}).header;
   return [
     unary({ ...name('Status', 'status'), request: EmptyRequest, response: StatusResponse }, () =>
       statusOf(engine),
@@ -74,9 +74,9 @@ export function maintenanceService(engine: Engine): readonly Rpc[] {
     unary({ ...name('Alarm', 'alarm'), request: AlarmRequest, response: AlarmResponse }, (request) => {
       const { action, alarm } = request;
       if (action !== 'GET' && alarm === 'NOSPACE') engine.noSpace = action === 'ACTIVATE';
-      const { memberId: memberID } = now();
+      const { memberId: memberID } = currentHeader();
       const isWanted = engine.noSpace && (alarm === 'NONE' || alarm === 'NOSPACE');
-      return { header: now(), alarms: isWanted ? [{ memberID, alarm: 'NOSPACE' as const }] : [] };
+      return { header: currentHeader(), alarms: isWanted ? [{ memberID, alarm: 'NOSPACE' as const }] : [] };
     }),
     unary(
       { ...name('Defragment', 'defragment'), request: EmptyRequest, response: HeaderResponse },
@@ -85,20 +85,20 @@ export function maintenanceService(engine: Engine): readonly Rpc[] {
     unary(
       { ...name('HashKV', 'hash'), request: HashKVRequest, response: HashKVResponse },
       ({ revision }) => ({
-        header: now(),
+        header: currentHeader(),
         hash: hashOf(engine, revision),
         compact_revision: engine.compactedRevision,
-        hash_revision: revision === 0n ? now().revision : revision,
+        hash_revision: revision === 0n ? currentHeader().revision : revision,
       }),
     ),
     unary({ ...name('Hash'), request: EmptyRequest, response: HashResponse }, () => ({
-      header: now(),
+      header: currentHeader(),
       hash: hashOf(engine, 0n),
     })),
     unary(
       { ...name('MoveLeader', 'transfer-leadership'), request: MoveLeaderRequest, response: HeaderResponse },
       ({ targetID }) => {
-        if (targetID === now().memberId) return {};
+        if (targetID === currentHeader().memberId) return {};
         throw new TransportError('failed-precondition', 'etcdserver: bad leader transferee');
       },
     ),

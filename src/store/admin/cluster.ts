@@ -114,9 +114,9 @@ export class Cluster {
     checkMemberId(id, 'id');
     const { signal } = options;
     const limitMs = checkTimeout(options.timeoutMs ?? this.#timeoutMs);
-    const until = this.#runtime.now() + limitMs;
+    const deadline = this.#runtime.now() + limitMs;
     const endpoint = await this.#endpointOfOtherThan(id, signal, limitMs / 2);
-    const timeoutMs = Math.max(0, until - this.#runtime.now());
+    const timeoutMs = Math.max(0, deadline - this.#runtime.now());
     const result = await this.#caller.send(method, { id }, { signal, timeoutMs, endpoint });
     if (endpoint !== undefined) this.#endpoints.switchTo(endpoint);
     return result;

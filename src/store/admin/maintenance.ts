@@ -104,19 +104,19 @@ export class Maintenance {
    *   endpoints is the leader, in which case `cluster.sync` may help
    */
   async moveLeader(targetId: bigint, options: CallOptions = {}): Promise<void> {
-    const what = 'maintenance.moveLeader';
-    this.#caller.transport(what);
-    checkOptions(options, ['signal', 'timeoutMs'], what);
+    const method = 'maintenance.moveLeader';
+    this.#caller.transport(method);
+    checkOptions(options, ['signal', 'timeoutMs'], method);
     checkMemberId(targetId, 'targetId');
-    const until = this.#runtime.now() + checkTimeout(options.timeoutMs ?? this.#timeoutMs);
+    const deadline = this.#runtime.now() + checkTimeout(options.timeoutMs ?? this.#timeoutMs);
     while (true) {
-      const endpoint = await this.#leader(what, options.signal, until);
+      const endpoint = await this.#findLeaderEndpoint(method, options.signal, deadline);
       try {
-        const timeoutMs = this.#remainingMs(until);
-        await this.#caller.send(what, { targetId }, { signal: options.signal, timeoutMs, endpoint });
+        const timeoutMs = this.#remainingMs(deadline);
+        await this.#caller.send(method, { targetId }, { signal: options.signal, timeoutMs, endpoint });
         return;
       } catch (error) {
-        if (!isNotLeader(error) || this.#remainingMs(until) === 0) throw error;
+        if (!isNotLeader(error) || this.#remainingMs(deadline) === 0) throw error;
       }
       await sleep(this.#runtime, leaderRetryDelayMs, { signal: options.signal });
     }
@@ -145,18 +145,22 @@ export class Maintenance {
   }
 
   /** Returns the first endpoint whose member reports that it is the leader. */
-  async #leader(what: string, signal: AbortSignal | undefined, until: number): Promise<string> {
+  async #findLeaderEndpoint(
+    method: string,
+    signal: AbortSignal | undefined,
+    deadline: number,
+  ): Promise<string> {
     const isLeader = ({ header, leader }: MemberStatus): boolean => header.memberId === leader;
-    const endpoint = await this.#caller.findEndpoint(isLeader, signal, this.#remainingMs(until));
+    const endpoint = await this.#caller.findEndpoint(isLeader, signal, this.#remainingMs(deadline));
     if (endpoint !== undefined) return endpoint;
-    const known = this.#endpoints.all.join(', ');
+    const endpointList = this.#endpoints.all.join(', ');
     throw new UnavailableError(
-      `${what}: none of the endpoints (${known}) is the etcd leader; call cluster.sync() to update the endpoints`,
+      `${method}: none of the endpoints (${endpointList}) is the etcd leader; call cluster.sync() to update the endpoints`,
     );
   }
 
-  #remainingMs(until: number): number {
-    return Math.max(0, until - this.#runtime.now());
+  #remainingMs(deadline: number): number {
+    return Math.max(0, deadline - this.#runtime.now());
   }
 }
 

@@ -49,21 +49,21 @@ interface Parts {
   readonly runtime: Runtime;
 }
 
-const what = 'maintenance.snapshot';
+const method = 'maintenance.snapshot';
 
 export async function saveSnapshot(
   { caller, endpoints, runtime }: Parts,
   path: string,
   options: SnapshotOptions,
 ): Promise<SavedSnapshot> {
-  const admin = caller.transport(what);
-  checkOptions(options, ['signal', 'timeoutMs', 'endpoint', 'overwrite', 'onProgress'], what);
+  const admin = caller.transport(method);
+  checkOptions(options, ['signal', 'timeoutMs', 'endpoint', 'overwrite', 'onProgress'], method);
   const { overwrite = false, onProgress = () => {}, signal, timeoutMs } = options;
   if (typeof path !== 'string' || path === '')
-    throw new TypeError(`${what}: path must be a non-empty string`);
-  if (typeof onProgress !== 'function') throw new TypeError(`${what}: onProgress must be a function`);
-  if (options.endpoint !== undefined) caller.checkEndpoint(options.endpoint, what);
-  const wait = Wait.start(runtime, { signal, timeoutMs }, what);
+    throw new TypeError(`${method}: path must be a non-empty string`);
+  if (typeof onProgress !== 'function') throw new TypeError(`${method}: onProgress must be a function`);
+  if (options.endpoint !== undefined) caller.checkEndpoint(options.endpoint, method);
+  const wait = Wait.start(runtime, { signal, timeoutMs }, method);
   const save = async (endpoint: string): Promise<SavedSnapshot> => {
     if (!overwrite && (await exists(path))) throw alreadyExists(path);
     const file = await PartialFile.create(path, runtime.id());
@@ -94,8 +94,8 @@ export async function saveSnapshot(
 
 function explained(error: TransportError, endpoint: string): Error {
   if (error.status === 'cancelled')
-    return new ClosedError(`${what}: the connection was closed`, { cause: error });
-  return toConclaveError(error, `${what} from ${endpoint}`, false);
+    return new ClosedError(`${method}: the connection was closed`, { cause: error });
+  return toConclaveError(error, `${method} from ${endpoint}`, false);
 }
 
 interface Source {
@@ -121,7 +121,7 @@ async function receive(
     }
     const problem = check.verify();
     if (problem !== undefined)
-      throw new UnavailableError(`${what} from ${source.endpoint}: ${problem}; nothing was saved`);
+      throw new UnavailableError(`${method} from ${source.endpoint}: ${problem}; nothing was saved`);
     await file.finish(mayOverwrite);
     return check.size;
   } catch (error) {

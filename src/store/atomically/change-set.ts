@@ -92,13 +92,13 @@ export function isDefinitelyNotApplied({ keys, writes }: ChangeSet, results: rea
   const reads = new Map(keys.map(({ key }, i) => [key, results[i]]));
   return writes.some((write) => {
     const result = reads.get(write.key);
-    const now = result?.kind === 'get' ? result.kvs[0] : undefined;
-    return now !== undefined && !mayBeFrom(write, now);
+    const current = result?.kind === 'get' ? result.kvs[0] : undefined;
+    return current !== undefined && !mayBeFrom(write, current);
   });
 }
 
-function mayBeFrom({ kv: before, op }: PlannedWrite, now: KeyValue): boolean {
-  if (now.createRevision !== before?.createRevision) return true; // deleted and re-created, so the previous value is unknown
-  if (op.kind === 'remove' || now.modRevision === before.modRevision) return false;
-  return now.version > before.version + 1n || equalBytes(now.value, op.value);
+function mayBeFrom({ kv: before, op }: PlannedWrite, current: KeyValue): boolean {
+  if (current.createRevision !== before?.createRevision) return true; // deleted and re-created, so the previous value is unknown
+  if (op.kind === 'remove' || current.modRevision === before.modRevision) return false;
+  return current.version > before.version + 1n || equalBytes(current.value, op.value);
 }

@@ -40,17 +40,21 @@ export async function commit(store: Store, change: ChangeSet): Promise<Committed
     // If etcd is over quota, it would reject the resent request too.
     if (!isConclaveError(error, 'OUTCOME_UNKNOWN') || isSpaceExceeded(error)) throw error;
     const anchor = anchorOf(change);
-    if (!anchor) throw onlyCreates(error);
+    if (!anchor) throw createOnlyError(error);
     return settle(store, change, { anchor, error });
   }
 }
 
-interface Unknown {
+interface UnresolvedCommit {
   readonly anchor: KeyValue;
   readonly error: OutcomeUnknownError;
 }
 
-async function settle(store: Store, change: ChangeSet, { anchor, error }: Unknown): Promise<Committed> {
+async function settle(
+  store: Store,
+  change: ChangeSet,
+  { anchor, error }: UnresolvedCommit,
+): Promise<Committed> {
   const { key, modRevision } = anchor;
   const keep = { ignoreValue: true, ignoreLease: true };
   const fence = txn({
@@ -63,12 +67,12 @@ async function settle(store: Store, change: ChangeSet, { anchor, error }: Unknow
     then: change.writes.map(({ op }) => op),
     else: [fence, ...conflictReads(change, change.writes)], // read each key only once, because the change may already be at the operation limit
   };
-  const until = store.runtime.now() + store.timeoutMs;
+  const deadline = store.runtime.now() + store.timeoutMs;
   const timeoutMs = Math.ceil(store.timeoutMs / 3); // leaves time to try other members if one is unresponsive
   const response = await retry(store.runtime, () => store.txn(parts, { timeoutMs }), {
-    until,
+    until: deadline,
     shouldRetry: (failure) =>
-      isUnavailableOrUnknown(failure) && !isSpaceExceeded(failure) && store.runtime.now() < until,
+      isUnavailableOrUnknown(failure) && !isSpaceExceeded(failure) && store.runtime.now() < deadline,
   }).catch((failure: unknown) => {
     throw new OutcomeUnknownError(`${error.message}; the attempt to determine the outcome also failed`, {
       cause: failure,
@@ -85,7 +89,7 @@ async function settle(store: Store, change: ChangeSet, { anchor, error }: Unknow
   );
 }
 
-function onlyCreates(error: OutcomeUnknownError): OutcomeUnknownError {
+function createOnlyError(error: OutcomeUnknownError): OutcomeUnknownError {
   return new OutcomeUnknownError(
     `${error.message}; it only creates new keys, so a retry could apply it twice`,
     { cause: error },

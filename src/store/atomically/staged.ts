@@ -75,15 +75,15 @@ export class Staged implements Transaction {
   }
 
   get(key: Bytes): Promise<Uint8Array | undefined> {
-    return observed(this.#get(key));
+    return markHandled(this.#get(key));
   }
 
   getText(key: Bytes): Promise<string | undefined> {
-    return observed(this.#get(key).then((value) => value && toText(value)));
+    return markHandled(this.#get(key).then((value) => value && toText(value)));
   }
 
   getAll(target: RangeLike): Promise<readonly Pair[]> {
-    return observed(this.#getAll(target));
+    return markHandled(this.#getAll(target));
   }
 
   async #get(key: Bytes): Promise<Uint8Array | undefined> {
@@ -177,7 +177,7 @@ export class Staged implements Transaction {
  * Prevents unhandled rejections. If several reads are started together and awaited sequentially, a failure of
  * the first leaves the others unawaited.
  */
-function observed<T>(reading: Promise<T>): Promise<T> {
+function markHandled<T>(reading: Promise<T>): Promise<T> {
   reading.catch(() => {});
   return reading;
 }

@@ -68,7 +68,7 @@ const refusalsBeforeReport = 4;
 
 interface PendingRenewal {
   /** A sequence number across the renewals of all leases. */
-  readonly number: number;
+  readonly sequence: number;
   readonly at: number;
   readonly atWall: number;
 }
@@ -275,7 +275,7 @@ export class KeepAlive {
   #send(lease: KeptLease): void {
     if (!lease.listener.mayRenew()) return this.remove(lease);
     if (this.#leases.get(lease.id) !== lease) return; // stopped during `mayRenew`
-    const sent = { number: ++this.#sent, at: this.#runtime.now(), atWall: this.#runtime.wallNow() };
+    const sent = { sequence: ++this.#sent, at: this.#runtime.now(), atWall: this.#runtime.wallNow() };
     lease.pending.push(sent);
     lease.isUrgent = false;
     lease.dueAt = sent.at + lease.ttlMs / 3;
@@ -304,9 +304,9 @@ export class KeepAlive {
 
   #oldestPending(): KeptLease | undefined {
     const waiting = [...this.#leases.values()].filter(({ pending }) => pending.length > 0);
-    const numberOf = ({ pending }: KeptLease): number => pending[0]?.number ?? Infinity;
+    const sequenceOf = ({ pending }: KeptLease): number => pending[0]?.sequence ?? Infinity;
     return waiting.reduce<KeptLease | undefined>(
-      (oldest, each) => (oldest && numberOf(oldest) < numberOf(each) ? oldest : each),
+      (oldest, each) => (oldest && sequenceOf(oldest) < sequenceOf(each) ? oldest : each),
       undefined,
     );
   }

@@ -79,7 +79,7 @@ class FarBehind extends Error {
   }
 }
 
-const farBehind = 10_000n;
+const maxIdleRevisions = 10_000n;
 
 /**
  * Mirrors a range: yields its current state, and then its state after each revision that changes it. States
@@ -220,14 +220,14 @@ async function resyncPeriodically(
         response && delivered.isCaughtUp
           ? { revision: response.header.revision, kvs: response.kvs }
           : undefined;
-      const fault = now && faultIn(delivered, now);
+      const fault = now && findMismatch(delivered, now);
       // A mismatch with the current read is not conclusive, because the watch may be about to deliver that
       // change. The watch should, however, have delivered everything that the previous read found.
-      const oldFault = before && faultIn(delivered, before);
+      const oldFault = before && findMismatch(delivered, before);
       if (now && !fault) onConfirmed?.(readAt);
       if (fault && latestOnly) controller.abort(watchMissedChange);
       if (fault && oldFault) controller.abort(oldFault);
-      if (now && before && !oldFault && before.revision - delivered.revision >= farBehind)
+      if (now && before && !oldFault && before.revision - delivered.revision >= maxIdleRevisions)
         controller.abort(new FarBehind(before.revision));
       before = now;
     }
@@ -237,15 +237,15 @@ async function resyncPeriodically(
 }
 
 /**
- * Compares the delivered state with the read `seen`, ignoring later changes. Returns the error to abort the
+ * Compares the delivered state with `readState`, ignoring later changes. Returns the error to abort the
  * watch with if they differ.
  */
-function faultIn({ revision, kvs }: Delivered, seen: RangeState): Error | undefined {
-  const shown = new Map(seen.kvs.map((kv) => [keyText(kv.key), kv.modRevision]));
-  const isOld = ({ modRevision }: KeyValue): boolean => modRevision <= seen.revision;
+function findMismatch({ revision, kvs }: Delivered, readState: RangeState): Error | undefined {
+  const readRevisions = new Map(readState.kvs.map((kv) => [keyText(kv.key), kv.modRevision]));
+  const isOld = ({ modRevision }: KeyValue): boolean => modRevision <= readState.revision;
   const isConsistent =
-    (revision > seen.revision || kvs.size === shown.size) &&
-    [...kvs].every(([id, kv]) => !isOld(kv) || shown.get(id) === kv.modRevision);
+    (revision > readState.revision || kvs.size === readRevisions.size) &&
+    [...kvs].every(([id, kv]) => !isOld(kv) || readRevisions.get(id) === kv.modRevision);
   if (isConsistent) return undefined;
-  return revision < seen.revision ? watchLagging : watchMissedChange;
+  return revision < readState.revision ? watchLagging : watchMissedChange;
 }

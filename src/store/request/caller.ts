@@ -11,7 +11,7 @@ import type { Endpoints } from './endpoints.js';
 import type { HighWater } from './high-water.js';
 import { blamesEndpoint, isSpaceExceeded, outcomeOf, toConclaveError } from './outcome.js';
 import type { TxnOp } from '../model/operations.js';
-import { type Proof, proofOf, throughTheLog } from './proof.js';
+import { type Proof, proofOf, raftNoOpTxn } from './proof.js';
 import type { Header } from '../model/results.js';
 import { retry, type RetryOptions } from './retry.js';
 import { timerWithoutStalls } from './stall-timer.js';
@@ -70,7 +70,7 @@ interface Call<T> extends RetryOptions {
   /** Whether the timeout is paused while the event loop is blocked. */
   readonly skipsStalls: boolean;
   /** Whether a duplicate of the request could do harm. */
-  readonly mayHarm: boolean;
+  readonly isUnsafeToRepeat: boolean;
   /**
    * Aborts when the caller aborts the call or the connection is closed. It is replaced after each attempt
    * that times out.
@@ -84,7 +84,7 @@ interface Call<T> extends RetryOptions {
    * The error of the first attempt that may have been applied. The outcome stays unknown even if later
    * attempts definitely fail.
    */
-  maybeDone: TransportError | undefined;
+  unknownOutcomeError: TransportError | undefined;
 }
 
 /**
@@ -159,13 +159,13 @@ export class Caller {
       onSend,
       until: this.#runtime.now() + limitMs,
       skipsStalls: this.skipsStalls && options.timeoutMs === undefined,
-      mayHarm: request.isMutation && !isRepeatable,
+      isUnsafeToRepeat: request.isMutation && !isRepeatable,
       signal: new Cancellation(),
       shouldRetry: (error) => this.#shouldRetry(error, call),
       attempts: 0,
       timeouts: 0,
       lastError: undefined,
-      maybeDone: undefined,
+      unknownOutcomeError: undefined,
     };
     const forget = signal && whenAborted(signal, () => call.signal.abort(signal.reason));
     const link = this.#inFlight.add(call);
@@ -196,7 +196,7 @@ export class Caller {
     const remainingMs = call.until - sentAt;
     // The backoff used up the remaining time. The previous error is more informative than a timeout.
     if (lastError && remainingMs <= 0) throw lastError;
-    if (!call.maybeDone) call.onSend?.();
+    if (!call.unknownOutcomeError) call.onSend?.();
     const endpoint = request.endpoint ?? this.#endpoints.pick();
     const timeoutMs = Math.min(remainingMs, this.#attemptTimeoutMs(call));
     const onTimeout = (): void => {
@@ -205,14 +205,14 @@ export class Caller {
     };
     // gRPC deadlines use the wall clock. A Runtime timer is not affected by clock adjustments.
     const timer = timeoutMs === Infinity ? undefined : this.#limit(call, timeoutMs, onTimeout);
-    const known = this.#highWater.latest;
+    const markAtSend = this.#highWater.latest;
     const wroteAt = request.isMutation ? sentAt : undefined;
     try {
       const { requireLeader, proof } = request;
       const response = await request.send(endpoint, { signal, requireLeader });
       const { header } = response;
-      if (header && proof && !this.#highWater.accepts(header, known, proof)) {
-        const text = `stale response at revision ${header.revision}; revision ${known.revision} had already been seen`;
+      if (header && proof && !this.#highWater.accepts(header, markAtSend, proof)) {
+        const text = `stale response at revision ${header.revision}; revision ${markAtSend.revision} had already been seen`;
         throw new TransportError('unavailable', text);
       }
       this.#endpoints.succeeded(endpoint, wroteAt);
@@ -245,12 +245,12 @@ export class Caller {
     const now = this.#runtime.now();
     if (now - this.#clusterCheckedAt < clusterCheckIntervalMs || this.#closed) return;
     this.#clusterCheckedAt = now;
-    this.call('txn', throughTheLog).catch(() => (this.#clusterCheckedAt = -Infinity));
+    this.call('txn', raftNoOpTxn).catch(() => (this.#clusterCheckedAt = -Infinity));
   }
 
   /** Returns how long to wait for one member before failing over to another. */
-  #attemptTimeoutMs({ request, mayHarm, timeouts }: Call<unknown>): number {
-    if (mayHarm || request.endpoint !== undefined) return Infinity;
+  #attemptTimeoutMs({ request, isUnsafeToRepeat, timeouts }: Call<unknown>): number {
+    if (isUnsafeToRepeat || request.endpoint !== undefined) return Infinity;
     // If every member has timed out, the request may simply need more time.
     return readAttemptMs * 2 ** Math.floor(timeouts / this.#endpoints.all.length);
   }
@@ -262,16 +262,17 @@ export class Caller {
    */
   #shouldRetry(error: unknown, call: Call<unknown>): boolean {
     if (call.signal.aborted || !(error instanceof TransportError)) return false;
-    const { request, mayHarm, lastError } = call;
+    const { request, isUnsafeToRepeat, lastError } = call;
     const outcome = outcomeOf(error);
     const isTimeout = error.status === 'deadline-exceeded';
-    if (outcome === 'unknown') call.maybeDone ??= error;
-    if (!isSafeToResend(error, mayHarm) || this.#runtime.now() >= call.until || isPermanent(error)) {
+    if (outcome === 'unknown') call.unknownOutcomeError ??= error;
+    if (!isSafeToResend(error, isUnsafeToRepeat) || this.#runtime.now() >= call.until || isPermanent(error)) {
       // If an earlier attempt of a write may have been applied, report that unknown outcome. For a read, the
       // latest error is more informative.
-      if (call.maybeDone && outcome === 'not-done' && request.isMutation) throw call.maybeDone;
+      if (call.unknownOutcomeError && outcome === 'not-done' && request.isMutation)
+        throw call.unknownOutcomeError;
       // An error such as "connection refused" is more informative than the timeout of the last attempt.
-      if (lastError && isTimeout && !(mayHarm && outcome === 'unknown')) throw lastError;
+      if (lastError && isTimeout && !(isUnsafeToRepeat && outcome === 'unknown')) throw lastError;
       return false;
     }
     if (!lastError || !isTimeout) call.lastError = error;
@@ -282,15 +283,15 @@ export class Caller {
   }
 
   #explain<T>(error: unknown, request: Request<T>, limitMs: number): unknown {
-    const { isMutation: mayHarm, endpoint } = request;
+    const { isMutation: isUnsafeToRepeat, endpoint } = request;
     const what = request.what();
-    const isSettled = error instanceof TransportError && !isSafeToResend(error, mayHarm);
+    const isSettled = error instanceof TransportError && !isSafeToResend(error, isUnsafeToRepeat);
     if (this.#closed && !isSettled)
       return new ClosedError(`${what}: the connection was closed`, { cause: error });
     if (!(error instanceof TransportError)) return error;
-    const ours = toConclaveError(error, what, mayHarm);
+    const ours = toConclaveError(error, what, isUnsafeToRepeat);
     // List more keys, because any of them may be the one that the user's roles do not cover.
-    if (ours.code === 'AUTH') return toConclaveError(error, request.what(10), mayHarm);
+    if (ours.code === 'AUTH') return toConclaveError(error, request.what(10), isUnsafeToRepeat);
     if (!(ours instanceof UnavailableError)) return ours;
     const endpoints = endpoint ?? this.#endpoints.all.join(', ');
     return new UnavailableError(
@@ -315,9 +316,9 @@ export function requestOf<M extends Method>(
   };
 }
 
-function isSafeToResend(error: TransportError, mayHarm: boolean): boolean {
+function isSafeToResend(error: TransportError, isUnsafeToRepeat: boolean): boolean {
   const outcome = outcomeOf(error);
-  return outcome === 'not-done' || (outcome === 'unknown' && !mayHarm);
+  return outcome === 'not-done' || (outcome === 'unknown' && !isUnsafeToRepeat);
 }
 
 /**

@@ -37,7 +37,7 @@ interface BatchEntry {
 interface SentBatch {
   readonly members: readonly BatchEntry[];
   /** Aborts the request. */
-  readonly over: Cancellation;
+  readonly cancellation: Cancellation;
 }
 
 /** Transactions that will be sent as one request. */
@@ -171,7 +171,7 @@ export class GroupCommit {
     const reason: unknown = options.signal.reason;
     const text = 'canceled by the caller';
     fail(new TransportError('cancelled', text, { neverSent: !sent, cause: reason }));
-    if (sent?.members.every((member) => member.options.signal.aborted)) sent.over.abort(reason);
+    if (sent?.members.every((member) => member.options.signal.aborted)) sent.cancellation.abort(reason);
     this.#waiting.remove(link);
     if (this.#waiting.isEmpty) this.#cancelTimer();
   }
@@ -220,9 +220,9 @@ export class GroupCommit {
    * Dequeues the waiting transactions, up to a limit so that thousands of them cannot block the event loop.
    */
   #next(): readonly BatchEntry[] {
-    const most = this.#runtime.afterArrivals ? maxPerTurn : Infinity;
+    const maxCount = this.#runtime.afterArrivals ? maxPerTurn : Infinity;
     const members: BatchEntry[] = [];
-    while (members.length < most) {
+    while (members.length < maxCount) {
       const member = this.#waiting.shift();
       if (!member) break;
       members.push(member);
@@ -278,12 +278,12 @@ export class GroupCommit {
     const [first, ...others] = members;
     if (!first) return;
     if (others.length === 0) return this.#sendMemberAlone(first);
-    const over = new Cancellation();
-    const sent = { members, over };
+    const cancellation = new Cancellation();
+    const sent = { members, cancellation };
     for (const member of members) member.sent = sent;
     try {
       const ops = members.map(({ op }) => op);
-      const options = { ...first.options, signal: over };
+      const options = { ...first.options, signal: cancellation };
       const { header, responses } = await this.#sendAlone(
         first.endpoint,
         combine(ops, firstPut(ops)),
@@ -297,8 +297,8 @@ export class GroupCommit {
       }
       // Nothing was applied, and a single transaction may have caused the rejection. Resend them
       // individually.
-      const still = members.filter(({ options }) => !options.signal.aborted);
-      await Promise.all(still.map((member) => this.#sendMemberAlone(member)));
+      const remaining = members.filter(({ options }) => !options.signal.aborted);
+      await Promise.all(remaining.map((member) => this.#sendMemberAlone(member)));
     }
   }
 

@@ -58,22 +58,23 @@ export class HighWater {
   /**
    * Records the response to a request and checks whether it is current.
    *
-   * @param known the value of `latest` when the request was sent
+   * @param markAtSend the value of `latest` when the request was sent
    * @returns false if the response is stale
    */
-  accepts(header: Mark, known: Mark, proof: Proof): boolean {
-    const isAhead = header.revision >= known.revision && header.raftTerm >= known.raftTerm;
+  accepts(header: Mark, markAtSend: Mark, proof: Proof): boolean {
+    const isAhead = header.revision >= markAtSend.revision && header.raftTerm >= markAtSend.raftTerm;
     // If several requests were in flight when the cluster was replaced, the first response has already
     // reported it.
-    const isAlreadyReported = this.latest.revision < known.revision || this.latest.raftTerm < known.raftTerm;
-    if (proof === 'logged' && !isAhead && !isAlreadyReported) this.#clusterReplaced(header, known);
+    const isAlreadyReported =
+      this.latest.revision < markAtSend.revision || this.latest.raftTerm < markAtSend.raftTerm;
+    if (proof === 'logged' && !isAhead && !isAlreadyReported) this.#clusterReplaced(header, markAtSend);
     else this.observe(header);
-    if (proof !== 'present' || header.revision >= known.revision) return true;
+    if (proof !== 'present' || header.revision >= markAtSend.revision) return true;
     this.onStaleResponse();
     return false;
   }
 
-  #clusterReplaced(header: Mark, known: Mark): void {
+  #clusterReplaced(header: Mark, markAtSend: Mark): void {
     this.latest = { revision: header.revision, raftTerm: header.raftTerm };
     this.generation++;
     report('conclave:other-store', () => ({ revision: header.revision, known: known.revision }));

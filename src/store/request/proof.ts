@@ -13,7 +13,7 @@ import type { Calls, Method } from '../transport.js';
 export type Proof = 'logged' | 'present' | 'nothing';
 
 /** A transaction that goes through the Raft log, changes nothing, and needs no permissions. */
-export const throughTheLog: TxnOp = txn({ then: [txn({})] });
+export const raftNoOpTxn: TxnOp = txn({ then: [txn({})] });
 
 const logged: ReadonlySet<Method> = new Set<Method>(['put', 'remove', 'leaseGrant', 'leaseRevoke']);
 

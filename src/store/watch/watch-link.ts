@@ -17,7 +17,7 @@ const maxPendingCreates = 500;
  * resume from a recent revision. To reopen a watch, etcd scans everything since its start revision, which
  * blocks writes.
  */
-const farBehind = 10_000n;
+const maxLagRevisions = 10_000n;
 /**
  * How long an idle watch may lag behind the cluster. If the revisions in between are compacted, it is
  * impossible to tell whether the watch missed events.
@@ -194,7 +194,7 @@ export class WatchLink {
   #isBehind(now: number): boolean {
     const missing = this.#context.highWater.latest.revision - this.#progress;
     const isStale = missing > 0n && now - this.#progressAt >= staleMs;
-    if (missing < farBehind && !isStale) return false;
+    if (missing < maxLagRevisions && !isStale) return false;
     if (this.#isInOrder === undefined) void this.#fetchVersion();
     return this.#isInOrder === true;
   }

@@ -172,8 +172,8 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: only the last one says that the round is complete',
     file: 'src/barrier/decision.ts',
-    find: 'if (!this.#proposal.isMine) await this.#deferToOthers(stopSignal);',
-    replace: 'if (!this.#proposal.isMine) return false;',
+    find: 'if (!this.#proposal.isDesignatedProposer) await this.#deferToOthers(stopSignal);',
+    replace: 'if (!this.#proposal.isDesignatedProposer) return false;',
     test: 'barrier-4',
   },
   {

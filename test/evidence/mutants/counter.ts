@@ -39,7 +39,7 @@ export const counterMutants: readonly Mutant[] = [
   {
     name: 'a number of another store is taken for one that was seen',
     file: 'src/counter/stored-number.ts',
-    find: 'if (this.#generation !== store.generation) this.#known = absent;',
+    find: 'if (this.#generation !== store.generation) this.#cached = absent;',
     replace: '',
     test: 'store-38',
   },

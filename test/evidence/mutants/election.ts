@@ -146,7 +146,7 @@ export const electionMutants: readonly Mutant[] = [
     name: 'an observer reads the shared view, which skips short terms',
     file: 'src/election/election.ts',
     find: 'const [ticket] = this.#line.stateOf(revision, kvs).tickets;',
-    replace: 'const [ticket] = (await this.#connection.views.present(this.#line)).tickets;',
+    replace: 'const [ticket] = (await this.#connection.views.readCurrent(this.#line)).tickets;',
     test: 'observe-short-term',
   },
 ];

@@ -81,9 +81,9 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'group: one registers once',
     file: 'src/membership/membership.ts',
-    find: 'const registration = waiting ?? (await acquire({ signal }));',
+    find: 'const registration = initialRegistration ?? (await acquire({ signal }));',
     replace:
-      'const registration = waiting ?? (await new Promise<never>((_, no) => signal.addEventListener("abort", () => no(signal.reason))));',
+      'const registration = initialRegistration ?? (await new Promise<never>((_, no) => signal.addEventListener("abort", () => no(signal.reason))));',
     test: 'membership-17',
   },
   {

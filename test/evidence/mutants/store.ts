@@ -95,7 +95,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'sends a commit again that only creates',
     file: 'src/store/atomically/commit.ts',
-    find: 'if (!anchor) throw onlyCreates(error);',
+    find: 'if (!anchor) throw createOnlyError(error);',
     replace: 'if (!anchor) return commit(store, change);',
     test: 'store-7',
   },
@@ -151,21 +151,21 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'the last attempt decides what became of all',
     file: 'src/store/request/caller.ts',
-    find: "if (call.maybeDone && outcome === 'not-done' && request.isMutation) throw call.maybeDone;",
+    find: "if (call.unknownOutcomeError && outcome === 'not-done' && request.isMutation)\n        throw call.unknownOutcomeError;",
     replace: '',
     test: 'store-30',
   },
   {
     name: 'a mutation that surely was not done is not sent again',
     file: 'src/store/request/caller.ts',
-    find: "return outcome === 'not-done' || (outcome === 'unknown' && !mayHarm);",
-    replace: "return outcome === 'unknown' && !mayHarm;",
+    find: "return outcome === 'not-done' || (outcome === 'unknown' && !isUnsafeToRepeat);",
+    replace: "return outcome === 'unknown' && !isUnsafeToRepeat;",
     test: 'store-11',
   },
   {
     name: 'a mutation that may have been done is sent again',
     file: 'src/store/request/caller.ts',
-    find: "(outcome === 'unknown' && !mayHarm)",
+    find: "(outcome === 'unknown' && !isUnsafeToRepeat)",
     replace: "outcome === 'unknown'",
     test: 'store-11',
     simulation: { workload: 'mutex', size: 'micro', seed: 46, rule: 'I3' },
@@ -357,8 +357,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'what another cluster answers to `sync` counts',
     file: 'src/store/request/caller.ts',
-    find: 'header && proof && !this.#highWater.accepts(header, known, proof)',
-    replace: "header && !this.#highWater.accepts(header, known, proof ?? 'nothing')",
+    find: 'header && proof && !this.#highWater.accepts(header, markAtSend, proof)',
+    replace: "header && !this.#highWater.accepts(header, markAtSend, proof ?? 'nothing')",
     test: 'store-1',
   },
   {
@@ -385,7 +385,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'a quiet mirror begins where it last had something to tell',
     file: 'src/store/read/mirror.ts',
-    find: 'before.revision - delivered.revision >= farBehind',
+    find: 'before.revision - delivered.revision >= maxIdleRevisions',
     replace: 'before.revision < 0n',
     test: 'store-34',
   },
@@ -427,8 +427,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'a key that had gone may come back',
     file: 'src/store/read/mirror.ts',
-    find: '!isOld(kv) || shown.get(id) === kv.modRevision',
-    replace: '!isOld(kv) || !shown.has(id) || shown.get(id) === kv.modRevision',
+    find: '!isOld(kv) || readRevisions.get(id) === kv.modRevision',
+    replace: '!isOld(kv) || !readRevisions.has(id) || readRevisions.get(id) === kv.modRevision',
     test: 'store-33',
   },
   {
@@ -559,8 +559,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'a quiet watch stands where it was until the store is far ahead',
     file: 'src/store/watch/watch-link.ts',
-    find: 'if (missing < farBehind && !isStale) return false;',
-    replace: 'if (missing < farBehind) return false;',
+    find: 'if (missing < maxLagRevisions && !isStale) return false;',
+    replace: 'if (missing < maxLagRevisions) return false;',
     test: 'queue-6',
   },
   {

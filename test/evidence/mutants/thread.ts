@@ -107,7 +107,7 @@ export const threadMutants: readonly Mutant[] = [
   {
     name: 'thread: it keeps a forced release to itself',
     file: 'src/session/keeper.ts',
-    find: "tell({ kind: 'message', kv })",
+    find: "emit({ kind: 'message', kv })",
     replace: 'void kv',
     test: 'session-14',
   },
