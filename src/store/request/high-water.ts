@@ -74,7 +74,7 @@ export class HighWater {
     return false;
   }
 
-  #clusterReplaced(header: Mark, markAtSend: Mark): void {
+  #clusterReplaced(header: Mark, known: Mark): void {
     this.latest = { revision: header.revision, raftTerm: header.raftTerm };
     this.generation++;
     report('conclave:other-store', () => ({ revision: header.revision, known: known.revision }));

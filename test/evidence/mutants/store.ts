@@ -343,8 +343,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'an old answer to a read counts',
     file: 'src/store/request/high-water.ts',
-    find: "if (proof !== 'present' || header.revision >= known.revision) return true;",
-    replace: 'if (known) return true;',
+    find: "if (proof !== 'present' || header.revision >= markAtSend.revision) return true;",
+    replace: 'if (markAtSend) return true;',
     test: 'store-13',
   },
   {
