@@ -2,14 +2,14 @@ import type { Mutant } from './mutant.js';
 
 export const configMutants: readonly Mutant[] = [
   {
-    name: 'config: the latest is left out',
+    name: 'config: a full buffer drops the latest value',
     file: 'src/base/pipe.ts',
     find: 'if (this.#items.length > this.#limit) this.#items.shift();',
     replace: 'if (this.#items.length > this.#limit) this.#items.pop();',
     test: 'config-8',
   },
   {
-    name: 'config: what nobody has confirmed counts as fresh',
+    name: 'config: an unconfirmed value is reported as fresh',
     file: 'src/config/config-watcher.ts',
     find: 'return this.#connection.runtime.now() - this.#confirmedAt;',
     replace:
@@ -17,56 +17,56 @@ export const configMutants: readonly Mutant[] = [
     test: 'config-6',
   },
   {
-    name: 'config: a refused read ends it for good',
+    name: 'config: a rejected read stops the watcher permanently',
     file: 'src/config/config-watcher.ts',
     find: 'for (const each of [...broadcasts, this.#states]) each.fail(error);',
     replace: 'for (const each of [...broadcasts, this.#states]) each.fail(error);\n        break;',
     test: 'config-10',
   },
   {
-    name: 'settings: an old problem is told again',
+    name: 'settings: an old invalid value is reported again',
     file: 'src/config/live-settings.ts',
     find: 'if (this.#watcher.lastState && existing?.modRevision === modRevision) return [name, existing];',
     replace: '',
     test: 'config-5',
   },
   {
-    name: 'settings: a deleted one lives on when it is put again',
+    name: 'settings: a deleted and re-created setting keeps its old value',
     file: 'src/config/live-settings.ts',
     find: 'existing && existing.modRevision >= kv.createRevision ? existing.valid : undefined',
     replace: 'existing?.valid',
     test: 'config-4',
   },
   {
-    name: 'config: the same is told twice where something was left out',
+    name: 'config: the same value is delivered twice after skipped changes',
     file: 'src/config/live-value.ts',
     find: 'if (!last || !isSame(last, valid)) yield valid.value;',
     replace: 'yield valid.value;',
     test: 'config-9',
   },
   {
-    name: 'config: what is read again is told again',
+    name: 'config: an unchanged value is reported again after a re-read',
     file: 'src/config/live-value.ts',
     find: 'if (this.#watcher.lastState && this.#watcher.modRevisionOf(this.key) === (kv?.modRevision ?? 0n)) return;',
     replace: '',
     test: 'config-7',
   },
   {
-    name: 'config: a bad value is followed by the fallback',
+    name: 'config: an invalid value is replaced by the fallback instead of the last valid value',
     file: 'src/config/live-value.ts',
     find: 'const fallback = this.#lastValid ? undefined : this.#fallback.now;',
     replace: 'const fallback = this.#fallback.now;',
     test: 'config-1',
   },
   {
-    name: 'config: readers are not told of a refused read',
+    name: 'config: readers are not notified of a rejected read',
     file: 'src/config/config-watcher.ts',
     find: 'for (const each of [...broadcasts, this.#states]) each.fail(error);',
     replace: 'this.#states.fail(error);',
     test: 'config-10',
   },
   {
-    name: 'config: set overwrites what nobody has seen',
+    name: 'config: set overwrites a revision that the caller has not seen',
     file: 'src/config/writer.ts',
     find: "const guard = expected === undefined ? [] : [compare.modRevision(key, '=', expected)];",
     replace:
@@ -74,7 +74,7 @@ export const configMutants: readonly Mutant[] = [
     test: 'config-2',
   },
   {
-    name: 'config: update overwrites what came between',
+    name: 'config: update overwrites a concurrent write',
     file: 'src/config/writer.ts',
     find: "const guard = [compare.modRevision(key, '=', kv?.modRevision ?? 0n)];",
     replace: "const guard = [compare.modRevision(key, '<', (kv?.modRevision ?? 0n) + 1_000_000n)];",
@@ -82,7 +82,7 @@ export const configMutants: readonly Mutant[] = [
     simulation: { workload: 'config', size: 'micro', seed: 30, rule: 'I3' },
   },
   {
-    name: 'a value of another store is taken for one that was seen',
+    name: 'config: a value from a replaced cluster is treated as already seen',
     file: 'src/config/config-watcher.ts',
     find: 'state.readAt !== undefined && this.#generation !== store.generation',
     replace: 'this.#lastState && state.revision < this.#lastState.revision',

@@ -2,42 +2,42 @@ import type { Mutant } from './mutant.js';
 
 export const counterMutants: readonly Mutant[] = [
   {
-    name: 'adds beyond 64 bits',
+    name: 'counter: an addition overflows 64 bits',
     file: 'src/counter/counter.ts',
     find: 'isInRange(sum + amount)',
     replace: 'isInRange(amount)',
     test: 'counter-2',
   },
   {
-    name: 'reserves ids when none is left',
+    name: 'ids: the next block is not prefetched',
     file: 'src/counter/ids.ts',
     find: 'this.#left() * 2 <= this.#block',
     replace: 'this.#left() < 0',
     test: 'counter-3',
   },
   {
-    name: 'gives ids out before they are reserved',
+    name: 'ids: an id outside the reserved block is returned',
     file: 'src/counter/ids.ts',
     find: 'this.#blocks.push({ next: first, end: first + size });',
     replace: 'this.#blocks.push({ next: first, end: first + size + 1n });',
     test: 'counter-4',
   },
   {
-    name: 'says no to a comparison by an old value',
+    name: 'counter: a comparison fails because of a stale cached value',
     file: 'src/counter/stored-number.ts',
     find: 'value = next(before);\n      if',
     replace: 'if',
     test: 'counter-1',
   },
   {
-    name: 'adds to a counter that others have changed',
+    name: 'counter: an addition overwrites a concurrent change',
     file: 'src/counter/stored-number.ts',
     find: "if: [compare.modRevision(this.key, '=', modRevision)],",
     replace: 'if: [],',
     test: 'counter-1',
   },
   {
-    name: 'a number of another store is taken for one that was seen',
+    name: 'counter: the cached value is kept after the cluster is replaced',
     file: 'src/counter/stored-number.ts',
     find: 'if (this.#generation !== store.generation) this.#cached = absent;',
     replace: '',

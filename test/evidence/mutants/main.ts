@@ -14,7 +14,7 @@ import { testFilesById, titlePattern } from './test-ids.js';
 import type { TrialResult } from './trial.js';
 import { controlFailure, isTimeout, type Verdict, verdictOf } from './verdict.js';
 
-/** This file runs compiled, below `.evidence`. */
+/** The root of the checkout. This file runs from its compiled copy in `.evidence`. */
 const root = fileURLToPath(new URL('../../../../', import.meta.url));
 const { values, positionals: filters } = argumentsOf({
   options: { verbose: { type: 'boolean', default: false } },
@@ -45,7 +45,7 @@ const failed = checks.filter(({ state }) => state === 'failed').length;
 console.log(`${checks.length - failed} passed, ${failed} failed`);
 process.exit(failed > 0 ? 1 : 0);
 
-/** Runs the tests on the unchanged library: a test that fails anyway would kill every mutant. */
+/** Runs the tests on the unmodified library, because a test that always fails would kill every mutant. */
 async function runControl(): Promise<TrialResult> {
   const ids = [...new Set(chosen.map(({ test }) => test))];
   const all = [...new Set(ids.flatMap((id) => filesById.get(id) ?? []))];
@@ -86,7 +86,8 @@ async function test(mutant: TestedMutant, sandbox: Sandbox): Promise<Verdict> {
   const trial = { edits: editsOf(mutant), files, ids, testTimeoutMs };
   const result = await sandbox.run(trial, limitMs);
   if (!isTimeout(result)) return verdictOf(result);
-  // A busy machine causes timeouts too. One counts only if the test meets the same limits without the mutant.
+  // A busy machine also causes timeouts. A timeout counts only if the test meets the same limits without the
+  // mutant.
   const unchanged = await sandbox.run({ ...trial, edits: [], recompile: sourcesOf(mutant) }, limitMs);
   if (unchanged && controlFailure(unchanged) === undefined) return verdictOf(result);
   return verdictOf(await sandbox.run({ ...trial, testTimeoutMs: 60_000 }, 120_000));

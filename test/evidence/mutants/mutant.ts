@@ -5,10 +5,10 @@ export interface Edit {
   readonly replace: string;
 }
 
-/** A deliberate bug in the library, and what kills it: a test, a seed of the simulation, or both. */
+/** A deliberate bug in the library. It is killed by a test, a simulation seed, or both. */
 export interface Mutant extends Edit {
   readonly name: string;
-  /** A second edit, where two guards cover for each other. */
+  /** A second edit, for cases where either of two guards prevents the bug. */
   readonly also?: Edit;
   /** The id of the test that must fail: `lock-3` is the test whose title ends in `#lock-3`. */
   readonly test?: string;
@@ -20,7 +20,7 @@ export interface KillingSeed {
   readonly size: 'micro' | 'full';
   /** Changing the faults or a workload changes what a seed does: `npm run simulate -- --hunt '' --write` finds new seeds. */
   readonly seed: number;
-  /** The invariant that must be violated. A violation of another one is a different bug. */
+  /** The invariant that must be violated. A violation of any other invariant indicates a different bug. */
   readonly rule: string;
 }
 

@@ -46,7 +46,10 @@ function bringsNames({ find, replace }: Edit): boolean {
   return (replace.match(name) ?? []).some((each) => !known.has(each));
 }
 
-/** Names that a file neither declares nor imports: they would fail a test whatever it asserts. */
+/**
+ * Returns the names that a file neither declares nor imports. Such a name would fail a test regardless of its
+ * assertions.
+ */
 function unknownNames(files: ReadonlyMap<string, string>): string[] {
   const target = typescript.ScriptTarget.ESNext;
   const options = { target, noLib: true, noResolve: true, types: [] };

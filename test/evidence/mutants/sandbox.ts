@@ -34,7 +34,7 @@ export class Sandbox {
     return result as TrialResult | undefined;
   }
 
-  /** Kills the process and deletes the copy. The next trial starts a new one. */
+  /** Kills the process and deletes the copy. The next trial creates both again. */
   close(): void {
     if (!this.#copy) return;
     const { folder, child } = this.#copy;

@@ -2,14 +2,14 @@ import type { Mutant } from './mutant.js';
 
 export const shutdownMutants: readonly Mutant[] = [
   {
-    name: 'shutdown: close crashes a process that has not awaited work',
+    name: 'shutdown: close crashes a process that has not awaited work()',
     file: 'src/queue/queue.ts',
     find: 'handledOnClose(this.#connection, this.#work(handler, options))',
     replace: 'this.#work(handler, options)',
     test: 'shutdown-1',
   },
   {
-    name: 'shutdown: close crashes a process that has not awaited lead',
+    name: 'shutdown: close crashes a process that has not awaited lead()',
     file: 'src/election/election.ts',
     find: 'handledOnClose(this.#connection, leading)',
     replace: 'leading',

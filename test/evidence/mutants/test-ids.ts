@@ -1,11 +1,11 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-/** The end of a title, followed by the next argument of `it` or `describe`. */
+/** Matches an id at the end of a title, followed by the next argument of `it` or `describe`. */
 const idInTitle = / #([a-z]+(?:-[a-z0-9]+)+)['"`],/g;
 const relativeImport = /^(?:import (?!type )[^;]*? from|import) '(\.[^']*)\.js';/gm;
 
-/** Matches the full name of each test that has one of these ids, or is inside a `describe` that has. */
+/** Matches the full name of each test that has one of these ids, or whose enclosing `describe` has one. */
 export function titlePattern(ids: readonly string[]): RegExp {
   return new RegExp(` #(?:${ids.join('|')})(?: |$)`);
 }

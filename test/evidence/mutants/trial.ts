@@ -1,4 +1,7 @@
-/** The process of a `Sandbox`: applies edits to the copy in its working directory, runs tests, and restores the copy. */
+/**
+ * The child process of a `Sandbox`. It applies edits to the copy in its working directory, runs tests, and
+ * restores the copy.
+ */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { transformSync } from 'esbuild';
@@ -8,7 +11,7 @@ import { titlePattern } from './test-ids.js';
 
 export interface Trial {
   readonly edits: readonly Edit[];
-  /** Sources to compile unchanged, as an edited one is compiled, so that a control differs from a mutant only by its edits. */
+  /** Sources to recompile without edits, so that a control run differs from a mutant only by the edits. */
   readonly recompile?: readonly string[];
   readonly files: readonly string[];
   readonly ids: readonly string[];
@@ -32,7 +35,7 @@ process.on('message', (trial: Trial) => void run(trial).then((result) => process
 process.on('disconnect', () => process.exit(1));
 process.send?.('ready');
 
-/** The global setup would rebuild `dist`. */
+/** Disables the global setup, which would rebuild `dist`. */
 function skipGlobalSetup(config: object): void {
   delete (config as { test: { globalSetup?: unknown } }).test.globalSetup;
 }
@@ -71,7 +74,7 @@ async function runTests({ edits, files, ids, testTimeoutMs }: Trial): Promise<Tr
   const bail = edits.length > 0 ? 1 : 0;
   for (const { config } of [vitest, ...vitest.projects])
     Object.assign(config, { bail, testTimeout: testTimeoutMs, maxWorkers: 1 });
-  vitest.state.filesMap.clear(); // or a file that fails to start would keep the result of the previous mutant
+  vitest.state.filesMap.clear(); // otherwise a file that fails to start keeps the result of the previous mutant
   vitest.setGlobalTestNamePattern(titlePattern(ids));
   const { testModules } = await vitest.runTestSpecifications(await vitest.globTestSpecifications(paths));
   const modules = testModules.filter(({ moduleId }) => paths.includes(moduleId));

@@ -5,7 +5,10 @@ export interface Verdict {
   readonly reason: string;
 }
 
-/** Why the test of a mutant proves nothing, given its run on the unchanged library; undefined if it passed there. */
+/**
+ * Explains why a test proves nothing about its mutant, given its run on the unmodified library. Returns
+ * undefined if it passed there.
+ */
 export function controlFailure({ tests, errors }: TrialResult): string | undefined {
   const failed = tests.find(({ error }) => error !== undefined);
   if (failed) return `its test fails without the mutant: ${failed.error}`;
