@@ -44,6 +44,10 @@ export async function playTwice(workloads: readonly Workload[], seeds: number): 
   other.close();
   const isSo = differing.length === 0 && hashes.size === seeds;
   const details =
-    differing.length > 0 ? `differ: ${differing.join(', ')}` : `${hashes.size} different traces`;
-  return check(`${seeds} seeds go the same way twice, and under two ways of draining`, isSo, details);
+    differing.length > 0 ? `traces differ: ${differing.join(', ')}` : `${hashes.size} distinct traces`;
+  return check(
+    `${seeds} seeds produce the same trace when repeated, and with a different way of draining promises`,
+    isSo,
+    details,
+  );
 }

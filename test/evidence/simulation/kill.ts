@@ -18,14 +18,16 @@ export async function killMutants(mutants: readonly SimulatedMutant[]): Promise<
     const { workload, size, seed, rule } = mutant.simulation;
     const { what } = await search(mutant, { firstSeed: seed, lastSeed: seed, limitMs, rule });
     const title = `mutant: ${mutant.name}: ${workload}, ${size}, seed ${seed}`;
-    const shown = `${rule}: ${what?.split('\n')[0]?.slice(0, 120) ?? 'not broken'}`;
+    const shown = `${rule}: ${what?.split('\n')[0]?.slice(0, 120) ?? 'not violated'}`;
     checks.push(check(title, what !== undefined, shown));
   });
   const killed = checks.filter(({ state }) => state === 'passed').length;
   const figures = `${killed} of ${mutants.length}; by ${countByRule(mutants)}`;
-  checks.push(check('mutants: all show', killed === mutants.length, figures));
+  checks.push(check('mutants: all are killed', killed === mutants.length, figures));
   const innocent = await playInnocent(mutants);
-  checks.push(check('mutants: without them their seeds show nothing', innocent === undefined, innocent));
+  checks.push(
+    check('mutants: their seeds pass with the unmodified library', innocent === undefined, innocent),
+  );
   return checks;
 }
 

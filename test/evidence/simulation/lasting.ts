@@ -19,8 +19,8 @@ const directions = ['both', 'requests', 'replies'] as const;
  */
 export async function playLasting(workload: Workload, stride: number): Promise<Check> {
   const { clients = 2, needsNoSession = false } = workload;
-  const [limit, calmLimitMs] = needsNoSession ? ['request limit', 3 * requestLimitMs] : ['TTL', 3 * ttlMs];
-  const name = `${workload.name}: with one way to one member cut for ever all are served within 3 x ${limit}`;
+  const [limit, calmLimitMs] = needsNoSession ? ['request timeout', 3 * requestLimitMs] : ['TTL', 3 * ttlMs];
+  const name = `${workload.name}: with one client permanently cut off from one member, all clients are served within 3 x ${limit}`;
   const faults = members.flatMap((member) =>
     directions.flatMap((blocks) =>
       Array.from({ length: clients }, (_, by): Fault => {
@@ -47,5 +47,5 @@ export async function playLasting(workload: Workload, stride: number): Promise<C
     const why = violations.map(({ rule, what }) => `${rule}: ${what}`).join('; ');
     return check(name, false, `${JSON.stringify(plan)}: ${why}`);
   }
-  return check(name, true, `${chosen.length} ways`);
+  return check(name, true, `${chosen.length} cases`);
 }

@@ -89,7 +89,7 @@ export async function playMonth(days: number): Promise<readonly Check[]> {
     kept.push(count);
   }
 
-  const title = `a queue that is used for ${days} days`;
+  const title = `a queue that runs for ${days} days`;
   const twice = [...putAt].filter(([, times]) => times.size > 1).map(([id]) => id);
   const lost = [...orders, ...putAt.keys()].filter((id) => !done.has(id));
   const gaps = schedules.flatMap(({ name, everyMs }) => {
@@ -101,24 +101,24 @@ export async function playMonth(days: number): Promise<readonly Check[]> {
     const missing = instants.filter((at, i) => i > 0 && at - (instants[i - 1] ?? 0) !== everyMs);
     return isWhole && missing.length === 0
       ? []
-      : [`${name}: ${instants.length} instants, gaps before ${missing.join()}`];
+      : [`${name}: ${instants.length} occurrences, gaps before ${missing.join()}`];
   });
   const checks = [
     check(
-      `${title}: each instant fires once`,
+      `${title}: each occurrence fires once`,
       gaps.length + twice.length === 0,
-      [...gaps, ...twice].join('; ') || `${done.size - orders.size} instants`,
+      [...gaps, ...twice].join('; ') || `${done.size - orders.size} occurrences`,
     ),
     check(`${title}: no job is lost`, lost.length === 0, lost.join() || `${orders.size} jobs`),
     check(
-      `${title}: nothing piles up in etcd`,
+      `${title}: no keys accumulate in etcd`,
       kept.at(-1) === kept[0],
-      `${kept[0]} keys at first, ${kept.at(-1)} at last`,
+      `${kept[0]} keys after the first day, ${kept.at(-1)} after the last`,
     ),
     check(
-      `${title}: the last day costs no more than the first`,
+      `${title}: the number of requests per day grows by less than 20%`,
       (asked.at(-1) ?? Infinity) < 1.2 * (asked[0] ?? 0),
-      `${asked[0]} and ${asked.at(-1)} requests`,
+      `${asked[0]} requests on the first day, ${asked.at(-1)} on the last`,
     ),
   ];
   service.stop.abort();

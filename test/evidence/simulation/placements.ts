@@ -35,7 +35,7 @@ export async function playPlacements(
   stride: number,
 ): Promise<Check> {
   const all = places(probes);
-  const name = `${workload.name}: two faults at every pair of places`;
+  const name = `${workload.name}: two faults at every pair of probes`;
   const never = new Set<string>(probes);
   let [runs, both] = [0, 0];
   for (let i = 0; i < all.length ** 2; i += stride) {
@@ -59,10 +59,10 @@ export async function playPlacements(
     const why = violations.map(({ rule, what }) => `${rule}: ${what}`).join('; ');
     return check(name, false, `${JSON.stringify(plan)}: ${why}`);
   }
-  const missing = never.size === 0 ? '' : `, nobody came by ${[...never].join(', ')}`;
+  const missing = never.size === 0 ? '' : `, probes never reached: ${[...never].join(', ')}`;
   return check(
     name,
     never.size === 0,
-    `${runs} of ${all.length ** 2} pairs, both struck in ${both}${missing}`,
+    `${runs} of ${all.length ** 2} pairs, both faults fired in ${both}${missing}`,
   );
 }

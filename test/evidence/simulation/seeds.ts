@@ -26,7 +26,7 @@ export async function playSeeds(options: SeedsOptions): Promise<Check[]> {
   const { workloads, processes, firstSeed, atLeast, timesReached } = options;
   if (output.isVerbose)
     console.log(
-      `seeds from ${firstSeed}, ${options.seconds} s of processor time in each of ${processes} processes`,
+      `seeds from ${firstSeed}, ${options.seconds} s of CPU time in each of ${processes} processes`,
     );
   const jobs = Array.from({ length: processes }, (_, i) => work(options, firstSeed + i));
   const reports = (await Promise.all(jobs)).flat();
@@ -48,10 +48,10 @@ export async function playSeeds(options: SeedsOptions): Promise<Check[]> {
     const reached =
       missing.length === 0
         ? sometimes.map((what) => `${what} ${counts.get(what)}`).join(', ')
-        : `not ${timesReached} times: ${missing.map((what) => `${what} ${counts.get(what) ?? 0}`).join(', ')}`;
+        : `reached fewer than ${timesReached} times: ${missing.map((what) => `${what} ${counts.get(what) ?? 0}`).join(', ')}`;
     return [
       check(`${name}: no violation in any seed`, failures.length === 0, figures),
-      check(`${name}: at least ${atLeast} seeds`, small + large >= atLeast),
+      check(`${name}: at least ${atLeast} seeds were run`, small + large >= atLeast),
       check(`${name}: interesting states were reached`, missing.length === 0, reached),
     ];
   });
@@ -70,7 +70,7 @@ function work(options: SeedsOptions, first: number): Promise<Report[]> {
     child.on('exit', (code, signal) => {
       clearTimeout(limit);
       if (code === 0 && reports.length === workloads.length) resolve(reports);
-      else reject(new Error(`a process of the simulation ended with ${code ?? signal}`));
+      else reject(new Error(`a simulation process exited with ${code ?? signal}`));
     });
     const names = workloads.map(({ name }) => name);
     const share = Math.ceil(atLeast / processes);
