@@ -24,15 +24,15 @@ export interface BarrierLineSpec {
 }
 
 /**
- * For each connection and barrier, the one party that reads the whole barrier on arrival. Parties that arrive
- * while that party waits get the state from its `LineView`. If each party read for itself, 1,000 parties in
- * one process would read 1,000 tickets each.
+ * Tracks which party reads all of a barrier's keys on arrival. There is one such party per connection and
+ * barrier. Parties that arrive while it waits get the state from its `LineView`. If each party did its own
+ * read, 1,000 parties in one process would read 1,000 tickets each.
  */
 const readers = new WeakMap<ClientContext, Map<string, BarrierLine>>();
 
 /**
- * A barrier's wait queue, as used by one ticket. All parties arrive through one wait queue, and each round
- * has a separate one for leaving.
+ * A barrier's wait queue, as used by one ticket. A barrier has one wait queue for all arriving parties, and
+ * each round has a separate wait queue for parties that are leaving.
  */
 export class BarrierLine {
   readonly #connection: ClientContext;
@@ -61,14 +61,15 @@ export class BarrierLine {
    */
   request(session: Session, fields: TicketFields, { immediate }: Wait): TicketRequest {
     const { title, prefix } = this.#keys;
-    // The rule has no effect here, because the written outcome decides what happens to a ticket.
+    // The rule has no effect here, because a party continues only once the round's outcome (tripped or
+    // broken) is stored in etcd.
     const spec = ticketSpec(noOlderTicket, fields);
     if (!immediate && !this.#readers.has(prefix)) this.#readers.set(prefix, this);
     const reads = immediate || this.#isReader ? 'line' : 'place';
     return { lines: [this.#line], title, session, spec, views: this.#connection.views, reads };
   }
 
-  /** Waits for the decision. See `untilDecided` in decision.ts. */
+  /** Waits until the parties have agreed on the round's outcome. See `untilDecided` in decision.ts. */
   untilDecided<Result>(ticket: Ticket, decision: Decision<Result>, wait: Wait): Promise<Result> {
     return untilDecided(ticket, decision, wait, {
       stateOf: (state) => (this.#lastState = barrierStateOf(this.#keys, state)),

@@ -60,9 +60,9 @@ export interface DecisionObserver {
 /**
  * Waits for a decision, and proposes an outcome whenever there is one to propose.
  *
- * A proposal may be sent many times. It compares the proposer's own ticket, so a delayed duplicate has no
- * effect once that ticket is deleted. While the ticket exists, the other comparisons check that the proposal
- * is still valid.
+ * A proposal may be sent many times. It succeeds only if the proposer's own ticket exists, so a delayed
+ * duplicate has no effect once that ticket is deleted. While the ticket exists, the other comparisons check
+ * that the proposal is still valid.
  *
  * @throws the abort reason of `wait`; its timeout error, immediately, if `wait` does not allow waiting;
  *   AuthError

@@ -130,8 +130,8 @@ export class Gate {
   }
 
   /**
-   * Opens the gate. Each step compares the key's create revision, so a delayed duplicate request has no
-   * effect.
+   * Opens the gate. Each step succeeds only if the key's create revision is unchanged, so a delayed duplicate
+   * request has no effect.
    */
   async #openIfUnchanged({ createRevision }: KeyValue, wait: Wait): Promise<void> {
     const isThis = compare.createRevision(this.#key, '=', createRevision);

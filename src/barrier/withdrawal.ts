@@ -9,9 +9,9 @@ import { BarrierState } from './barrier-state.js';
 import { removeAllIf } from './unneeded-keys.js';
 
 /**
- * Deletes the ticket of a party that gives up, unless an outcome already covers it. Compares the ticket's
- * create revision, so a delayed duplicate request has no effect. Retries until etcd responds or the session
- * ends.
+ * Deletes the ticket of a party that gives up, unless an outcome already covers it. Succeeds only if the
+ * ticket's create revision is unchanged, so a delayed duplicate request has no effect. Retries until etcd
+ * responds or the session ends.
  *
  * @returns the decided result if the ticket still exists, or undefined if it was deleted
  * @throws AuthError

@@ -44,9 +44,9 @@ export interface DiagnosticEvents {
 }
 
 /**
- * Keeps strong references to the channels for the life of the process. Node holds a channel without
- * subscribers weakly, and a badly timed garbage collection makes it drop subscribers that are added
- * afterward.
+ * Keeps strong references to the channels for the life of the process. Node keeps only a weak reference to a
+ * channel that has no subscribers. If garbage collection runs at the wrong moment, Node drops subscribers
+ * that are added afterward.
  */
 const channels: Readonly<Record<keyof DiagnosticEvents, Channel>> = {
   'conclave:acquired': channel('conclave:acquired'),

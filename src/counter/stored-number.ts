@@ -23,8 +23,8 @@ type Next = (value: bigint) => bigint | undefined;
 
 /**
  * A number stored under one key, which many processes may update concurrently. Each update is applied exactly
- * once, even if its response is lost. Its transaction compares the revision that it replaces, and writes a
- * receipt (a key that proves that the transaction was applied).
+ * once, even if its response is lost. Its transaction succeeds only if the key's revision is unchanged, and
+ * writes a receipt (a key that proves that the transaction was applied).
  */
 export class StoredNumber {
   readonly key: string;

@@ -60,7 +60,7 @@ export interface Observation {
  * - Each leader's `fencingToken` is greater than the token of every earlier leader.
  * - `observe` reports every leader and every period without a leader, in order.
  *
- * A former leader is not guaranteed to know that it lost the leadership. It may be paused, and resume after
+ * A former leader is not guaranteed to know that it lost leadership. It may be paused, and resume after
  * another process has taken over. Guard writes to etcd with `leadership.guard()`, and writes to other systems
  * with `leadership.fencingToken`.
  *
@@ -90,12 +90,12 @@ export class Election {
   }
 
   /**
-   * Joins the election and waits until this process is the leader. Takes one round trip if there is no other
-   * candidate. Otherwise it takes one round trip and a watch, and no further request when the candidate
-   * becomes leader.
+   * Joins the election and waits until this process is the leader. Joining costs one round trip. If there are
+   * other candidates, the call also opens a watch and learns from it when this candidate becomes the leader,
+   * without a further request.
    *
    * If the call throws, the candidate has left the election. Any ticket (key in the election's wait queue)
-   * that the call may have created is removed in the background, at the latest when the session ends.
+   * that the call may have created is removed in the background, no later than the end of the session.
    *
    * @param value the value that observers see
    * @throws WaitTimeoutError if `timeoutMs` elapses. The message identifies the leader.
@@ -117,13 +117,13 @@ export class Election {
   }
 
   /**
-   * Runs `work` whenever this process is the leader, until `signal` aborts. Campaigns again after the
-   * leadership is lost and after `work` returns. It never runs `work` concurrently with itself, and resigns
-   * only after `work` has finished.
+   * Runs `work` whenever this process is the leader, until `signal` aborts. Campaigns again after leadership
+   * is lost and after `work` returns. It never runs `work` concurrently with itself, and resigns only after
+   * `work` has finished.
    *
    * When `signal` aborts, `leadership.signal` aborts with the same reason while this process is still the
    * leader. The promise resolves when `work` finishes or `drainTimeoutMs` elapses. If `work` is still running
-   * at that point, the leadership is released when it finishes.
+   * at that point, leadership is released when it finishes.
    *
    * @throws the error thrown by `work`, unless `onError` is set
    * @throws ClosedError if the Conclave is closed. This does not cause an unhandled rejection if you do not
@@ -142,8 +142,8 @@ export class Election {
    * Returns the current leader, which is the first candidate in the wait queue. Takes one read.
    *
    * A crashed leader is reported until its lease expires. With priorities, this may briefly report a
-   * candidate that is about to yield to a higher-priority candidate. The yielding candidate never acts as the
-   * leader at that point, because its `campaign` has not resolved.
+   * candidate that is about to yield to a higher-priority candidate. That candidate is not acting as the
+   * leader, because its `campaign` call has not resolved.
    */
   async leader(): Promise<Leader | undefined> {
     this.#connection.closing.throwIfAborted();

@@ -8,7 +8,7 @@ import { TicketWriter } from '../line/ticket-writer.js';
 import type { TicketEntry } from '../line/ticket.js';
 import { type CandidateFormat, type CandidateFields, checkValue, namedFormat } from './candidacy.js';
 
-/** The hold that represents the leadership of an election. */
+/** The hold that represents leadership of an election. */
 export class Leadership extends Hold {
   readonly #format: CandidateFormat;
   readonly #rewriter: TicketWriter;
@@ -36,7 +36,7 @@ export class Leadership extends Hold {
    * Changes the value that observers see. Takes one round trip and does not change the fencing token. Values
    * are written in call order.
    *
-   * @throws HoldLostError if the leadership is lost, after which no value can be written
+   * @throws HoldLostError if leadership is lost, after which no value can be written
    * @throws ResourceExhaustedError if etcd is over quota. The value may or may not have been written.
    * @throws AuthError
    */
@@ -47,7 +47,7 @@ export class Leadership extends Hold {
   }
 
   /**
-   * Gives up the leadership. The next candidate becomes the leader immediately, without waiting for a TTL.
+   * Gives up leadership. The next candidate becomes the leader immediately, without waiting for a TTL.
    * Equivalent to `release`.
    */
   async resign(): Promise<void> {
@@ -55,7 +55,7 @@ export class Leadership extends Hold {
   }
 
   /**
-   * Transfers the leadership to a waiting candidate. The other candidates are asked to yield, and this leader
+   * Transfers leadership to a waiting candidate. The other candidates are asked to yield, and this leader
    * resigns once the target is next in the wait queue. Inside `lead`, this method aborts `signal` to stop the
    * callback and then resolves; the leader resigns when the callback returns.
    *
@@ -66,7 +66,7 @@ export class Leadership extends Hold {
    * @param key the key of the target's ticket, from `candidates()`
    * @throws NotFoundError if no such candidate is waiting, or if it leaves. This process remains the leader.
    * @throws WaitTimeoutError if `timeoutMs` elapses, or the signal's reason if it aborts
-   * @throws HoldLostError if the leadership is lost
+   * @throws HoldLostError if leadership is lost
    * @throws UnsupportedError for a `{ path }` election
    */
   async transferTo(key: string, options: WaitOptions = {}): Promise<void> {
@@ -114,7 +114,7 @@ export class Leadership extends Hold {
       return !seen.leads || seen.place <= 1;
     });
     if (!seen.leads) {
-      this.keyGone(this.key); // no effect if the leadership was released in the meantime
+      this.keyGone(this.key); // no effect if leadership was released in the meantime
       this.assertHeld();
     }
     if (seen.place < 0) throw new NotFoundError(`candidate ${key} is not waiting in ${line.title}`);

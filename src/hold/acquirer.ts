@@ -72,8 +72,8 @@ export class Acquirer {
    *
    * On timeout, abort or session loss, the call rejects immediately with `WaitTimeoutError`, the signal's
    * reason or `SessionLostError`. In the background, the ticket is then handed to the next local waiter or
-   * removed, at the latest when the session ends. This also applies if the request that creates the ticket is
-   * still in flight.
+   * removed, no later than the end of the session. This also applies if the request that creates the ticket
+   * is still in flight.
    */
   acquire<H extends Hold>(spec: TicketSpec, options: WaitOptions, make: MakeHold<H>): Promise<H> {
     return this.#reported(() => this.#acquire(spec, options, make));

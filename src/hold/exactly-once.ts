@@ -69,8 +69,8 @@ export async function commitExactlyOnce(
   return session.receipts.with((receipt) => {
     const currentParts = (): ExactlyOnceParts => {
       if (typeof request !== 'function') return request;
-      // The transaction compares the revisions of both the session's epoch and the receipt, so etcd has
-      // reached the higher of the two.
+      // The transaction succeeds only if the session's epoch and the receipt's revision are unchanged, so
+      // etcd has reached the higher of the two.
       const { revision } = session.epoch;
       return request(receipt.modRevision > revision ? receipt.modRevision : revision);
     };

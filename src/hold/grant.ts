@@ -47,8 +47,9 @@ export class Grant implements Note {
   }
 
   /**
-   * Builds the write that records `heldSince`. The write compares the ticket's mod revision, which never
-   * repeats. It therefore has no effect if it arrives twice, or after another write to the ticket.
+   * Builds the write that records `heldSince`. The write succeeds only if the ticket's mod revision is
+   * unchanged. Revisions never repeat, so it has no effect if it arrives twice, or after another write to the
+   * ticket.
    */
   writeOn(ticket: KeyValue): TxnOp | undefined {
     const value = withHeldSince(ticket, this.heldSince);

@@ -159,8 +159,8 @@ export class Hold implements AsyncDisposable {
   }
 
   /**
-   * Releases the hold. Resolves when etcd confirms the release, or at the latest when the session expires.
-   * Idempotent.
+   * Releases the hold. Resolves when etcd confirms the release, or when the session expires, whichever comes
+   * first. Idempotent.
    *
    * @throws HoldLostError if the hold was already lost, so the work under it may have overlapped with another
    *   holder

@@ -46,7 +46,7 @@ export interface TicketFields {
   readonly value?: string;
   /** For an election, the candidate's priority. Other candidates yield to a higher priority. */
   readonly priority?: number;
-  /** For an election, the key of the ticket to which the leader is transferring the leadership. */
+  /** For an election, the key of the ticket to which the leader is transferring leadership. */
   readonly transferTo?: string;
   /** For a job, the progress reported by its worker. */
   readonly progress?: unknown;

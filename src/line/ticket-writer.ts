@@ -9,9 +9,9 @@ import type { Ticket } from './ticket.js';
 /**
  * Updates the value of an existing ticket without changing its position or fencing token.
  *
- * Writes are sent sequentially. Each one compares the mod revision that it replaces, so a delayed duplicate
- * has no effect after a later write. Every write specifies the lease, because a put without a lease would
- * make the ticket permanent.
+ * Writes are sent sequentially. Each one succeeds only if the ticket's mod revision is unchanged, so a
+ * delayed duplicate has no effect after a later write. Every write specifies the lease, because a put without
+ * a lease would make the ticket permanent.
  */
 export class TicketWriter {
   readonly #ticket: Ticket;

@@ -30,7 +30,7 @@ export class Lock<H extends Hold> {
    * and a watch, and another read each time its turn may have come.
    *
    * If the call throws, the lock is not held. Any ticket (key in the lock's wait queue) that the call may
-   * have created is removed in the background, at the latest when the session ends.
+   * have created is removed in the background, no later than the end of the session.
    *
    * @throws WaitTimeoutError if `timeoutMs` elapses. The message identifies the holder.
    * @throws the signal's reason if it aborts

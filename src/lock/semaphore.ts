@@ -105,7 +105,7 @@ export class Semaphore {
    * round trip and a watch, and no further request when other holders release.
    *
    * If the call throws, no permits are held. Any ticket (key in the semaphore's wait queue) that the call may
-   * have created is removed in the background, at the latest when the session ends.
+   * have created is removed in the background, no later than the end of the session.
    *
    * @throws ConflictError if the stored limit differs from the configured limit, if there is no limit, or if
    *   `permits` exceeds the stored limit

@@ -83,7 +83,7 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
    * @throws InvalidValueError, TypeError before any request is sent; ClosedError after `leave`; the error
    *   that ended the membership
    * @throws WaitTimeoutError or the signal's reason. If the schema has already accepted the value, it is
-   *   still written, at the latest with the next registration
+   *   still written, no later than the next registration
    */
   async update(value: InputOf<T>, options: WaitOptions = {}): Promise<void> {
     const { connection, title, values, ticketValue } = this.#parts;

@@ -71,9 +71,9 @@ export async function plan(
 type PlannerHold = Pick<Hold, 'signal' | 'guard'>;
 
 /**
- * Writes a new plan if the member list requires one. The transaction compares the previous plan and the
- * planner's ticket, so a delayed duplicate request has no effect. Safety does not depend on plans, because a
- * shard is owned by the holder of its mutex.
+ * Writes a new plan if the member list requires one. The transaction succeeds only if the previous plan is
+ * unchanged and the planner's ticket still exists, so a delayed duplicate request has no effect. Safety does
+ * not depend on plans, because a shard is owned by the holder of its mutex.
  */
 async function writePlan(
   { store, runtime }: ClientContext,

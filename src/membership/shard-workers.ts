@@ -81,7 +81,7 @@ export class ShardWorkers {
     const acquire = async (acquireSignal: AbortSignal): Promise<Hold> => {
       const release = await this.#turn();
       const acquiring = acquirer.acquire(exclusive, { signal: acquireSignal }, (grant) => new Hold(grant));
-      // Free the request slot after `turnMs` at the latest. Otherwise, shards that other members are slow to
+      // Free the request slot after at most `turnMs`. Otherwise, shards that other members are slow to
       // release would delay the requests for free shards.
       void settledWithin(this.#connection.runtime, acquiring, turnMs).then(release);
       return acquiring;

@@ -85,7 +85,7 @@ async function closeServer({ httpAdapter }: HttpHost): Promise<void> {
  * stops them last. It has no hook before `onModuleDestroy`, so an imported module would otherwise learn of a
  * shutdown only after the root's providers are destroyed.
  *
- * Rejected alternative: wrapping the hooks of all other providers.
+ * Alternative not chosen: wrapping the hooks of all other providers.
  */
 function setDistance(
   modules: ModulesContainer,

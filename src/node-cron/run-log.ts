@@ -29,7 +29,7 @@ const maxRuns = 100;
  * oldest entry, and occurrences older than every entry are rejected. An evicted occurrence therefore can
  * never be claimed again.
  *
- * Rejected alternatives:
+ * Alternatives not chosen:
  * - A key with a lease: a process whose clock lags by more than the TTL could claim the occurrence again.
  * - Storing only the latest occurrence: one claim by a clock that is a year ahead would stop the task for a
  *   year.

@@ -34,7 +34,7 @@ const maxConflictBackoffMs = 50;
  * it again. A stale read or a duplicate request fails the comparison. After a lost response, the checkpoint
  * shows what was committed.
  *
- * Rejected alternatives:
+ * Alternatives not chosen:
  * - Using the row id as the job id, which deduplicates only while the queue retains the id.
  * - Using the highest id as a cursor, which skips a row whose transaction commits late.
  */
@@ -57,7 +57,7 @@ export class Relay<T, Id extends OutboxId> {
     this.#sizeLimit = maxSize === Infinity ? undefined : new SizeLimit(layout, maxSize);
   }
 
-  /** Relays rows until the leadership ends or an error occurs. */
+  /** Relays rows until leadership ends or an error occurs. */
   async run(leadership: Hold): Promise<never> {
     const { store, runtime } = this.#connection;
     const { signal } = leadership;

@@ -281,9 +281,9 @@ export class Queue<T = unknown> {
 
   /**
    * Creates or updates a schedule, which enqueues a job at each occurrence until you call `unschedule`.
-   * `when` is either a cron timing such as `{ cron: '0 3 * * *', timeZone: 'Europe/Berlin' }` or an interval
-   * such as `{ everyMs: 60_000 }`. The call is idempotent, so every process can make it at startup. A changed
-   * timing takes effect immediately, and other changes apply from the next job.
+   * `when` is either a cron schedule such as `{ cron: '0 3 * * *', timeZone: 'Europe/Berlin' }` or an
+   * interval such as `{ everyMs: 60_000 }`. The call is idempotent, so every process can make it at startup.
+   * A change to `when` takes effect immediately, and other changes apply from the next job.
    *
    * Each occurrence fires once, even if processes crash. One of the processes that have called `schedule` or
    * `receive` fires it, by its own clock. A clock that moves backward does not repeat an occurrence. The job

@@ -11,7 +11,7 @@ import type { Renewal } from '../store/lease/keep-alive.js';
 export class Deadline {
   readonly #runtime: Runtime;
   #latest: Renewal;
-  // These are fields instead of getters because every step of every call reads them.
+  // These are fields instead of getters for speed, because every operation reads them repeatedly.
   /** The deadline on the monotonic clock. */
   at = 0;
   /** When the latest accepted renewal (initially the grant) was sent. */

@@ -32,9 +32,9 @@ const readsPerBump = 127;
  * Resolves the outcome of requests whose response was lost.
  *
  * Such a request may still be applied at any later time. Every request that creates something therefore
- * compares the mod revision of the session key, which is called the epoch. To resolve an outcome, the session
- * key is written again ("fence, then read"). After that, no earlier request can be applied, and the reads in
- * the same transaction show the final outcome.
+ * checks that the mod revision of the session key, called the epoch, is unchanged. To resolve an outcome, the
+ * session key is written again ("fence, then read"). After that, no earlier request can be applied, and the
+ * reads in the same transaction show the final outcome.
  */
 export class Epoch {
   readonly #store: Store;

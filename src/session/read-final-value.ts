@@ -12,9 +12,9 @@ const pollMs = 500;
  * the session's requests.
  *
  * All keys of a lease, including the session key, are deleted in one revision, D. Every request of the
- * session compares the session key, so none is applied from D on, and D - 1 shows everything that was
- * applied. If the session has only missed its local deadline, its lease may still exist. This function then
- * waits until the lease expires, or until the session revokes it at the expected expiry time.
+ * session requires the session key to exist, so none is applied from D on, and D - 1 shows everything that
+ * was applied. If the session has only missed its local deadline, its lease may still exist. This function
+ * then waits until the lease expires, or until the session revokes it at the expected expiry time.
  *
  * D is found by binary search over revisions, not with a watch. A watch from an old revision would make the
  * server scan every revision since then, and etcd before 3.4.36 can drop the delete event.

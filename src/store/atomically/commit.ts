@@ -22,12 +22,12 @@ export type Committed = readonly string[] | undefined;
 /**
  * Applies a change if nothing that it depends on has been modified.
  *
- * If the response is lost, the request is resent. The request compares the keys that it overwrites, so it is
- * applied at most once, no matter how many duplicates arrive. If the comparisons of the resent request fail,
- * that request rewrites the anchor key (see `anchorOf`) with the same value and lease, provided that the key
- * is unmodified. This rewrite is the fence: if it succeeds, no earlier request was applied and none can be
- * applied later. If the anchor key was modified, the current values may still reveal the outcome, unless
- * other clients may have written the same values.
+ * If the response is lost, the request is resent. The request succeeds only if the keys that it overwrites
+ * are unchanged, so it is applied at most once, no matter how many duplicates arrive. If the comparisons of
+ * the resent request fail, that request rewrites the anchor key (see `anchorOf`) with the same value and
+ * lease, provided that the key is unmodified. This rewrite is the fence: if it succeeds, no earlier request
+ * was applied and none can be applied later. If the anchor key was modified, the current values may still
+ * reveal the outcome, unless other clients may have written the same values.
  *
  * @throws OutcomeUnknownError
  */
