@@ -5,7 +5,7 @@ import { FencedOutError, type HoldFacts, OutcomeUnknownError } from '../base/err
  * expired.
  */
 export const suspectSessionReason =
-  'etcd elected a new leader, or the wall clock jumped as after a suspend; the next lease renewal will show whether the session survived';
+  'etcd elected a new leader, or the wall clock jumped (the machine may have been suspended); the next lease renewal will show whether the session survived';
 
 /**
  * Refines an `OutcomeUnknownError` for a guarded write, whose outcome becomes final when the ticket is
