@@ -27,19 +27,22 @@ function write(path, text) {
   writeFileSync(join(pages, path), text);
 }
 
-/** Copies a page and its images, and points its links at the site. Returns the page. */
+/** Copies a page and its images, and points its links at the site. Returns the plain Markdown that is published beside it. */
 function stage(file) {
   const route = routeOf(file);
   const text = read(file).replace(codeOrLink, (match, image, label, path, anchor = '') => {
     if (path === undefined || /^[a-z]+:/.test(path)) return match;
     const target = posix.join(posix.dirname(file), path);
-    if (image) cpSync(join(root, target), join(pages, routeOf(target)));
+    if (image)
+      for (const folder of ['', 'public']) cpSync(join(root, target), join(pages, folder, routeOf(target)));
     if (image || files.includes(target))
       return `${image}[${label}](./${posix.relative(posix.dirname(route), routeOf(target))}${anchor})`;
     return repositoryUrl ? `[${label}](${repositoryUrl}/blob/main/${target}${anchor})` : label;
   });
   write(route, text);
-  const plain = text.replace(/^ *<!--.*-->\n| ?<!--.*?-->/gm, '');
+  const plain = text
+    .replace(/^ *<!--.*-->\n| ?<!--.*?-->/gm, '')
+    .replace(/(?<=\]\()\.\/[^)#]+/g, (path) => siteUrl + posix.join(posix.dirname(route), path));
   write(`public/${route}`, plain);
   return plain;
 }
@@ -60,12 +63,21 @@ function writeLlmsText(texts) {
   write('public/llms-full.txt', [...texts.values()].join('\n'));
 }
 
+/** A mistyped image path or a deleted page must not stop the dev server. */
+function restage(file) {
+  try {
+    stage(file);
+  } catch (error) {
+    console.error(`cannot update ${file}: ${error.message}`);
+  }
+}
+
 for (const name of readdirSync(pages)) if (name !== 'api') rmSync(join(pages, name), { recursive: true });
 writeLlmsText(new Map(files.map((file) => [file, stage(file)])));
 write('index.md', read('site/home.md'));
 
 if (process.argv.includes('--serve')) {
-  for (const file of files) watchFile(join(root, file), { interval: 500 }, () => stage(file));
+  for (const file of files) watchFile(join(root, file), { interval: 500 }, () => restage(file));
   const server = await createServer(site);
   await server.listen();
   server.printUrls();

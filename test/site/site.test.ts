@@ -8,11 +8,13 @@ import { Chromium } from '../ui/page/browser.js';
 const built = join(root, 'site/dist');
 if (!existsSync(built)) throw new Error('The site is not built. Run npm run docs first.');
 
-const origin = 'http://localhost';
+/** `SITE_URL` must be the same as for the build. The browser's requests are served from the built files. */
+const home = new URL(`${process.env['SITE_URL'] ?? 'http://localhost'}/`);
+const { origin } = home;
 const read = (path: string): string => readFileSync(join(built, path), 'utf8');
 const fileOf = ({ pathname }: URL): string =>
   decodeURI(pathname)
-    .slice(1)
+    .replace(home.pathname, '')
     .replace(/(^|\/)$/, '$1index.html');
 const pages = readdirSync(built, { recursive: true, encoding: 'utf8' }).filter((file) =>
   file.endsWith('.html'),
@@ -58,7 +60,7 @@ it.each([
   ['cron', 'guide/queues/schedules'],
   ['fencing token', 'guide/fencing'],
 ])('a search for "%s" finds %s first', async (query, expected) => {
-  expect(await firstResult(await browser.open(origin), query)).toBe(`${expected}.html`);
+  expect(await firstResult(await browser.open(home.href), query)).toBe(`${expected}.html`);
 });
 
 it('every link, anchor and image of the site resolves', () => {
@@ -69,7 +71,7 @@ it('every link, anchor and image of the site resolves', () => {
       : (texts.get(fileOf(url))?.includes(` id="${decodeURI(url.hash.slice(1))}"`) ?? false);
   const links = [...texts].flatMap(([file, text]) =>
     [...text.matchAll(/<(?:a|img) [^>]*?(?:href|src)="([^"]+)"/g)]
-      .map(([, target]) => ({ file, url: new URL(target!, `${origin}/${file}`) }))
+      .map(([, target]) => ({ file, url: new URL(target!, home.href + file) }))
       .filter(({ url }) => url.origin === origin),
   );
   expect(links.length).toBeGreaterThan(pages.length);
@@ -85,19 +87,19 @@ it.each([
   'api/conclave/interfaces/Queue.html',
 ])('/%s fits the width of a phone and of a laptop', async (path) => {
   for (const width of [375, 1280]) {
-    const page = await browser.open(`${origin}/${path}`, { width });
+    const page = await browser.open(home.href + path, { width });
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(width);
   }
 });
 
 it('diagrams are drawn', async () => {
-  const page = await browser.open(`${origin}/concepts/how-it-works.html`);
+  const page = await browser.open(`${home.href}concepts/how-it-works.html`);
   expect(await page.locator('.diagram svg').first().textContent()).toContain('Database');
 });
 
 it('llms.txt links to the Markdown of every page, with a summary', () => {
-  const entries = [...read('llms.txt').matchAll(/^- \[.+?\]\(\/(.+?)\.md\): [^#|<-]/gm)].map(
-    ([, path]) => path!,
+  const entries = [...read('llms.txt').matchAll(/^- \[.+?\]\((.+?)\.md\): [^#|<-]/gm)].map(([, url]) =>
+    fileOf(new URL(url!, home)),
   );
   const manual = pages.filter((file) => !/^(api\/|(index|contents|404)\.html)/.test(file));
   expect(entries.map((path) => `${path}.html`).sort()).toEqual(manual.sort());
