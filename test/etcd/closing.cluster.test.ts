@@ -109,7 +109,7 @@ describe('a process exits on its own after closing its transport', () => {
   const script = (endpoint: string, body: string): string => `
     import { EtcdTransport } from './etcd/transport.js';
     import { systemRuntime as runtime } from './base/runtime.js';
-    import { get } from './store/operations.js';
+    import { get } from './store/model/operations.js';
     const endpoint = ${JSON.stringify(endpoint)};
     const transport = new EtcdTransport({ endpoints: [endpoint], runtime, dialTimeoutMs: 600_000 });
     const listener = { message() {}, ended() {} };

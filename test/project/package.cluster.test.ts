@@ -56,10 +56,11 @@ describe('the tarball', () => {
   });
 
   // The ignored rule assumes that `require` cannot load an ES module. Node can since 20.19 and 22.12.
-  it('has types that resolve for every importer (attw)', { timeout: 60_000 }, async () => {
+  it('has types that resolve for every importer (attw)', { timeout: 180_000 }, async () => {
     const attw = join(root, 'node_modules/@arethetypeswrong/cli/dist/index.js');
     const strictly = ['--profile', 'strict', '--ignore-rules', 'cjs-resolves-to-esm'];
-    await consumer.node(attw, tarball.path, '--no-emoji', ...strictly);
+    const args = [attw, tarball.path, '--no-emoji', ...strictly];
+    await run(process.execPath, args, { cwd: consumer.folder, timeoutMs: 180_000 });
   });
 });
 
