@@ -1,7 +1,7 @@
 import { renderMermaidSVG } from 'beautiful-mermaid';
 import { slug } from 'github-slugger';
 import { defineConfig } from 'vitepress';
-import { pagesOf, read, readSections, repositoryUrl, routeOf, siteUrl } from '../contents.js';
+import { read, readSections, repositoryUrl, routeOf, siteUrl } from '../contents.js';
 
 const sections = readSections();
 const linkOf = ({ file }) => `/${routeOf(file).replace(/(index)?\.md$/, '')}`;
@@ -56,11 +56,11 @@ export default defineConfig({
   },
   vite: { build: { chunkSizeWarningLimit: 2_000 } }, // the search index
   themeConfig: {
+    // More entries would overflow on a tablet. The sidebar lists every section.
     nav: [
-      ...sections.map((section) => {
-        const link = linkOf(pagesOf(section)[0]);
-        return { text: section.text, link, activeMatch: `^/${link.split('/')[1]}/` };
-      }),
+      { text: 'Tutorial', link: '/getting-started/tutorial' },
+      { text: 'Guides', link: '/guide/locks', activeMatch: '^/(guide|recipes)/' },
+      { text: 'Operations', link: '/operations/etcd-setup', activeMatch: '^/operations/' },
       { text: 'API', link: '/api/', activeMatch: '^/api/' },
     ],
     sidebar: {

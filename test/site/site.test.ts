@@ -85,8 +85,8 @@ it.each([
   'concepts/how-it-works.html',
   'reference/performance.html',
   'api/conclave/interfaces/Queue.html',
-])('/%s fits the width of a phone and of a laptop', async (path) => {
-  for (const width of [375, 1280]) {
+])('/%s fits the width of a phone, a tablet and a laptop', async (path) => {
+  for (const width of [375, 768, 960, 1280]) {
     const page = await browser.open(home.href + path, { width });
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(width);
   }
