@@ -49,8 +49,9 @@ const readWrite: Use = async (conclave) => {
 };
 
 const permits: Use = async (conclave) => {
-  const semaphore = conclave.semaphore(name, { limit: 1 });
-  const hold = await semaphore.acquire();
+  const hold = await conclave.semaphore(name, { limit: 1 }).acquire();
+  // No `limit` here: it would conflict with the new limit if the resize commits first.
+  const semaphore = conclave.semaphore(name);
   const [next] = await Promise.all([semaphore.acquire(), semaphore.resize(2)]);
   await next.release();
   await hold.release();
