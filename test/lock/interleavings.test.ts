@@ -1,9 +1,10 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import {
   type Conclave,
   HoldLostError,
   prefix,
   put,
+  type ReadHold,
   SessionLostError,
   WaitTimeoutError,
 } from '../../src/index.js';
@@ -118,18 +119,31 @@ describe('a waiter', () => {
   // versions.md: versions
   it('is not granted the lock based on a view older than its ticket', async () => {
     await using world = await World.open();
-    const a = await world.client();
-    const b = await world.client();
-    // b watches the wait queue with a lag, so its view is older than the ticket that it creates.
-    await using first = await a.mutex('m').acquire();
-    const waiting = b.mutex('m').acquire();
+    const { write } = (await world.client()).rwLock('m');
+    const lagging = await world.client();
+    const { read } = lagging.rwLock('m');
+    const firstWriter = await write.acquire();
+    const firstRead = read.acquire(); // opens the view that both readers share
     await world.settle();
-    expect(await ticketsOf(world, 'm')).toHaveLength(2);
-    const second = outcome(b.mutex('m').tryAcquire());
-    expect(await second).toBeUndefined();
-    await first.release();
-    await using next = await waiting;
-    expect(next.fencingToken).toBeGreaterThan(first.fencingToken);
+    world.lagWatches(lagging, 1_000);
+    await firstWriter.release();
+    const secondWrite = write.acquire();
+    await world.settle();
+
+    // The delayed events describe a wait queue that has no writer.
+    const onSecondRead = vi.fn((hold: ReadHold) => hold);
+    const secondRead = read.acquire().then(onSecondRead);
+    await world.advance(2_000);
+    expect(onSecondRead).not.toHaveBeenCalled();
+
+    await (await firstRead).release();
+    const secondWriter = await secondWrite;
+    await world.advance(2_000);
+    expect(onSecondRead).not.toHaveBeenCalled();
+
+    await secondWriter.release();
+    await using secondReader = await world.run(secondRead);
+    expect(secondReader.fencingToken).toBeGreaterThan(secondWriter.fencingToken);
   });
 });
 
