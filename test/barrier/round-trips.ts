@@ -35,8 +35,9 @@ export function roundTrips(start: () => Promise<Backend>): void {
 
   beforeAll(async () => {
     backend = await start();
-    one = countedClient(backend);
-    other = countedClient(backend);
+    // A party sends its own proposal if the last party's takes more than 100 ms, as it can on a busy machine.
+    one = countedClient(backend, { delayFactor: 100 });
+    other = countedClient(backend, { delayFactor: 100 });
     for (const { conclave } of [one, other]) await conclave.mutex(randomUUID()).run(async () => {});
   });
 

@@ -10,14 +10,24 @@ export interface CountedClient {
 }
 
 /** Background timers never fire, so watch heartbeats and periodic reads cannot change a count, however slowly a test runs. */
-const runtime: Runtime = {
+const quietRuntime = (delayFactor: number): Runtime => ({
   ...systemRuntime,
   setTimer: (delayMs, callback, options) =>
-    options?.background ? { cancel: () => {} } : systemRuntime.setTimer(delayMs, callback, options),
-};
+    options?.background
+      ? { cancel: () => {} }
+      : systemRuntime.setTimer(delayFactor * delayMs, callback, options),
+});
 
-/** Opens a client that sends only the requests that its calls cause. Its lease is never renewed. */
-export function countedClient(backend: Backend): CountedClient {
+/**
+ * Opens a client that sends only the requests that its calls cause. Its lease is never renewed.
+ *
+ * @param options `delayFactor` multiplies the delay of every foreground timer
+ */
+export function countedClient(
+  backend: Backend,
+  { delayFactor = 1 }: { readonly delayFactor?: number } = {},
+): CountedClient {
+  const runtime = quietRuntime(delayFactor);
   const transport = new RecordingTransport(backend.transport());
   return { conclave: Conclave.over(transport, { runtime, sessionTtlMs: 600_000 }), transport };
 }

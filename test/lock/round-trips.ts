@@ -25,6 +25,15 @@ export function roundTrips(start: () => Promise<Backend>): void {
     expect(await requests(client, work)).toEqual(['txn']);
     expect(await revision()).toBe(before + 1n);
   };
+  /**
+   * Waits until etcd has confirmed a new watch of `one`. A ticket exists before its owner watches, and a change
+   * in between costs an extra read.
+   */
+  const untilWatching = (createdBefore: number): Promise<void> =>
+    eventually(() => {
+      expect(created()).toBeGreaterThan(createdBefore);
+      expect(one.transport.watchesCreated).toBe(created());
+    });
   /** Makes `one` wait until `hold` is released, and returns its requests and watch commands. */
   const handOver = async (
     acquire: () => Promise<Hold>,
@@ -36,12 +45,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     const createdBefore = created();
     const next = acquire();
     await untilBehind();
-    // The ticket can exist before its owner has the response. Wait until the watch is confirmed, because an
-    // earlier release would be detected by a read instead.
-    await eventually(() => {
-      expect(created()).toBeGreaterThan(createdBefore);
-      expect(one.transport.watchesCreated).toBe(created());
-    });
+    await untilWatching(createdBefore);
     await hold.release();
     const granted = await next;
     return {
@@ -295,9 +299,10 @@ export function roundTrips(start: () => Promise<Backend>): void {
       expect(asked).toEqual(['txn']);
 
       const before = one.transport.calls.length;
+      const createdBefore = created();
       const second = one.conclave.semaphore(name).acquire();
       await untilStanding(() => other.conclave.semaphore(name).inspect(), 2);
-      await eventually(() => expect(one.transport.watchesCreated).toBe(created()));
+      await untilWatching(createdBefore);
       expect(await requests(other, () => other.conclave.semaphore(name).resize(2))).toEqual(['get', 'txn']);
       await (await second).release();
       expect(one.transport.calls.slice(before)).toEqual(['txn', 'txn']); // the acquisition and the release
