@@ -247,7 +247,10 @@ export function elections(start: () => Promise<Backend>): void {
     await leadership.resign();
 
     await one.conclave.store.put(`${path}/694d`, 'of another program');
-    expect(await election.leader()).toMatchObject({ value: 'of another program', key: `${path}/694d` });
+    // The ticket of the campaign that timed out is removed in the background.
+    await eventually(async () =>
+      expect(await election.leader()).toMatchObject({ value: 'of another program', key: `${path}/694d` }),
+    );
     await one.conclave.store.remove(`${path}/694d`);
   });
 

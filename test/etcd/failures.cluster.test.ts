@@ -69,12 +69,15 @@ describe('a call may have been executed', () => {
     await using proxy = await Proxy.start(cluster.endpoints[0]!);
     await using client = new Client(proxy.endpoint);
     await client.call('put', put('lost', 'before'));
-    await proxy.set({ kind: 'drop-response', resetAfterMs: 100 });
+    await using direct = new Client(cluster.endpoints[0]!);
+    await proxy.set('mute-answers');
 
-    expect(await client.failure('put', put('lost', 'after'))).toMatchObject({
-      status: 'unavailable',
-      neverSent: false,
-    });
+    const failure = client.failure('put', put('lost', 'after'));
+    const version = async () => (await direct.call('get', get('lost'))).kvs[0]?.version;
+    await expect.poll(version, patience).toBe(2n);
+    proxy.cut();
+
+    expect(await failure).toMatchObject({ status: 'unavailable', neverSent: false });
 
     await proxy.set('pass');
     const { kvs } = await client.call('get', get('lost'));

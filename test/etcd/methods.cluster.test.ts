@@ -23,10 +23,13 @@ describe('a lease', () => {
   it('is granted with an id chosen by the client or by the server', async () => {
     const id = systemRuntime.id();
     expect(await client.call('leaseGrant', { id, ttlSeconds: 60 })).toMatchObject({ id, ttlSeconds: 60 });
-    const other = await client.call('leaseGrant', { id: 0n, ttlSeconds: 1 });
+    const other = await client.call('leaseGrant', { id: 0n, ttlSeconds: 60 });
     expect(other.id).toBeGreaterThan(0n);
-    expect(other.ttlSeconds).toBe(2); // the server's minimum
     expect((await client.call('leaseList', {})).leases).toEqual(expect.arrayContaining([id, other.id]));
+  });
+
+  it("is granted for at least the server's minimum TTL", async () => {
+    expect(await client.call('leaseGrant', { id: 0n, ttlSeconds: 1 })).toMatchObject({ ttlSeconds: 2 });
   });
 
   it('supports 63-bit ids', async () => {

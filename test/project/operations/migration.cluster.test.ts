@@ -44,9 +44,10 @@ it('an etcd3 election and a Conclave election on the same path elect one leader 
   const leadership = await campaigning;
   expect(await etcd3.election('scheduler').leader()).toBe('mine');
   const second = etcd3.election('scheduler').campaign('theirs again');
+  const elected = second.wait(); // etcd3 does not report an election that precedes this call
   await untilTwo();
   await leadership.resign();
-  await second.wait();
+  await elected;
   expect(await election.leader()).toMatchObject({ value: 'theirs again' });
   await second.resign();
 });

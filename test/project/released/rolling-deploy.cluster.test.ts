@@ -157,8 +157,10 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
   it('jobs that one version enqueues are completed, retried, dead-lettered or canceled by the other', async () => {
     const queue = first.queue('q');
     const stop = new AbortController();
+    const started = new Set<unknown>();
     const working = second.queue('q').work(
       async ({ value, attempt, signal }) => {
+        started.add(value);
         if (value === 'impossible') throw new (other.load('conclave').FailJob)('no way');
         if (value === 'shaky' && attempt === 1) throw new Error('not yet');
         if (value === 'long') await aborted(signal);
@@ -173,6 +175,7 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     expect(await queue.waitFor('shaky', patient)).toEqual({ state: 'completed', result: { did: 'shaky' } });
     expect(await queue.waitFor('impossible', patient)).toMatchObject({ state: 'dead', reason: 'failed' });
     expect(await queue.deadLetters.get('impossible')).toMatchObject({ value: 'impossible' });
+    await vi.waitFor(() => expect(started).toContain('long'), patience);
     expect(await queue.cancel('long')).toBe('running');
     expect(await queue.waitFor('long', patient)).toEqual({ state: 'cancelled' });
 
@@ -227,12 +230,15 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
 
   it("a schedule that both versions create enqueues one job per occurrence, and the queue's events report it", async () => {
     const told: string[] = [];
+    let isWatching = false;
     const telling = (async () => {
       for await (const event of second.queue('scheduled').events()) {
+        if (event.kind === 'watching') isWatching = true;
         if (event.kind === 'enqueued') told.push(event.id);
         if (told.length === 2) break;
       }
     })();
+    await vi.waitFor(() => expect(isWatching).toBe(true), patience);
     for (const client of [first, second])
       await client.queue('scheduled').schedule('tick', { everyMs: 1_000 }, 'x');
     const ids = [await first.queue('scheduled').receive(), await second.queue('scheduled').receive()].map(

@@ -22,10 +22,12 @@ describe('revoking access', () => {
   it('makes later calls fail with AuthError; an existing waiter survives, and acquires the lock once access is restored', async () => {
     await etcd.user('ann', { readwrite: ['ann/'] });
     const ann = await etcd.as('ann');
-    const other = await etcd.as('ann');
+    const { conclave: other, transport } = etcd.recorded('ann');
     const hold = await ann.mutex('held').acquire();
     const waiting = other.mutex('held').acquire();
-    await expect.poll(async () => (await ann.mutex('held').inspect()).waiters.length, patience).toBe(1);
+    // The waiter needs access until it watches both its session and the holder's ticket.
+    const progress = () => ({ watches: transport.watchesCreated, pending: transport.unanswered });
+    await expect.poll(progress, patience).toEqual({ watches: 2, pending: 0 });
     const watch = ann.store.watch('ann/k')[Symbol.asyncIterator]();
     await watch.next();
 

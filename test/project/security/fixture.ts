@@ -1,8 +1,11 @@
 import { Etcd3 } from 'etcd3';
 
-import { type Conclave, connect, type ConnectOptions } from '../../../src/index.js';
+import { systemRuntime } from '../../../src/base/runtime.js';
+import { EtcdTransport } from '../../../src/etcd/transport.js';
+import { Conclave, connect, type ConnectOptions } from '../../../src/index.js';
 import type { Certificates } from '../../support/rig/certificates.js';
 import { Cluster, type ClusterOptions } from '../../support/rig/cluster.js';
+import { RecordingTransport } from '../../support/rig/recording-transport.js';
 
 export const rootPassword = 'root of all';
 
@@ -69,7 +72,7 @@ export class Secured implements AsyncDisposable {
   }
 
   async connect(options: ConnectOptions = {}): Promise<Conclave> {
-    return this.own(await connect({ endpoints: this.cluster.endpoints, sessionTtlMs: 60_000, ...options }));
+    return this.#own(await connect({ endpoints: this.cluster.endpoints, sessionTtlMs: 60_000, ...options }));
   }
 
   /** Re-enables authentication after `etcdctl auth disable`. */
@@ -78,7 +81,7 @@ export class Secured implements AsyncDisposable {
   }
 
   /** Registers a client to be closed on disposal. */
-  own(conclave: Conclave): Conclave {
+  #own(conclave: Conclave): Conclave {
     this.#clients.push(conclave);
     return conclave;
   }
@@ -86,6 +89,17 @@ export class Secured implements AsyncDisposable {
   /** Connects as a user. The password and the namespace default to the username. */
   async as(username: string, options: ConnectOptions = {}): Promise<Conclave> {
     return this.connect({ namespace: username, username, password: username, ...options });
+  }
+
+  /** Like `as`, but records the client's requests and watches. */
+  recorded(
+    username: string,
+    password: () => string = () => username,
+  ): { conclave: Conclave; transport: RecordingTransport } {
+    const runtime = systemRuntime;
+    const options = { endpoints: this.cluster.endpoints, username, password, runtime, dialTimeoutMs: 5_000 };
+    const transport = new RecordingTransport(new EtcdTransport(options));
+    return { conclave: this.#own(Conclave.over(transport, { runtime, namespace: username })), transport };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

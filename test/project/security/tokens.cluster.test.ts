@@ -6,10 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
 
-import { systemRuntime } from '../../../src/base/runtime.js';
-import { EtcdTransport } from '../../../src/etcd/transport.js';
-import { AuthError, Conclave, toText } from '../../../src/index.js';
-import { RecordingTransport } from '../../support/rig/recording-transport.js';
+import { AuthError, toText } from '../../../src/index.js';
 import { Secured } from './fixture.js';
 
 const tokenTtlMs = 5_000;
@@ -55,11 +52,7 @@ function another(etcd: Secured, user: string) {
     seen.logins++;
     return user;
   };
-  const runtime = systemRuntime;
-  const options = { endpoints: etcd.cluster.endpoints, username: user, password };
-  const transport = new RecordingTransport(new EtcdTransport({ ...options, runtime, dialTimeoutMs: 5_000 }));
-  const conclave = etcd.own(Conclave.over(transport, { runtime, namespace: user }));
-  return { conclave, transport, seen };
+  return { ...etcd.recorded(user, password), seen };
 }
 
 it.concurrent.each(kinds)(
