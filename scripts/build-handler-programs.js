@@ -1,5 +1,5 @@
 // Bundles the code that runs in queue handler processes, and writes it as strings to
-// dist/queue/processes/programs.js.
+// dist/queue/worker/processes/programs.js.
 import { build } from 'esbuild';
 import { rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -10,7 +10,7 @@ process.chdir(fileURLToPath(new URL('..', import.meta.url)));
 async function bundle(name) {
   const { outputFiles } = await build({
     absWorkingDir: process.cwd(),
-    entryPoints: [`src/queue/processes/child/${name}.ts`],
+    entryPoints: [`src/queue/worker/processes/child/${name}.ts`],
     write: false,
     bundle: true,
     platform: 'node',
@@ -26,7 +26,7 @@ async function bundle(name) {
 
 const programs = { main: await bundle('main'), watchdog: await bundle('watchdog') };
 writeFileSync(
-  'dist/queue/processes/programs.js',
+  'dist/queue/worker/processes/programs.js',
   `export const programs = ${JSON.stringify(programs, null, 2)};\n`,
 );
-rmSync('dist/queue/processes/child', { recursive: true, force: true }); // The tsc output for these sources is never loaded.
+rmSync('dist/queue/worker/processes/child', { recursive: true, force: true }); // The tsc output for these sources is never loaded.

@@ -1,7 +1,7 @@
 import type { BarrierEntry } from './barrier/barrier-entry.js';
 import type { BarrierRound } from './barrier/cyclic-barrier.js';
 import type { MemberList } from './membership/member-list.js';
-import type { JobEvent, QueueChange } from './queue/job-events.js';
+import type { JobEvent, QueueChange } from './queue/read/job-events.js';
 
 /** Deprecated aliases, kept for backward compatibility. */
 

@@ -2,7 +2,7 @@ import { checkIntegerRange } from '../base/numbers.js';
 import { maxTimerMs } from '../base/runtime.js';
 import type { InputOf } from '../base/schema.js';
 import { checkOptions } from '../base/wait.js';
-import type { EnqueueOptions } from '../queue/queue-options.js';
+import type { EnqueueOptions } from '../queue/model/options.js';
 import { Queue } from '../queue/queue.js';
 
 /**
@@ -92,6 +92,6 @@ export function checkOutboxOptions<T, Id extends OutboxId>(
     if (typeof value !== 'function') throw new TypeError(`relayOutbox: ${option} must be a function`);
   for (const [option, ms] of Object.entries({ pollMs, timeoutMs }))
     checkIntegerRange(ms, `relayOutbox: ${option}`, { max: maxTimerMs });
-  const { name = Queue.partsOf(queue).layout.name } = options;
+  const { name = Queue.contextOf(queue).layout.name } = options;
   return { ...options, name, pollMs, timeoutMs, title: `outbox ${JSON.stringify(name)}` };
 }

@@ -34,13 +34,13 @@ export function relayOutbox<T, Id extends OutboxId>(options: OutboxOptions<T, Id
   const relaying = runRelay(options);
   // Invalid options must reject the promise, as `relaying` does, instead of throwing here.
   const queue = (options as Partial<typeof options> | undefined)?.queue;
-  return queue instanceof Queue ? handledOnClose(Queue.partsOf(queue).connection, relaying) : relaying;
+  return queue instanceof Queue ? handledOnClose(Queue.contextOf(queue).connection, relaying) : relaying;
 }
 
 async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): Promise<void> {
   const checked = checkOutboxOptions(options);
   const { queue, name, signal, onError } = checked;
-  const { connection } = Queue.partsOf(queue);
+  const { connection } = Queue.contextOf(queue);
   const relay = new Relay(checked);
   // Do not use the `onError` of `lead`, which resets its backoff when the callback returns. `relay.run` never
   // returns, so the backoff would keep growing even if errors were months apart.

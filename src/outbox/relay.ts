@@ -3,11 +3,11 @@ import { outboxKey } from '../base/keys.js';
 import { sleep } from '../base/runtime.js';
 import type { ClientContext } from '../hold/client-context.js';
 import type { Hold } from '../hold/hold.js';
-import { beginSending } from '../queue/activities.js';
-import type { Move } from '../queue/moves.js';
-import { toQueues } from '../queue/next-job.js';
+import { beginSending } from '../queue/enqueue/tracing.js';
+import type { Move } from '../queue/model/moves.js';
+import { toQueues } from '../queue/enqueue/next-job.js';
 import { Queue } from '../queue/queue.js';
-import { SizeLimit } from '../queue/size-limit.js';
+import { SizeLimit } from '../queue/enqueue/size-limit.js';
 import { compare, put } from '../store/model/operations.js';
 import { readTogether } from '../store/read/read-together.js';
 import { Batches, type RowJob } from './batches.js';
@@ -48,7 +48,7 @@ export class Relay<T, Id extends OutboxId> {
 
   /** Performs no I/O. @throws TypeError or RangeError for an invalid name */
   constructor(options: CheckedOutboxOptions<T, Id>) {
-    const { connection, layout, maxSize } = Queue.partsOf(options.queue);
+    const { connection, layout, maxSize } = Queue.contextOf(options.queue);
     this.#connection = connection;
     this.#options = options;
     this.#key = outboxKey(connection.namespace, options.name);
@@ -118,7 +118,7 @@ export class Relay<T, Id extends OutboxId> {
     const unchanged = compare.modRevision(this.#key, '=', from.modRevision);
     const prepared = jobs.map(({ job }) => job);
     // The jobs do not inherit this span's trace, because the rows are related only by when they were read.
-    const sending = jobs[0] && beginSending(jobs[0].parts, prepared);
+    const sending = jobs[0] && beginSending(jobs[0].context, prepared);
     try {
       const puts = await toQueues(jobs);
       const { succeeded, header } = await this.#connection.store.txn(

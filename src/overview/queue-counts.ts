@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import type { Runtime } from '../base/runtime.js';
-import { bodyIn } from '../queue/job.js';
-import { priorities, QueueLayout } from '../queue/layout.js';
+import { bodyIn } from '../queue/model/records.js';
+import { priorities, QueueLayout } from '../queue/model/keys.js';
 import { get, type GetOp, prefix } from '../store/model/operations.js';
 import type { GetResult, KeyValue } from '../store/model/results.js';
 import { BacklogAges } from './backlog-ages.js';

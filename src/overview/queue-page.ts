@@ -2,11 +2,11 @@ import { toBytes, toText } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
 import { exactDurationText } from '../base/format.js';
 import type { Conclave } from '../conclave.js';
-import { type DeadLetter, letterIn } from '../queue/dead-letters.js';
-import type { FailedAttempt } from '../queue/failed-attempt.js';
-import type { JobInfo } from '../queue/find-jobs.js';
-import { QueueLayout } from '../queue/layout.js';
-import type { Schedule } from '../queue/schedule.js';
+import { type DeadLetter, letterIn } from '../queue/manage/dead-letters.js';
+import type { FailedAttempt } from '../queue/model/attempts.js';
+import type { JobInfo } from '../queue/read/jobs.js';
+import { QueueLayout } from '../queue/model/keys.js';
+import type { Schedule } from '../queue/schedule/schedule.js';
 import { prefixEnd, range } from '../store/model/operations.js';
 import type { JobView, Page, Problem, ScheduleView } from './views.js';
 

@@ -9,43 +9,43 @@ import type { Hold } from '../hold/hold.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { encodeTicket } from '../line/ticket-value.js';
 import { compare, put } from '../store/model/operations.js';
-import { beginSending, withTrace } from './activities.js';
-import { atRate } from './at-rate.js';
-import type { Timing } from './calendar.js';
-import { cancel } from './cancel.js';
-import { changeJob, type JobChange } from './change-job.js';
-import { clear, type ClearOptions } from './clear.js';
-import { Consumer, type JobsLeft } from './consumer.js';
-import { DeadLetters } from './dead-letters.js';
-import type { Delivery } from './delivery.js';
-import { type Enqueued, Enqueuer } from './enqueuer.js';
-import { type QueueEvent, queueEvents } from './events.js';
-import { type FlowOptions, prepareFlow } from './flow.js';
-import { getJob, type JobInfo, type JobPage, type JobsOptions, listJobs } from './find-jobs.js';
-import { forceRelease } from './force-release.js';
+import { beginSending, withTrace } from './enqueue/tracing.js';
+import { atRate } from './worker/at-rate.js';
+import type { Timing } from './schedule/calendar.js';
+import { cancel } from './manage/cancel.js';
+import { changeJob, type JobChange } from './manage/change.js';
+import { clear, type ClearOptions } from './manage/clear.js';
+import { Consumer, type JobsLeft } from './worker/consumer.js';
+import { DeadLetters } from './manage/dead-letters.js';
+import type { Delivery } from './worker/delivery.js';
+import { type Enqueued, Enqueuer } from './enqueue/enqueuer.js';
+import { type QueueEvent, queueEvents } from './read/events.js';
+import { type FlowOptions, prepareFlow } from './enqueue/flow.js';
+import { getJob, type JobInfo, type JobPage, type JobsOptions, listJobs } from './read/jobs.js';
+import { forceRelease } from './manage/force-release.js';
 import { GroupPromotion } from './maintenance/promote-grouped.js';
-import { inspect, type QueueState } from './inspect.js';
-import { QueueLayout } from './layout.js';
-import { NextJob } from './next-job.js';
-import { Permits } from './permits.js';
-import { prepareJob, type PreparedJob, splitForTransactions } from './prepare-job.js';
-import type { ProcessWorkOptions } from './processes/process-handler.js';
-import { workInProcesses } from './processes/work-in-processes.js';
+import { inspect, type QueueState } from './read/inspect.js';
+import { QueueLayout } from './model/keys.js';
+import { NextJob } from './enqueue/next-job.js';
+import { Permits } from './worker/permits.js';
+import { prepareJob, type PreparedJob, splitForTransactions } from './model/prepare-job.js';
+import type { ProcessWorkOptions } from './worker/processes/process-handler.js';
+import { workInProcesses } from './worker/processes/work-in-processes.js';
 import {
   type CheckedQueueOptions,
   checkQueueOptions,
   type EnqueueOptions,
   type QueueOptions,
-} from './queue-options.js';
-import { replaceJob } from './replace-job.js';
-import { Retention } from './retention.js';
-import type { Schedule } from './schedule.js';
-import { type NewSchedule, type ScheduleOptions, Schedules } from './schedules.js';
-import { Search } from './search.js';
-import type { QueueParts } from './settle.js';
-import { type JobEnd, waitFor } from './wait-for.js';
+} from './model/options.js';
+import { replaceJob } from './enqueue/replace.js';
+import { Retention } from './model/retention.js';
+import type { Schedule } from './schedule/schedule.js';
+import { type NewSchedule, type ScheduleOptions, Schedules } from './schedule/schedules.js';
+import { Search } from './model/search.js';
+import type { QueueContext } from './model/context.js';
+import { type JobEnd, waitFor } from './read/wait-for.js';
 import { Maintenance } from './maintenance/maintenance.js';
-import { type Receive, work, type WorkOptions } from './work.js';
+import { type Receive, work, type WorkOptions } from './worker/work.js';
 
 /** A job passed to `enqueueAll`. */
 export interface NewJob<Input> extends EnqueueOptions {
@@ -87,7 +87,7 @@ export class Queue<T = unknown> {
   /** The dead-letter queue. Use it to list, retry or drop the jobs that failed permanently. */
   readonly deadLetters: DeadLetters;
   readonly #connection: ClientContext;
-  readonly #parts: QueueParts;
+  readonly #context: QueueContext;
   readonly #options: CheckedQueueOptions;
   readonly #enqueuer: Enqueuer;
   readonly #consumer: Consumer;
@@ -97,8 +97,8 @@ export class Queue<T = unknown> {
   readonly #maintenance: Maintenance;
 
   /** @internal For the outbox, which puts jobs by transactions of its own. */
-  static partsOf<T>(queue: Queue<T>): QueueParts & { readonly maxSize: number } {
-    return { ...queue.#parts, maxSize: queue.#options.maxSize };
+  static contextOf<T>(queue: Queue<T>): QueueContext & { readonly maxSize: number } {
+    return { ...queue.#context, maxSize: queue.#options.maxSize };
   }
 
   /** @internal No I/O. @throws TypeError, RangeError for a bad name or option */
@@ -106,18 +106,18 @@ export class Queue<T = unknown> {
     const layout = new QueueLayout(connection.namespace, name);
     this.#connection = connection;
     this.#options = checkQueueOptions(options, layout.title);
-    this.#parts = { connection, layout, retention: Retention.of(connection, this.#options.keepMs) };
-    this.#enqueuer = new Enqueuer(this.#parts, this.#options.maxSize);
-    this.#groups = new GroupPromotion(this.#parts, this.#options.groupConcurrency);
+    this.#context = { connection, layout, retention: Retention.of(connection, this.#options.keepMs) };
+    this.#enqueuer = new Enqueuer(this.#context, this.#options.maxSize);
+    this.#groups = new GroupPromotion(this.#context, this.#options.groupConcurrency);
     const onGroup = (group: string | undefined): void => this.#groups.promote(group);
     const search = new Search(connection.store, layout.ready);
-    const permits = new Permits(this.#parts, this.#options.maxRunning);
+    const permits = new Permits(this.#context, this.#options.maxRunning);
     const onLook = (left: JobsLeft): void => permits.adaptTo(left);
-    this.#consumer = new Consumer(this.#parts, this.#options, search, { onGroup, onLook });
+    this.#consumer = new Consumer(this.#context, this.#options, search, { onGroup, onLook });
     this.#permits = permits;
-    this.deadLetters = new DeadLetters(this.#parts, onGroup);
-    this.#schedules = new Schedules(this.#parts, this.#options);
-    this.#maintenance = new Maintenance(this.#parts, { maxCrashes: this.#options.maxCrashes, onGroup });
+    this.deadLetters = new DeadLetters(this.#context, onGroup);
+    this.#schedules = new Schedules(this.#context, this.#options);
+    this.#maintenance = new Maintenance(this.#context, { maxCrashes: this.#options.maxCrashes, onGroup });
   }
 
   /**
@@ -130,7 +130,7 @@ export class Queue<T = unknown> {
    * @throws OutcomeUnknownError if it is unknown whether the job was enqueued. Call again with the same `id`.
    */
   async enqueue(value: InputOf<T>, options: EnqueueOptions = {}): Promise<Enqueued> {
-    const job = await prepareJob(this.#parts, this.#options, value, options);
+    const job = await prepareJob(this.#context, this.#options, value, options);
     const [enqueued] = await this.#send([job]);
     if (!enqueued) throw new TypeError('nothing was enqueued');
     return enqueued;
@@ -148,7 +148,7 @@ export class Queue<T = unknown> {
     const prepared: PreparedJob[] = [];
     for (const job of jobs as readonly NewJob<InputOf<T>>[]) {
       const { value, ...options } = job;
-      prepared.push(await prepareJob(this.#parts, this.#options, value, options));
+      prepared.push(await prepareJob(this.#context, this.#options, value, options));
     }
     const enqueued: Enqueued[] = [];
     for (const some of splitForTransactions(prepared)) enqueued.push(...(await this.#send(some)));
@@ -170,7 +170,7 @@ export class Queue<T = unknown> {
    * @throws the same errors as `enqueueAll`. Dependencies are enqueued before their dependents.
    */
   async enqueueFlow(jobs: readonly FlowJob<InputOf<T>>[]): Promise<readonly Enqueued[]> {
-    const prepared = await prepareFlow(this.#parts, this.#options, jobs);
+    const prepared = await prepareFlow(this.#context, this.#options, jobs);
     const put = new Map<string, Enqueued>();
     for (const some of splitForTransactions(prepared))
       for (const enqueued of await this.#send(some)) put.set(enqueued.id, enqueued);
@@ -185,8 +185,8 @@ export class Queue<T = unknown> {
    */
   nextJob(value: InputOf<T>, options: EnqueueOptions = {}): NextJob {
     return new NextJob(async () => {
-      const job = await prepareJob(this.#parts, this.#options, value, options);
-      return { parts: this.#parts, job, onPut: () => this.#groups.promote(job.body.group) };
+      const job = await prepareJob(this.#context, this.#options, value, options);
+      return { context: this.#context, job, onPut: () => this.#groups.promote(job.body.group) };
     });
   }
 
@@ -210,7 +210,7 @@ export class Queue<T = unknown> {
 
   /** @param onRefused called with what the schema has against a job that was taken meanwhile */
   async #receive(options: WaitOptions, onRefused: (error: unknown) => void): Promise<Delivery<OutputOf<T>>> {
-    const { layout } = this.#parts;
+    const { layout } = this.#context;
     const wait = Wait.start(this.#connection.runtime, options, `${layout.title}: receive`);
     wait.abortOn(this.#connection.closing);
     const keeper = keepProcessAlive(this.#connection.runtime);
@@ -271,10 +271,10 @@ export class Queue<T = unknown> {
     handler: URL | ((delivery: Delivery<OutputOf<T>>) => unknown),
     options: WorkOptions,
   ): Promise<void> {
-    const { title } = this.#parts.layout;
+    const { title } = this.#context.layout;
     const receive: Receive<OutputOf<T>> = (wait, onRefused) => this.#receive(wait, onRefused);
     const { rate } = options;
-    const paced = rate === undefined ? receive : atRate(this.#parts, rate, receive);
+    const paced = rate === undefined ? receive : atRate(this.#context, rate, receive);
     if (!(handler instanceof URL)) return work(this.#connection, title, paced, handler, options);
     return workInProcesses(this.#connection, title, paced, handler, options);
   }
@@ -354,7 +354,7 @@ export class Queue<T = unknown> {
    */
   async pause(): Promise<void> {
     const { holder, runtime } = this.#connection.options;
-    const { paused } = this.#parts.layout;
+    const { paused } = this.#context.layout;
     await this.#withStoreTimeout('pause', (signal) =>
       commitExactlyOnceAcrossSessions(
         this.#connection,
@@ -375,7 +375,7 @@ export class Queue<T = unknown> {
   async resume(): Promise<void> {
     const { store } = this.#connection;
     await this.#withStoreTimeout('resume', async (signal) => {
-      const { kvs } = await store.get(this.#parts.layout.paused, { signal });
+      const { kvs } = await store.get(this.#context.layout.paused, { signal });
       if (kvs[0]) await removeExactlyOnce(this.#connection, kvs[0], signal);
     });
   }
@@ -385,7 +385,7 @@ export class Queue<T = unknown> {
    * waiting jobs are not transferred.
    */
   async inspect(): Promise<QueueState> {
-    return inspect(this.#parts);
+    return inspect(this.#context);
   }
 
   /**
@@ -396,7 +396,7 @@ export class Queue<T = unknown> {
    * @throws UnavailableError, ClosedError, AuthError
    */
   async get(id: string): Promise<JobInfo | JobEnd | undefined> {
-    return getJob(this.#parts, id);
+    return getJob(this.#context, id);
   }
 
   /**
@@ -406,7 +406,7 @@ export class Queue<T = unknown> {
    * @throws the same errors as `get`
    */
   async jobs(options: JobsOptions = {}): Promise<JobPage> {
-    return listJobs(this.#parts, options);
+    return listJobs(this.#context, options);
   }
 
   /**
@@ -416,7 +416,7 @@ export class Queue<T = unknown> {
    * @throws the same errors as `enqueue`
    */
   async change(id: string, change: JobChange<InputOf<T>>): Promise<boolean> {
-    const changed = await changeJob(this.#parts, this.#options, id, change);
+    const changed = await changeJob(this.#context, this.#options, id, change);
     this.#groups.promote(changed?.group);
     return changed !== undefined;
   }
@@ -430,7 +430,7 @@ export class Queue<T = unknown> {
    * @throws UnavailableError, ClosedError or AuthError, in which case some jobs may have been removed
    */
   async clear(options: ClearOptions = {}): Promise<number> {
-    return clear(this.#parts, options, (group) => this.#groups.promote(group));
+    return clear(this.#context, options, (group) => this.#groups.promote(group));
   }
 
   /**
@@ -443,7 +443,7 @@ export class Queue<T = unknown> {
    * @throws the same errors as `enqueue`
    */
   async cancel(id: string): Promise<'waiting' | 'running' | undefined> {
-    const was = await cancel(this.#parts, id);
+    const was = await cancel(this.#context, id);
     this.#groups.promote(was?.group);
     return was?.state;
   }
@@ -457,7 +457,7 @@ export class Queue<T = unknown> {
    * @throws the same errors as `enqueue`
    */
   async forceRelease(id: string, options: { readonly reason?: string } = {}): Promise<boolean> {
-    return forceRelease(this.#parts, id, options);
+    return forceRelease(this.#context, id, options);
   }
 
   /**
@@ -482,7 +482,7 @@ export class Queue<T = unknown> {
   async waitFor(id: string, options: WaitOptions = {}): Promise<JobEnd> {
     const keeper = keepProcessAlive(this.#connection.runtime);
     try {
-      return await waitFor(this.#parts, id, options);
+      return await waitFor(this.#context, id, options);
     } finally {
       keeper.cancel();
     }
@@ -507,17 +507,17 @@ export class Queue<T = unknown> {
   events(
     options: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<QueueEvent, void, undefined> {
-    checkOptions(options, ['signal'], `${this.#parts.layout.title}: events`);
-    return queueEvents(this.#parts, options.signal);
+    checkOptions(options, ['signal'], `${this.#context.layout.title}: events`);
+    return queueEvents(this.#context, options.signal);
   }
 
   #withStoreTimeout<Done>(what: string, work: (signal: AbortSignal) => Promise<Done>): Promise<Done> {
-    const title = `${this.#parts.layout.title}: ${what}`;
+    const title = `${this.#context.layout.title}: ${what}`;
     return withStoreTimeout(this.#connection, title, ({ signal }) => work(signal));
   }
 
   #send(prepared: readonly PreparedJob[]): Promise<readonly Enqueued[]> {
-    const sending = beginSending(this.#parts, prepared);
+    const sending = beginSending(this.#context, prepared);
     const putting = this.#put(sending ? prepared.map((job) => withTrace(job, sending)) : prepared);
     sending?.endWith(putting);
     return putting;
@@ -535,7 +535,7 @@ export class Queue<T = unknown> {
   }
 
   async #replace(job: PreparedJob): Promise<Enqueued> {
-    const replaced = await replaceJob(this.#parts, job);
+    const replaced = await replaceJob(this.#context, job);
     if (!replaced) {
       const [enqueued = { id: job.id, created: false }] = await this.#put([job]);
       return enqueued;

@@ -21,7 +21,7 @@ import { encodeOutcome } from '../../src/barrier/outcome-value.js';
 import { type Conclave, connect, prefix, toText } from '../../src/index.js';
 import { GroupLayout } from '../../src/membership/group-layout.js';
 import { ShardsLayout } from '../../src/membership/shards-layout.js';
-import { QueueLayout } from '../../src/queue/layout.js';
+import { QueueLayout } from '../../src/queue/model/keys.js';
 import { itemName, itemPrefix, nextItemName, priorityKeys } from '../../src/queue/go/recipe-keys.js';
 import { lineOf } from '../../src/line/line-kinds.js';
 import { encodeMessage } from '../../src/session/release-message.js';

@@ -1,6 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import fc from 'fast-check';
-import { calendarOf, checkTiming, type CheckedTiming, type Timing } from '../../src/queue/calendar.js';
+import {
+  calendarOf,
+  checkTiming,
+  type CheckedTiming,
+  type Timing,
+} from '../../src/queue/schedule/calendar.js';
 import { errorMatching } from '../support/error-matching.js';
 
 const at = (text: string): number => Date.parse(text);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Conclave, EnqueueOptions } from '../../src/index.js';
-import { QueueLayout } from '../../src/queue/layout.js';
-import { Search } from '../../src/queue/search.js';
+import { QueueLayout } from '../../src/queue/model/keys.js';
+import { Search } from '../../src/queue/model/search.js';
 import { World } from '../../src/testing/index.js';
 import { isClaim } from './requests.js';
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { FirstJobs, maxFirstJobs } from '../../src/queue/first-jobs.js';
-import { Lane } from '../../src/queue/lane.js';
-import type { WaitingJob } from '../../src/queue/search.js';
+import { FirstJobs, maxFirstJobs } from '../../src/queue/worker/first-jobs.js';
+import { Lane } from '../../src/queue/model/lane.js';
+import type { WaitingJob } from '../../src/queue/model/search.js';
 
 function job(number: number, priority = 0): WaitingJob {
   const lane = new Lane('ready/', 'floor/', priority);

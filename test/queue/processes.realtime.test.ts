@@ -12,7 +12,7 @@ import {
   type ProcessWorkOptions,
   type QueueOptions,
 } from '../../src/index.js';
-import { Pool } from '../../src/queue/processes/pool.js';
+import { Pool } from '../../src/queue/worker/processes/pool.js';
 import { VirtualClock } from '../../src/testing/index.js';
 import { programFolder } from '../project/program.js';
 import { errorMatching } from '../support/error-matching.js';

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { HoldLostError } from '../../src/index.js';
-import { inherited, inheritedText } from '../../src/queue/processes/node-options.js';
-import { packError, unpackError } from '../../src/queue/processes/packed-error.js';
-import { ProgressReporter } from '../../src/queue/processes/child/progress-reporter.js';
+import { inherited, inheritedText } from '../../src/queue/worker/processes/node-options.js';
+import { packError, unpackError } from '../../src/queue/worker/processes/packed-error.js';
+import { ProgressReporter } from '../../src/queue/worker/processes/child/progress-reporter.js';
 
 it.each([
   ['--import tsx -e code --input-type module -r a', '--import tsx -r a'],

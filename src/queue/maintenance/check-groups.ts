@@ -4,9 +4,9 @@ import { compare, get, prefix, prefixEnd, range, remove, txn } from '../../store
 import { readTogether } from '../../store/read/read-together.js';
 import type { GetResult, KeyValue } from '../../store/model/results.js';
 import { WakeTimer } from './wake-timer.js';
-import type { QueueLayout } from '../layout.js';
-import { delayIn } from '../moves.js';
-import type { QueueParts } from '../settle.js';
+import type { QueueLayout } from '../model/keys.js';
+import { delayIn } from '../model/moves.js';
+import type { QueueContext } from '../model/context.js';
 
 const everyMs = 60_000;
 /** The most lanes, and slots, that one request is about. */
@@ -34,11 +34,11 @@ interface GroupLane {
  * @param onGroup called with each group that has waiting jobs
  */
 export async function checkGroups(
-  parts: QueueParts,
+  context: QueueContext,
   onGroup: (group: string) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  const { connection, layout } = parts;
+  const { connection, layout } = context;
   const { runtime, store } = connection;
   const timer = new WakeTimer(runtime, signal);
   // The first job of a group puts a floor.
@@ -55,7 +55,7 @@ export async function checkGroups(
     while (true) {
       signal.throwIfAborted();
       timer.reset(Infinity);
-      if (await lookAtGroups(parts, onGroup, signal)) timer.noLaterThan(runtime.wallNow() + everyMs);
+      if (await lookAtGroups(context, onGroup, signal)) timer.noLaterThan(runtime.wallNow() + everyMs);
       while (!timer.isOver) await timer.wait();
     }
   } finally {
@@ -66,23 +66,23 @@ export async function checkGroups(
 
 /** @returns whether there are any groups left */
 async function lookAtGroups(
-  parts: QueueParts,
+  context: QueueContext,
   onGroup: (group: string) => void,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { connection, layout } = parts;
+  const { connection, layout } = context;
   const all = prefix(layout.groups);
   let isAnyLeft = false;
   for (let rest = all; ;) {
     const { kvs, more } = await connection.store.get(rest, { limit: lanesPerPage, signal });
     const last = kvs.at(-1);
     if (!last) return isAnyLeft;
-    if (rest === all) await freeLostSlots(parts, signal);
+    if (rest === all) await freeLostSlots(context, signal);
     const lanes = kvs.map((floor) => laneOf(layout, floor));
-    const empty = await emptyLanes(parts, lanes, signal);
+    const empty = await emptyLanes(context, lanes, signal);
     const waiting = new Set(lanes.filter((lane) => !empty.has(lane)).map(({ group }) => group));
     for (const group of waiting) onGroup(group);
-    if ((await forget(parts, [...empty], signal)) < kvs.length) isAnyLeft = true;
+    if ((await forget(context, [...empty], signal)) < kvs.length) isAnyLeft = true;
     if (!more) return isAnyLeft;
     rest = { ...all, key: Buffer.concat([last.key, Buffer.of(0)]) };
   }
@@ -90,7 +90,7 @@ async function lookAtGroups(
 
 /** Those in which no job waits. */
 async function emptyLanes(
-  { connection }: QueueParts,
+  { connection }: QueueContext,
   lanes: readonly GroupLane[],
   signal: AbortSignal,
 ): Promise<ReadonlySet<GroupLane>> {
@@ -120,7 +120,7 @@ function laneOf(layout: QueueLayout, floor: KeyValue): GroupLane {
  * @returns how many it has deleted
  */
 async function forget(
-  { connection, layout }: QueueParts,
+  { connection, layout }: QueueContext,
   lanes: readonly GroupLane[],
   signal: AbortSignal,
 ): Promise<number> {
@@ -156,7 +156,7 @@ async function forget(
  * A job that has a slot runs, or waits among the ready jobs at the key that its `place` names. All of that is read at one
  * revision; whoever fills the slot after that puts its key anew, which the transaction sees.
  */
-async function freeLostSlots({ connection, layout }: QueueParts, signal: AbortSignal): Promise<void> {
+async function freeLostSlots({ connection, layout }: QueueContext, signal: AbortSignal): Promise<void> {
   const { store } = connection;
   const { revision, results } = await readTogether(
     store,

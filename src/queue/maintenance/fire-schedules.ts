@@ -5,11 +5,18 @@ import { readTogether } from '../../store/read/read-together.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { isStillEmpty } from './is-still-empty.js';
 import { repeatWithTimer, type WakeTimer } from './wake-timer.js';
-import { type Calendar, calendarOf } from '../calendar.js';
-import { encode, freshRecord, type JobBody } from '../job.js';
-import { aboveFloors, floorReads, laneKeyFor, lanesOfAll, putJobUnlessKnown } from '../put-job.js';
-import { dueInstants, firedId, isSameTiming, nameIn, scheduleIn, type ScheduleRecord } from '../schedule.js';
-import type { QueueParts } from '../settle.js';
+import { type Calendar, calendarOf } from '../schedule/calendar.js';
+import { encode, freshRecord, type JobBody } from '../model/records.js';
+import { aboveFloors, floorReads, laneKeyFor, lanesOfAll, putJobUnlessKnown } from '../model/put-job.js';
+import {
+  dueInstants,
+  firedId,
+  isSameTiming,
+  nameIn,
+  scheduleIn,
+  type ScheduleRecord,
+} from '../schedule/schedule.js';
+import type { QueueContext } from '../model/context.js';
 
 /** How many missed instants one transaction makes up for. */
 const jobsPerTransaction = 25;
@@ -38,23 +45,23 @@ interface FoundSchedule {
  * @param onGroup called with each group that has got a waiting job
  */
 export function fireSchedules(
-  parts: QueueParts,
+  context: QueueContext,
   onGroup: (group: string) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  return repeatWithTimer(parts.connection.runtime, signal, (timer) =>
-    fireForAWhile(parts, onGroup, timer, signal),
+  return repeatWithTimer(context.connection.runtime, signal, (timer) =>
+    fireForAWhile(context, onGroup, timer, signal),
   );
 }
 
 /** Reads all schedules, and fires them until it is time to read them again. */
 async function fireForAWhile(
-  parts: QueueParts,
+  context: QueueContext,
   onGroup: (group: string) => void,
   timer: WakeTimer,
   signal: AbortSignal,
 ): Promise<void> {
-  const { connection, layout } = parts;
+  const { connection, layout } = context;
   const { runtime, store } = connection;
   const { header, kvs } = await store.get(prefix(layout.schedules), { signal });
   let rereadAt = runtime.wallNow() + rereadMs;
@@ -80,7 +87,7 @@ async function fireForAWhile(
       for (const [key, kv] of changes.splice(0)) {
         const known = schedules.get(key);
         if (known && known.kv.modRevision === kv?.modRevision) continue; // this process has fired it
-        const schedule = kv && (await findSchedule(parts, kv, known));
+        const schedule = kv && (await findSchedule(context, kv, known));
         if (schedule) schedules.set(key, schedule);
         else schedules.delete(key);
       }
@@ -89,7 +96,7 @@ async function fireForAWhile(
         timer.noLaterThan(schedule.next);
         if (schedule.next > runtime.wallNow()) continue;
         try {
-          const fired = await fire(parts, schedule, onGroup, signal);
+          const fired = await fire(context, schedule, onGroup, signal);
           changes.push([key, fired ?? (await store.get(key, { signal })).kvs[0]]);
         } catch (error) {
           failures.push(error);
@@ -109,7 +116,7 @@ async function fireForAWhile(
 
 /** undefined if it never fires again, if another program wrote it, or if this version of the library cannot fire it. */
 async function findSchedule(
-  { layout }: QueueParts,
+  { layout }: QueueContext,
   kv: KeyValue,
   known: FoundSchedule | undefined,
 ): Promise<FoundSchedule | undefined> {
@@ -136,7 +143,7 @@ async function findSchedule(
  * @returns the schedule as it is after that; undefined if it has changed since it was read, or another process was faster
  */
 async function fire(
-  { connection, layout }: QueueParts,
+  { connection, layout }: QueueContext,
   { name, kv, record, calendar }: FoundSchedule,
   onGroup: (group: string) => void,
   signal: AbortSignal,

@@ -12,9 +12,9 @@ import { backoffMs, type BackoffPolicy, restartBackoff } from '../../store/reque
 import { promoteDelayed } from './promote-delayed.js';
 import { checkGroups } from './check-groups.js';
 import { fireSchedules } from './fire-schedules.js';
-import { releaseHeld } from './release-held.js';
+import { releaseHeld } from './resolve-dependencies.js';
 import { type RescueOptions, rescueOrphans } from './rescue-orphans.js';
-import type { QueueParts } from '../settle.js';
+import type { QueueContext } from '../model/context.js';
 
 const taskBackoff: BackoffPolicy = { ...restartBackoff, minMs: 50 };
 
@@ -46,14 +46,14 @@ type MaintenanceTask = (signal: AbortSignal) => Promise<void>;
  * that were used once.
  */
 export class Maintenance {
-  readonly #parts: QueueParts;
+  readonly #context: QueueContext;
   readonly #options: RescueOptions;
   readonly #acquirer: Acquirer;
 
-  constructor(parts: QueueParts, options: RescueOptions) {
-    const { connection, layout } = parts;
+  constructor(context: QueueContext, options: RescueOptions) {
+    const { connection, layout } = context;
     const line = new Line({ prefix: layout.maintenance, title: `maintenance of ${layout.title}` });
-    this.#parts = parts;
+    this.#context = context;
     this.#options = options;
     const { idleViews: views } = connection;
     this.#acquirer = new Acquirer(connection, { lines: [line], title: line.title, views });
@@ -65,7 +65,7 @@ export class Maintenance {
    * @returns to be called when the call that needs it has ended; never, to stay in line until the connection closes
    */
   use(): () => void {
-    const { connection, layout } = this.#parts;
+    const { connection, layout } = this.#context;
     const upkeeps = maintained.get(connection) ?? new Map<string, Upkeep>();
     maintained.set(connection, upkeeps);
     let upkeep = upkeeps.get(layout.prefix);
@@ -84,7 +84,7 @@ export class Maintenance {
 
   /** Never rejects. @param forget called when it ends: whoever uses the queue from then on begins anew */
   async #endWhenUnused(upkeep: Upkeep, forget: () => void): Promise<void> {
-    const { connection, layout } = this.#parts;
+    const { connection, layout } = this.#context;
     const { closing, runtime, store } = connection;
     const isUnused = async (): Promise<boolean> => {
       if (upkeep.uses > 0) return false;
@@ -107,7 +107,7 @@ export class Maintenance {
 
   /** Never rejects. */
   async #run(over: AbortSignal): Promise<void> {
-    const { connection } = this.#parts;
+    const { connection } = this.#context;
     const { closing, runtime } = connection;
     let failures = 0;
     while (!closing.aborted && !over.aborted) {
@@ -130,18 +130,18 @@ export class Maintenance {
   async #maintain(signal: AbortSignal): Promise<void> {
     const { onGroup } = this.#options;
     const tasks: readonly MaintenanceTask[] = [
-      (over) => rescueOrphans(this.#parts, this.#options, over),
-      (over) => promoteDelayed(this.#parts, onGroup, over),
-      (over) => checkGroups(this.#parts, onGroup, over),
-      (over) => fireSchedules(this.#parts, onGroup, over),
-      (over) => releaseHeld(this.#parts, onGroup, over),
+      (over) => rescueOrphans(this.#context, this.#options, over),
+      (over) => promoteDelayed(this.#context, onGroup, over),
+      (over) => checkGroups(this.#context, onGroup, over),
+      (over) => fireSchedules(this.#context, onGroup, over),
+      (over) => releaseHeld(this.#context, onGroup, over),
     ];
     await Promise.all(tasks.map((task) => this.#repeat(task, signal)));
   }
 
   /** Starts a task again whenever it fails, after a pause. Never rejects. */
   async #repeat(task: MaintenanceTask, signal: AbortSignal): Promise<void> {
-    const { runtime } = this.#parts.connection;
+    const { runtime } = this.#context.connection;
     let failures = 0;
     while (!signal.aborted) {
       const startedAt = runtime.now();

@@ -5,11 +5,11 @@ import { readTogether } from '../../store/read/read-together.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { WakeTimer } from './wake-timer.js';
-import { bodyIn, encode, recordIn } from '../job.js';
-import { idIn } from '../lane.js';
-import type { QueueLayout } from '../layout.js';
-import { delayedRecord, delayIn, toGroup, toReady, withoutDelay } from '../moves.js';
-import type { QueueParts } from '../settle.js';
+import { bodyIn, encode, recordIn } from '../model/records.js';
+import { idIn } from '../model/lane.js';
+import type { QueueLayout } from '../model/keys.js';
+import { delayedRecord, delayIn, toGroup, toReady, withoutDelay } from '../model/moves.js';
+import type { QueueContext } from '../model/context.js';
 
 /** How far ahead to look for the next job that becomes due, at first; while there is none, eight times as far each time. */
 const aheadMs = 10_000;
@@ -43,14 +43,14 @@ interface Misdated {
  * @param onGroup called with each group that has got a waiting job
  */
 export async function promoteDelayed(
-  parts: QueueParts,
+  context: QueueContext,
   onGroup: (group: string) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  const timer = new WakeTimer(parts.connection.runtime, signal);
-  const promotion = new DelayedPromotion(parts, onGroup, timer, signal);
-  const watch = parts.connection.store.listen(
-    prefix(parts.layout.delayed),
+  const timer = new WakeTimer(context.connection.runtime, signal);
+  const promotion = new DelayedPromotion(context, onGroup, timer, signal);
+  const watch = context.connection.store.listen(
+    prefix(context.layout.delayed),
     { exclude: ['delete'] },
     {
       // Reads what was put before the watch began.
@@ -71,7 +71,7 @@ export async function promoteDelayed(
 }
 
 class DelayedPromotion {
-  readonly #parts: QueueParts;
+  readonly #context: QueueContext;
   readonly #onGroup: (group: string) => void;
   readonly #timer: WakeTimer;
   readonly #signal: AbortSignal;
@@ -85,8 +85,13 @@ class DelayedPromotion {
   /** By the ids of the jobs. */
   readonly #misdated = new Map<string, Misdated>();
 
-  constructor(parts: QueueParts, onGroup: (group: string) => void, timer: WakeTimer, signal: AbortSignal) {
-    this.#parts = parts;
+  constructor(
+    context: QueueContext,
+    onGroup: (group: string) => void,
+    timer: WakeTimer,
+    signal: AbortSignal,
+  ) {
+    this.#context = context;
     this.#onGroup = onGroup;
     this.#timer = timer;
     this.#signal = signal;
@@ -100,7 +105,7 @@ class DelayedPromotion {
   onPut(revision: bigint, events: readonly StoreEvent[]): void {
     this.#toldTo = revision;
     for (const { kv } of events) {
-      const due = dueIn(this.#parts.layout, kv);
+      const due = dueIn(this.#context.layout, kv);
       this.#from = Math.min(this.#from, due);
       this.#timer.noLaterThan(due);
       if (this.#isMisdated(kv)) this.#timer.noLaterThan(0);
@@ -109,7 +114,7 @@ class DelayedPromotion {
 
   /** Makes ready what is due, and sets the timer to the next time. */
   async promote(): Promise<void> {
-    const { connection, layout } = this.#parts;
+    const { connection, layout } = this.#context;
     const { runtime, store } = connection;
     const signal = this.#signal;
     signal.throwIfAborted();
@@ -143,7 +148,7 @@ class DelayedPromotion {
 
   /** @returns false if some of the jobs had changed meanwhile, or are to be moved to another time */
   async #promote(waiting: readonly KeyValue[]): Promise<boolean> {
-    const { connection, layout } = this.#parts;
+    const { connection, layout } = this.#context;
     const due = waiting.filter((kv) => !this.#isToMove(kv));
     const reads = due.map(({ key }) => get(layout.job(idIn(toText(key)))));
     const [{ revision, results }, session] = await Promise.all([
@@ -193,7 +198,7 @@ class DelayedPromotion {
 
   /** To be asked when the job was put just now. If the clock that has dated it differs from this one, it is moved soon. */
   #isMisdated(kv: KeyValue): boolean {
-    const { layout, connection } = this.#parts;
+    const { layout, connection } = this.#context;
     const ms = delayIn(layout, kv)?.ms;
     if (ms === undefined) return false;
     const due = connection.runtime.wallNow() + ms;
@@ -203,7 +208,7 @@ class DelayedPromotion {
   }
 
   async #moveMisdated(): Promise<void> {
-    const { layout, connection } = this.#parts;
+    const { layout, connection } = this.#context;
     while (this.#misdated.size > 0) {
       const some = [...this.#misdated].slice(0, perTransaction);
       const moves = some.map(([id, { kv, due }]) => {

@@ -1,10 +1,10 @@
 import { toText } from '../../base/bytes.js';
 import { compare, get, prefix, put, remove, txn } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { encode, runIn } from '../job.js';
-import type { Move } from '../moves.js';
-import { Search, type WaitingJob } from '../search.js';
-import type { QueueParts } from '../settle.js';
+import { encode, runIn } from '../model/records.js';
+import type { Move } from '../model/moves.js';
+import { Search, type WaitingJob } from '../model/search.js';
+import type { QueueContext } from '../model/context.js';
 
 /** The most jobs that one transaction makes ready. */
 const maxPromoted = 16;
@@ -24,14 +24,14 @@ const maxConflicts = 5;
 export class GroupPromotion {
   /** This process works on jobs of the queue: its own number of slots counts. */
   isWorker = false;
-  readonly #parts: QueueParts;
+  readonly #context: QueueContext;
   readonly #concurrency: number;
   /** The groups that are being looked at; true if a group has to be looked at once more. */
   readonly #underWay = new Map<string, boolean>();
 
   /** @param concurrency how many slots a group has */
-  constructor(parts: QueueParts, concurrency: number) {
-    this.#parts = parts;
+  constructor(context: QueueContext, concurrency: number) {
+    this.#context = context;
     this.#concurrency = concurrency;
   }
 
@@ -41,7 +41,7 @@ export class GroupPromotion {
    * @param group undefined: nothing to do
    */
   promote(group: string | undefined): void {
-    const { connection } = this.#parts;
+    const { connection } = this.#context;
     if (group === undefined || connection.closing.aborted) return;
     const isUnderWay = this.#underWay.has(group);
     this.#underWay.set(group, true);
@@ -50,10 +50,10 @@ export class GroupPromotion {
 
   /** Never rejects: what is left undone is done by the maintenance. */
   async #promote(group: string): Promise<void> {
-    const search = new Search(this.#parts.connection.store, this.#parts.layout.group(group));
+    const search = new Search(this.#context.connection.store, this.#context.layout.group(group));
     while (this.#underWay.get(group)) {
       this.#underWay.set(group, false);
-      await this.#fill(group, search, this.#parts.connection.closing).catch(() => {});
+      await this.#fill(group, search, this.#context.connection.closing).catch(() => {});
     }
     this.#underWay.delete(group);
   }
@@ -62,12 +62,12 @@ export class GroupPromotion {
     let concurrency = this.#concurrency;
     let conflicts = 0;
     while (conflicts < maxConflicts) {
-      const { promoted, holders } = await tryToPromote(this.#parts, search, { group, concurrency }, signal);
+      const { promoted, holders } = await tryToPromote(this.#context, search, { group, concurrency }, signal);
       if (promoted === 0) conflicts++;
       else if (promoted === maxPromoted) conflicts = 0;
       else if (promoted !== undefined || holders.length === 0 || this.isWorker) return;
       else {
-        const slots = await slotsOfWorkers(this.#parts, holders, signal);
+        const slots = await slotsOfWorkers(this.#context, holders, signal);
         if (slots <= concurrency) return;
         concurrency = slots;
       }
@@ -83,7 +83,7 @@ interface Promotion {
 }
 
 async function tryToPromote(
-  { connection, layout }: QueueParts,
+  { connection, layout }: QueueContext,
   search: Search,
   { group, concurrency }: { readonly group: string; readonly concurrency: number },
   signal: AbortSignal,
@@ -132,7 +132,7 @@ async function tryToPromote(
 
 /** How many slots a group has by the workers that run these jobs of it: the largest of their numbers; 0 if none says so. */
 async function slotsOfWorkers(
-  { connection, layout }: QueueParts,
+  { connection, layout }: QueueContext,
   ids: readonly string[],
   signal: AbortSignal,
 ): Promise<number> {

@@ -5,11 +5,11 @@ import { readTogether } from '../../store/read/read-together.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { isStillEmpty } from './is-still-empty.js';
 import { repeatWithTimer, type WakeTimer } from './wake-timer.js';
-import { withError } from '../failed-attempt.js';
-import { bodyIn, recordIn, runIn } from '../job.js';
-import { idIn } from '../lane.js';
-import { type KnownJob, type Move, toDead, toReady } from '../moves.js';
-import type { QueueParts } from '../settle.js';
+import { withError } from '../model/attempts.js';
+import { bodyIn, recordIn, runIn } from '../model/records.js';
+import { idIn } from '../model/lane.js';
+import { type KnownJob, type Move, toDead, toReady } from '../model/moves.js';
+import type { QueueContext } from '../model/context.js';
 
 /** How often to read all running jobs, and how often while there are none: some etcd versions lose events. */
 const rereadMs = 60_000;
@@ -33,20 +33,24 @@ export interface RescueOptions {
  *
  * Several processes may do this at a time: each transaction compares what it replaces, and that there is still no claim.
  */
-export function rescueOrphans(parts: QueueParts, options: RescueOptions, signal: AbortSignal): Promise<void> {
-  return repeatWithTimer(parts.connection.runtime, signal, (timer) =>
-    rescueForAWhile(parts, options, timer, signal),
+export function rescueOrphans(
+  context: QueueContext,
+  options: RescueOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  return repeatWithTimer(context.connection.runtime, signal, (timer) =>
+    rescueForAWhile(context, options, timer, signal),
   );
 }
 
 /** Reads all running jobs, and follows them until it is time to read them again. */
 async function rescueForAWhile(
-  parts: QueueParts,
+  context: QueueContext,
   options: RescueOptions,
   timer: WakeTimer,
   signal: AbortSignal,
 ): Promise<void> {
-  const { connection, layout } = parts;
+  const { connection, layout } = context;
   const { runtime, store } = connection;
   const { header, kvs } = await store.get(prefix(layout.active), { signal });
   const jobs = new RunningJobs(layout.active);
@@ -78,7 +82,7 @@ async function rescueForAWhile(
       timer.reset(runtime.wallNow() + rereadMs);
       runtime.probe('queue.orphans');
       for (const [id, orphan] of jobs.orphans) {
-        const isDone = await rescue(parts, orphan, options, signal).catch((error: unknown) => {
+        const isDone = await rescue(context, orphan, options, signal).catch((error: unknown) => {
           if (!isConclaveError(error, 'CONFLICT')) throw error;
           return true; // a newer version of this library has put it, and will move it
         });
@@ -139,7 +143,7 @@ class RunningJobs {
 
 /** @returns false if something had changed since it was read */
 async function rescue(
-  { connection, layout, retention }: QueueParts,
+  { connection, layout, retention }: QueueContext,
   orphan: KeyValue,
   options: RescueOptions,
   signal: AbortSignal,

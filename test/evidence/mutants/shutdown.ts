@@ -25,7 +25,7 @@ export const shutdownMutants: readonly Mutant[] = [
   {
     name: 'shutdown: close crashes a process that has not awaited its outbox relay',
     file: 'src/outbox/relay-outbox.ts',
-    find: 'handledOnClose(Queue.partsOf(queue).connection, relaying)',
+    find: 'handledOnClose(Queue.contextOf(queue).connection, relaying)',
     replace: 'relaying',
     test: 'shutdown-1',
   },

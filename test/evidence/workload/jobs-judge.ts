@@ -1,4 +1,4 @@
-import { QueueLayout } from '../../../src/queue/layout.js';
+import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { numberOf, textOf } from '../history/facts.js';
 import { judgeDelivery } from '../history/invariants/delivery.js';
 import { judgeErrors } from '../history/invariants/reasons.js';

@@ -6,7 +6,7 @@ import {
   type Queue,
   type QueueOptions,
 } from '../../../src/index.js';
-import type { EnqueueOptions } from '../../../src/queue/queue-options.js';
+import type { EnqueueOptions } from '../../../src/queue/model/options.js';
 import type { Desk } from './workload.js';
 
 /**

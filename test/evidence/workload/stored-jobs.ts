@@ -1,5 +1,5 @@
-import { idIn } from '../../../src/queue/lane.js';
-import { QueueLayout } from '../../../src/queue/layout.js';
+import { idIn } from '../../../src/queue/model/lane.js';
+import { QueueLayout } from '../../../src/queue/model/keys.js';
 import { parseFacts } from '../history/facts.js';
 import { type Life, livesOf } from '../history/lives.js';
 import type { Change, Facts } from '../history/record.js';

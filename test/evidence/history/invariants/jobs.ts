@@ -1,6 +1,6 @@
 import { sessionKey } from '../../../../src/base/keys.js';
-import { idIn } from '../../../../src/queue/lane.js';
-import { QueueLayout } from '../../../../src/queue/layout.js';
+import { idIn } from '../../../../src/queue/model/lane.js';
+import { QueueLayout } from '../../../../src/queue/model/keys.js';
 import type { Life } from '../lives.js';
 
 /** A job as etcd recorded it: all keys that were ever stored under its id. */

@@ -1,0 +1,131 @@
+import type { IfFailed, Prerequisite } from '../model/records.js';
+import { prepareJob, type PreparedJob } from '../model/prepare-job.js';
+import type { CheckedQueueOptions, EnqueueOptions } from '../model/options.js';
+import type { QueueContext } from '../model/context.js';
+
+/** The options of a job that has dependencies or dependents. See `Queue.enqueueFlow`. */
+export interface FlowOptions extends EnqueueOptions {
+  readonly id: string;
+  /** The ids of the jobs in this flow that must complete before this job starts. @default none */
+  readonly after?: readonly string[];
+  /**
+   * What happens to the jobs that depend on this job if it fails permanently:
+   *
+   * - `hold`: they keep waiting while it is in the dead-letter queue, so retrying it with `deadLetters.retry`
+   *   resumes the whole flow. If it is dropped or canceled, they are dead-lettered.
+   * - `fail`: they are dead-lettered immediately.
+   * - `run`: they run anyway, even if it is canceled.
+   *
+   * @default 'hold'
+   */
+  readonly dependentsIfFailed?: IfFailed;
+}
+
+const policies: readonly IfFailed[] = ['hold', 'fail', 'run'];
+
+/** With a value as large as may be, a request stays below the 1.5 MB that the server takes. */
+const maxAfterBytes = 400_000;
+
+/**
+ * Checks the jobs of a flow, and completes them. No I/O.
+ *
+ * @returns them so that each comes after those that it waits for
+ * @throws TypeError, RangeError, InvalidValueError
+ */
+export async function prepareFlow(
+  context: QueueContext,
+  options: CheckedQueueOptions,
+  jobs: readonly (FlowOptions & { readonly value: unknown })[],
+): Promise<readonly PreparedJob[]> {
+  const what = `${context.layout.title}: enqueueFlow`;
+  if (!Array.isArray(jobs))
+    throw new TypeError(`${what}: expected an array of { id, value, after, ...options }`);
+  if (options.keepMs === 0)
+    throw new RangeError(
+      `${what}: the queue's keepMs is 0, but the outcome of a job must be retained until its dependents start. Set keepMs to at least 1000.`,
+    );
+  const byId = checkIds(jobs, what);
+  const prepared: PreparedJob[] = [];
+  const ifFailedOf = new Map<string, IfFailed>();
+  for (const { value, after = [], dependentsIfFailed = 'hold', ...rest } of inOrder(byId, what)) {
+    ifFailedOf.set(rest.id, dependentsIfFailed);
+    const job = await prepareJob(context, options, value, rest);
+    if (after.length === 0) {
+      prepared.push(job);
+      continue;
+    }
+    const prerequisites = after.map((id): Prerequisite => {
+      const ifFailed = ifFailedOf.get(id) ?? 'hold';
+      return ifFailed === 'hold' ? { id } : { id, ifFailed };
+    });
+    const bytes = Buffer.byteLength(JSON.stringify(prerequisites));
+    if (bytes > maxAfterBytes)
+      throw new RangeError(
+        `${what}: job ${JSON.stringify(rest.id)} has too many dependencies: their ids total ${bytes} bytes (maximum ` +
+          `${maxAfterBytes}). Split them among intermediate jobs.`,
+      );
+    prepared.push({ ...job, bytes: job.bytes + bytes, after: prerequisites });
+  }
+  return prepared;
+}
+
+type FlowJobs = ReadonlyMap<string, FlowOptions & { readonly value: unknown }>;
+
+function checkIds(jobs: readonly (FlowOptions & { readonly value: unknown })[], what: string): FlowJobs {
+  const byId = new Map<string, FlowOptions & { readonly value: unknown }>();
+  for (const job of jobs) {
+    const { id, dependentsIfFailed = 'hold' } = job;
+    if (typeof id !== 'string') throw new TypeError(`${what}: every job must have an id`);
+    if (byId.has(id)) throw new TypeError(`${what}: two jobs have the id ${JSON.stringify(id)}`);
+    if (job.replace) throw new TypeError(`${what}: replace is not supported in a flow. Use reuseId instead.`);
+    if (!policies.includes(dependentsIfFailed))
+      throw new TypeError(
+        `${what}: dependentsIfFailed must be one of ${policies.join(', ')}; got ${JSON.stringify(dependentsIfFailed)}`,
+      );
+    byId.set(id, job);
+  }
+  for (const { id, after = [] } of jobs) {
+    const name = `${what}: job ${JSON.stringify(id)}`;
+    if (!Array.isArray(after)) throw new TypeError(`${name}: after must be an array of ids`);
+    if (new Set(after).size < after.length) throw new TypeError(`${name} lists the same job twice in after`);
+    for (const other of after as readonly string[])
+      if (!byId.has(other))
+        throw new TypeError(`${name} depends on ${JSON.stringify(other)}, which is not in this flow`);
+  }
+  return byId;
+}
+
+/** Each job after those that it waits for, otherwise in the order given. @throws TypeError if some wait for each other */
+function inOrder(jobs: FlowJobs, what: string): readonly (FlowOptions & { readonly value: unknown })[] {
+  const dependents = new Map<string, string[]>([...jobs.keys()].map((id) => [id, []]));
+  /** For how many others a job waits that are not in the order yet. */
+  const missing = new Map<string, number>();
+  for (const { id, after = [] } of jobs.values()) {
+    missing.set(id, after.length);
+    for (const other of after) dependents.get(other)?.push(id);
+  }
+  const order = [...jobs.keys()].filter((id) => missing.get(id) === 0);
+  for (const id of order)
+    for (const dependent of dependents.get(id) ?? []) {
+      const left = (missing.get(dependent) ?? 0) - 1;
+      missing.set(dependent, left);
+      if (left === 0) order.push(dependent);
+    }
+  if (order.length < jobs.size) {
+    const circle = circleAmong(jobs, new Set(order));
+    throw new TypeError(`${what}: the dependencies form a cycle: ${circle.join(' after ')}`);
+  }
+  return order.flatMap((id) => jobs.get(id) ?? []);
+}
+
+/** @param ordered all jobs that wait for no circle: each other one waits for another such */
+function circleAmong(jobs: FlowJobs, ordered: ReadonlySet<string>): readonly string[] {
+  const path = new Set<string>();
+  let next = [...jobs.keys()].find((id) => !ordered.has(id));
+  while (next !== undefined && !path.has(next)) {
+    path.add(next);
+    next = jobs.get(next)?.after?.find((id) => !ordered.has(id));
+  }
+  const circle = [...path].slice([...path].indexOf(next ?? ''));
+  return [...circle, next ?? ''].map((id) => JSON.stringify(id));
+}

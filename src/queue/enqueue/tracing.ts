@@ -1,0 +1,31 @@
+import { type Activities, Activity } from '../../base/activity.js';
+import type { QueueContext } from '../model/context.js';
+import type { PreparedJob } from '../model/prepare-job.js';
+
+export type Sending = Activity<Activities['enqueue']>;
+
+/** The trace context that each job of a full transaction can carry without exceeding etcd's request limit. */
+const maxTraceBytes = 1_000;
+
+export function beginSending(
+  { connection, layout }: QueueContext,
+  jobs: readonly PreparedJob[],
+): Sending | undefined {
+  return Activity.start('enqueue', connection.runtime, () => ({
+    namespace: connection.namespace,
+    queue: layout.name,
+    ids: jobs.map(({ id }) => id),
+    trace: {},
+  }));
+}
+
+/**
+ * Adds the producer's trace context to a job. If the context is too large, its longest fields are dropped,
+ * which removes baggage before ids.
+ */
+export function withTrace(job: PreparedJob, sending: Sending | undefined): PreparedJob {
+  if (!sending) return job;
+  const fields = Object.entries(sending.facts.trace).sort(([, a], [, b]) => a.length - b.length);
+  while (Buffer.byteLength(JSON.stringify(fields)) > maxTraceBytes) fields.pop();
+  return fields.length === 0 ? job : { ...job, body: { ...job.body, trace: Object.fromEntries(fields) } };
+}

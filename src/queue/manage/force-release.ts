@@ -1,0 +1,21 @@
+import { checkOptions } from '../../base/wait.js';
+import { checkReason, messageOf, revokeTicket } from '../../hold/request-release.js';
+import { withStoreTimeout } from '../../hold/with-store-timeout.js';
+import { prefix } from '../../store/model/operations.js';
+import type { QueueContext } from '../model/context.js';
+
+/** See `Queue.forceRelease`. */
+export async function forceRelease(
+  { connection, layout }: QueueContext,
+  id: string,
+  options: { readonly reason?: string },
+): Promise<boolean> {
+  const claims = prefix(layout.claimsOf(id)); // a bad id is an error before any I/O
+  const what = `${layout.title}: forceRelease`;
+  checkOptions(options, ['reason'], what);
+  const message = messageOf(connection, checkReason(options.reason, what));
+  return withStoreTimeout(connection, what, async (wait) => {
+    const { kvs } = await connection.store.get(claims, { signal: wait.signal });
+    return kvs[0] !== undefined && revokeTicket(connection, kvs[0], message, wait);
+  });
+}

@@ -1,0 +1,10 @@
+import type { ClientContext } from '../../hold/client-context.js';
+import type { QueueLayout } from './keys.js';
+import type { Retention } from './retention.js';
+
+/** The dependencies that all components of one queue share. */
+export interface QueueContext {
+  readonly connection: ClientContext;
+  readonly layout: QueueLayout;
+  readonly retention: Retention;
+}

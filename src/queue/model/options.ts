@@ -1,0 +1,265 @@
+import { encodeName } from '../../base/keys.js';
+import { checkDuration, checkIntegerRange } from '../../base/numbers.js';
+import { maxTimerMs, toWallMs } from '../../base/runtime.js';
+import { checkSchema, type StandardSchema } from '../../base/schema.js';
+import { checkOptions, checkTimeout } from '../../base/wait.js';
+import type { Backoff } from './records.js';
+
+export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
+  /**
+   * Validates values when they are enqueued, and again when they are received.
+   *
+   * @default any JSON-serializable value
+   */
+  readonly schema?: Schema;
+  /**
+   * The number of failed attempts after which a job is dead-lettered. `enqueue` can override it. @default 3
+   */
+  readonly attempts?: number;
+  /** The exponential backoff between attempts. `enqueue` can override it. */
+  readonly backoff?: Backoff;
+  /**
+   * The timeout of each attempt, in milliseconds. When it expires, `delivery.signal` aborts, the attempt
+   * fails, and the job's group continues, even if the handler keeps running. It applies to the jobs that this
+   * process runs. `enqueue` can override it.
+   *
+   * @default Infinity
+   */
+  readonly timeoutMs?: number;
+  /**
+   * The number of workers that can be lost while running a job before the job is dead-lettered. @default 3
+   */
+  readonly maxCrashes?: number;
+  /**
+   * The maximum number of waiting and running jobs, beyond which `enqueue` rejects. The limit is not stored
+   * in etcd, so each process applies its own value.
+   *
+   * @default Infinity
+   */
+  readonly maxSize?: number;
+  /**
+   * The maximum number of jobs running concurrently across all processes. The limit is not stored in etcd.
+   * While two versions of an application use different values, the larger value applies.
+   *
+   * @default Infinity
+   */
+  readonly maxRunning?: number;
+  /** The maximum number of jobs per group that are running or ready to run. @default 1 */
+  readonly groupConcurrency?: number;
+  /**
+   * How long to retain results and caller-supplied ids after a job finishes, in milliseconds. Enqueueing the
+   * same id within this time does not create a new job. Must be 0 (retain nothing) or at least 1000.
+   *
+   * @default 3600000
+   */
+  readonly keepMs?: number;
+}
+
+export interface EnqueueOptions {
+  /**
+   * The job id, which makes `enqueue` idempotent. No second job with this id is created while the job is in
+   * the queue or the dead-letter queue, or for `keepMs` after it finishes.
+   *
+   * @default a generated id
+   */
+  readonly id?: string;
+  /**
+   * Allows the id to be reused as soon as its job has finished. The new job replaces the stored result or
+   * dead-letter job with that id. While a job with this id is waiting or running, nothing is enqueued.
+   * Requires `id`.
+   *
+   * @default false
+   */
+  readonly reuseId?: boolean;
+  /**
+   * Makes the latest call win. Requires `id`.
+   *
+   * - If a job with this id is waiting, it gets the new value. It gets a new due time only if you pass
+   *   `delayMs` or `runAt`, and otherwise keeps its old one. Combine `replace` with `delayMs` to debounce.
+   * - If the job is running, it runs once more afterward, with the new value.
+   * - Otherwise, this behaves like `reuseId`.
+   *
+   * @default false
+   */
+  readonly replace?: boolean;
+  /** The priority, from 0 to 9. Jobs with a higher number are claimed first. @default 0 */
+  readonly priority?: number;
+  /**
+   * The earliest time the job can run, as a Date or in milliseconds since the Unix epoch.
+   * @default immediately
+   */
+  readonly runAt?: Date | number;
+  /** The delay before the job can run, in milliseconds. Cannot be combined with `runAt`. @default 0 */
+  readonly delayMs?: number;
+  /**
+   * The time after which the job must not start. A worker that claims it later dead-letters it instead of
+   * running it.
+   *
+   * @default never
+   */
+  readonly expiresAt?: Date | number;
+  /** The number of failed attempts after which the job is dead-lettered. @default the queue's `attempts` */
+  readonly attempts?: number;
+  /** The exponential backoff between attempts. @default the queue's `backoff` */
+  readonly backoff?: Backoff;
+  /**
+   * The timeout of each attempt, in milliseconds. See `QueueOptions.timeoutMs`.
+   *
+   * @default the `timeoutMs` of the worker's queue
+   */
+  readonly timeoutMs?: number;
+  /**
+   * The job's group, such as a tenant. Jobs in a group share a concurrency limit (`groupConcurrency`) and do
+   * not block other jobs.
+   */
+  readonly group?: string;
+}
+
+const enqueueOptionNames = [
+  'id',
+  'reuseId',
+  'replace',
+  'priority',
+  'runAt',
+  'delayMs',
+  'expiresAt',
+  'attempts',
+  'backoff',
+  'timeoutMs',
+  'group',
+] satisfies (keyof EnqueueOptions)[];
+
+export type CheckedQueueOptions = Required<Omit<QueueOptions, 'schema' | 'backoff'>> & {
+  readonly schema: StandardSchema | undefined;
+  readonly backoff: Required<Backoff>;
+};
+
+const queueOptionNames = [
+  'schema',
+  'attempts',
+  'backoff',
+  'timeoutMs',
+  'maxCrashes',
+  'maxSize',
+  'maxRunning',
+  'groupConcurrency',
+  'keepMs',
+] satisfies (keyof QueueOptions)[];
+
+const defaultBackoff: Required<Backoff> = { minMs: 1_000, maxMs: 3_600_000 };
+
+/** @throws TypeError, RangeError */
+export function checkQueueOptions(options: QueueOptions, what: string): CheckedQueueOptions {
+  checkOptions(options, queueOptionNames, what);
+  const { schema, attempts = 3, maxCrashes = 3, groupConcurrency = 1 } = options;
+  const { timeoutMs = Infinity, maxSize = Infinity, maxRunning = Infinity, keepMs = 3_600_000 } = options;
+  if (schema !== undefined) checkSchema(schema, `${what}: schema`);
+  checkTimeout(keepMs, `${what}: keepMs`);
+  if (keepMs === Infinity || (keepMs > 0 && keepMs < 1_000))
+    throw new RangeError(`${what}: keepMs must be 0, or finite and at least 1000, got ${keepMs}`);
+  return {
+    schema,
+    attempts: checkIntegerRange(attempts, `${what}: attempts`),
+    backoff: checkBackoff(options.backoff ?? {}, defaultBackoff, what),
+    timeoutMs: checkTimeLimit(timeoutMs, what),
+    maxCrashes: checkIntegerRange(maxCrashes, `${what}: maxCrashes`),
+    maxSize: maxSize === Infinity ? maxSize : checkIntegerRange(maxSize, `${what}: maxSize`),
+    maxRunning: maxRunning === Infinity ? maxRunning : checkIntegerRange(maxRunning, `${what}: maxRunning`),
+    groupConcurrency: checkIntegerRange(groupConcurrency, `${what}: groupConcurrency`),
+    keepMs,
+  };
+}
+
+export type CheckedEnqueueOptions = Omit<
+  EnqueueOptions,
+  'runAt' | 'delayMs' | 'expiresAt' | 'backoff' | 'reuseId' | 'replace'
+> & {
+  readonly priority: number;
+  readonly attempts: number;
+  readonly backoff: Required<Backoff>;
+  readonly runAt: number | undefined;
+  readonly delayMs: number | undefined;
+  readonly expiresAt: number | undefined;
+};
+
+/** @param now wall clock @throws TypeError, RangeError */
+export function checkEnqueueOptions(
+  options: EnqueueOptions,
+  defaults: CheckedQueueOptions,
+  now: number,
+  what: string,
+): CheckedEnqueueOptions {
+  checkOptions(options, enqueueOptionNames, what);
+  const { id, group, priority = 0, attempts = defaults.attempts, delayMs, timeoutMs } = options;
+  if (delayMs !== undefined && options.runAt !== undefined)
+    throw new TypeError(`${what}: runAt and delayMs are mutually exclusive. Pass only one of them.`);
+  if (delayMs !== undefined && checkDuration(delayMs, `${what}: delayMs`) === Infinity)
+    throw new RangeError(`${what}: delayMs must be finite`);
+  if (id !== undefined) checkName(id, `${what}: id`);
+  for (const option of ['reuseId', 'replace'] as const) {
+    const value = options[option];
+    if (value !== undefined && typeof value !== 'boolean')
+      throw new TypeError(`${what}: ${option} must be true or false`);
+    if (value && id === undefined) throw new TypeError(`${what}: ${option} requires an id`);
+  }
+  if (group !== undefined) checkName(group, `${what}: group`);
+  checkIntegerRange(priority, `${what}: priority`, { min: 0, max: 9 });
+  return {
+    ...(id !== undefined && { id }),
+    ...(group !== undefined && { group }),
+    ...(timeoutMs !== undefined && { timeoutMs: checkFinite(checkTimeLimit(timeoutMs, what), what) }),
+    priority,
+    attempts: checkIntegerRange(attempts, `${what}: attempts`),
+    backoff: checkBackoff(options.backoff ?? {}, defaults.backoff, what),
+    delayMs,
+    runAt: checkTime(delayMs === undefined ? options.runAt : now + delayMs, `${what}: runAt`),
+    expiresAt: checkTime(options.expiresAt, `${what}: expiresAt`),
+  };
+}
+
+/** What is stored is JSON, which has no Infinity. */
+function checkFinite(timeoutMs: number, what: string): number {
+  if (timeoutMs !== Infinity) return timeoutMs;
+  throw new RangeError(
+    `${what}: timeoutMs must be finite (maximum ${maxTimerMs}). Omit it to use the default.`,
+  );
+}
+
+function checkTimeLimit(timeoutMs: number, what: string): number {
+  if (timeoutMs === 0) throw new RangeError(`${what}: timeoutMs must be greater than 0, got 0`);
+  return checkTimeout(timeoutMs, `${what}: timeoutMs`);
+}
+
+function checkName(name: string, what: string): void {
+  try {
+    encodeName(name);
+  } catch (error) {
+    const { message } = error as Error;
+    throw error instanceof RangeError
+      ? new RangeError(`${what}: ${message}`)
+      : new TypeError(`${what}: ${message}`);
+  }
+}
+
+function checkBackoff(backoff: Backoff, defaults: Required<Backoff>, what: string): Required<Backoff> {
+  checkOptions(backoff, ['minMs', 'maxMs'], `${what}: backoff`);
+  const minMs = checkTimeout(
+    backoff.minMs ?? Math.min(defaults.minMs, backoff.maxMs ?? Infinity),
+    `${what}: backoff.minMs`,
+  );
+  const maxMs = checkTimeout(backoff.maxMs ?? Math.max(defaults.maxMs, minMs), `${what}: backoff.maxMs`);
+  if (maxMs === Infinity) throw new RangeError(`${what}: backoff.maxMs must be finite`);
+  if (minMs > maxMs) throw new RangeError(`${what}: backoff.minMs must not be greater than backoff.maxMs`);
+  return { minMs, maxMs };
+}
+
+/** @returns milliseconds since 1970 */
+function checkTime(time: Date | number | undefined, what: string): number | undefined {
+  if (time === undefined) return undefined;
+  const ms = toWallMs(time);
+  if (ms === undefined)
+    throw new TypeError(`${what} must be a Date or a number of milliseconds since the Unix epoch`);
+  if (!Number.isFinite(ms) || Math.abs(ms) > 8.64e15)
+    throw new RangeError(`${what} is not a valid time: ${String(time)}`);
+  return ms;
+}

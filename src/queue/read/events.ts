@@ -1,0 +1,50 @@
+import { isConclaveError } from '../../base/errors.js';
+import { Wait } from '../../base/wait.js';
+import { prefix } from '../../store/model/operations.js';
+import { type QueueChange, eventsIn } from './job-events.js';
+import type { QueueContext } from '../model/context.js';
+
+/** An event that `Queue.events` yields. */
+export type QueueEvent = { readonly revision: bigint } & (
+  | QueueChange
+  /** The first event. Every change after this revision follows it. */
+  | { readonly kind: 'watching' }
+  /** etcd compacted its history up to this revision before it was read, so events may be missing. */
+  | { readonly kind: 'missed' }
+);
+
+/** See `Queue.events`. */
+export async function* queueEvents(
+  { connection, layout }: QueueContext,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<QueueEvent, void, undefined> {
+  const { store, runtime } = connection;
+  const wait = Wait.start(runtime, { signal }, `${layout.title}: events`);
+  wait.abortOn(connection.closing);
+  let startRevision = 0n;
+  try {
+    while (true) {
+      wait.signal.throwIfAborted();
+      try {
+        const options = { startRevision, signal: wait.signal };
+        for await (const notice of store.watch(prefix(layout.prefix), options)) {
+          const { kind, revision } = notice;
+          if (kind === 'progress') continue;
+          if (kind === 'events') {
+            startRevision = revision + 1n;
+            for (const change of eventsIn(layout, notice.events)) yield { revision, ...change };
+          } else if (startRevision === 0n) {
+            startRevision = revision + 1n;
+            yield { revision, kind: 'watching' };
+          }
+        }
+      } catch (error) {
+        if (!isConclaveError(error, 'COMPACTED')) throw error;
+        startRevision = error.compactRevision + 1n;
+        yield { revision: error.compactRevision, kind: 'missed' };
+      }
+    }
+  } finally {
+    wait.end();
+  }
+}

@@ -1,0 +1,24 @@
+import { toBytes, toText } from '../../base/bytes.js';
+import { decodeName, folderPrefix } from '../../base/keys.js';
+import type { ClientContext } from '../../hold/client-context.js';
+import { prefix, prefixEnd } from '../../store/model/operations.js';
+
+/** See `Conclave.queues`. One short read for each queue, however many jobs it has. */
+export async function* listQueues({
+  store,
+  namespace,
+  closing,
+}: ClientContext): AsyncGenerator<string, void, undefined> {
+  const start = folderPrefix(namespace, 'queue');
+  const all = prefix(start);
+  let rest = all;
+  for (;;) {
+    closing.throwIfAborted();
+    const { kvs } = await store.get(rest, { limit: 1, keysOnly: true });
+    const [first] = kvs;
+    if (!first) return;
+    const name = toText(first.key).slice(start.length).split('/')[0] ?? '';
+    yield decodeName(name);
+    rest = { ...all, key: prefixEnd(toBytes(`${start}${name}/`)) };
+  }
+}

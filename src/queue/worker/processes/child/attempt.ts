@@ -1,0 +1,108 @@
+import { AsyncResource } from 'node:async_hooks';
+import { Cancellation } from '../../../../base/cancellation.js';
+import { HoldLostError } from '../../../../base/errors.js';
+import { systemRuntime } from '../../../../base/runtime.js';
+import type { Compare } from '../../../../store/model/operations.js';
+import type { Channel } from '../channel.js';
+import { packError } from '../packed-error.js';
+import { type PackedJson, packJson } from '../packed-json.js';
+import type { ProcessDelivery, ProcessHandler } from '../process-handler.js';
+import type { ChildCalls, JobFacts, ParentCalls } from '../protocol.js';
+import { ProgressReporter } from './progress-reporter.js';
+
+export type Parent = Channel<ParentCalls, ChildCalls>;
+
+/** Counted across attempts: a step that was left behind is never taken for one of the next job. */
+let stepCalls = 0;
+
+/** One call of the handler, with a delivery that passes what it is asked on to the parent. */
+export class Attempt {
+  readonly #parent: Parent;
+  readonly #job: JobFacts;
+  readonly #guard: readonly Compare[];
+  readonly #stopped = new Cancellation();
+  readonly #steps = new Map<number, () => unknown>();
+  #isCancelled = false;
+  #hasEnded = false;
+
+  constructor(parent: Parent, job: JobFacts, guard: readonly Compare[]) {
+    this.#parent = parent;
+    this.#job = job;
+    this.#guard = guard;
+  }
+
+  async run(handler: ProcessHandler): Promise<PackedJson> {
+    try {
+      return packJson(await handler(this.#delivery()));
+    } finally {
+      this.#hasEnded = true;
+      // A rejection that the handler has left unhandled ends the process in this turn: that is to fail this job, not the next.
+      await new Promise<void>((resolve) => systemRuntime.afterThisTurn?.(resolve));
+    }
+  }
+
+  async runStep(call: number): Promise<PackedJson> {
+    const work = this.#steps.get(call);
+    if (!work) throw new Error('the handler finished before this step started. Await every step.');
+    return packJson(await work());
+  }
+
+  abort(reason: unknown, { isCancelled }: { readonly isCancelled: boolean }): void {
+    this.#isCancelled = isCancelled;
+    this.#stopped.abort(reason);
+  }
+
+  #delivery(): ProcessDelivery {
+    const isCancelled = (): boolean => this.#isCancelled;
+    const progress = new ProgressReporter<PackedJson>(systemRuntime, (value) =>
+      this.#call('progress', value),
+    );
+    return {
+      ...this.#job,
+      signal: this.#stopped.signal,
+      get isCancelled() {
+        return isCancelled();
+      },
+      ack: async (result, options?: object) => {
+        if (Object.keys(options ?? {}).length > 0)
+          throw new TypeError(
+            'ack does not accept options in a child process. Use enqueueFlow for follow-up jobs.',
+          );
+        return this.#call('ack', packJson(result));
+      },
+      retry: (options) => this.#call('retry', { ...options, error: undefined }, packError(options?.error)),
+      fail: (error) => this.#call('fail', packError(error)),
+      postpone: (options) => this.#call('postpone', options),
+      release: () => this.#call('release'),
+      progress: (value) => progress.report(packJson(value)),
+      step: (name: string, work: () => unknown) => this.#step(name, work),
+      guard: () => [...this.#guard],
+      commit: ((ops) => this.#call('commit', ops)) as ProcessDelivery['commit'],
+    };
+  }
+
+  async #step(name: string, work: () => unknown): Promise<unknown> {
+    if (typeof work !== 'function') throw new TypeError(`step ${JSON.stringify(name)} requires a function`);
+    const call = stepCalls++;
+    let working: Promise<unknown> | undefined;
+    this.#steps.set(
+      call,
+      AsyncResource.bind(() => (working = Promise.resolve().then(() => work()))),
+    );
+    try {
+      return await this.#call('step', name, call);
+    } catch (error) {
+      await working; // what that has thrown is thrown itself, not the copy that has come back
+      throw error;
+    } finally {
+      this.#steps.delete(call);
+    }
+  }
+
+  /** Refuses what comes late: the parent would apply it to the next job. */
+  readonly #call: Parent['call'] = (name, ...args) => {
+    if (!this.#hasEnded) return this.#parent.call(name, ...args);
+    const text = `the handler of job ${JSON.stringify(this.#job.id)} has already finished, so this ${name} call had no effect`;
+    return Promise.reject(new HoldLostError(text, this.#job));
+  };
+}

@@ -1,0 +1,21 @@
+// A thread in the process of a handler. It kills that process when the parent cannot, because it is dead or does not run: the main
+// thread would not notice while it computes.
+import { Socket } from 'node:net';
+import { createInterface } from 'node:readline';
+import { parentPort } from 'node:worker_threads';
+import { sharedClockMs, systemRuntime, type Timer } from '../../../../base/runtime.js';
+import { killGroup } from '../kill-group.js';
+import { lifelineFd } from '../protocol.js';
+
+const kill = (): void => killGroup(process.pid);
+let deadline: Timer | undefined;
+
+createInterface(new Socket({ fd: lifelineFd, writable: false }))
+  .on('line', (line) => {
+    const remainingMs = Number(line) - sharedClockMs();
+    deadline?.cancel();
+    if (remainingMs !== Infinity) deadline = systemRuntime.setTimer(remainingMs, kill, { isLimit: true });
+  })
+  .on('error', kill)
+  .on('close', kill);
+parentPort?.postMessage('watching');

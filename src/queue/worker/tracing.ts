@@ -1,0 +1,52 @@
+import { type Activities, Activity, within } from '../../base/activity.js';
+import { HoldLostError } from '../../base/errors.js';
+import { attemptOf } from '../model/records.js';
+import type { Disposition, HeldJob } from './settle.js';
+import type { QueueContext } from '../model/context.js';
+
+export type Processing = Activity<Activities['delivery']>;
+
+/** What becomes of a job, and what its attempt has failed with, if it has. */
+export type Verdict = Disposition & { readonly failure?: { readonly error: unknown } };
+
+export function beginProcessing(context: QueueContext, job: HeldJob, hold?: object): Processing | undefined {
+  const { id, record, body } = job;
+  return Activity.start('delivery', context.connection.runtime, () => ({
+    namespace: context.connection.namespace,
+    queue: context.layout.name,
+    hold,
+    id,
+    attempt: attemptOf(record),
+    isRepeated: attemptOf(record) > 1 || record.because !== undefined,
+    trace: textsOf(body.trace),
+  }));
+}
+
+/** Reports how a delivery is settled, unless it was lost before. @param settled what `settle` has returned */
+export function reportSettling(
+  processing: Processing,
+  { job: { ticket }, verdict }: { readonly job: HeldJob; readonly verdict: Verdict },
+  settled: Promise<boolean>,
+): void {
+  if (processing.hasEnded) return;
+  if (verdict.failure) processing.fail(verdict.failure.error);
+  const { namespace, queue, id } = processing.facts;
+  const facts = (): Activities['settle'] => ({ namespace, queue, id, how: howOf(verdict) });
+  const settling = within(processing, () => Activity.start('settle', ticket.session.options.runtime, facts));
+  settling?.endWith(settled, (wasHeld) => {
+    if (wasHeld) return;
+    const claim = { key: ticket.key, fencingToken: ticket.createRevision };
+    settling.fail(new HoldLostError(`${ticket.title} was not settled because its claim was lost`, claim));
+  });
+}
+
+function howOf({ kind, failure }: Verdict): Activities['settle']['how'] {
+  if (kind === 'requeue') return failure ? 'retry' : 'postpone';
+  return ({ completed: 'ack', dead: 'fail', returned: 'release', cancelled: 'cancel' } as const)[kind];
+}
+
+/** Another program may have stored anything there. */
+function textsOf(stored: unknown): Record<string, string> {
+  if (typeof stored !== 'object' || stored === null) return {};
+  return Object.fromEntries(Object.entries(stored).filter(([, value]) => typeof value === 'string'));
+}
