@@ -1,5 +1,5 @@
 import type { Runtime } from '../base/runtime.js';
-import type { GetOp, PutOp, RemoveOp, TxnOp } from '../store/model/operations.js';
+import type { GetOp, Op, PutOp, RemoveOp, TxnOp } from '../store/model/operations.js';
 import type {
   Answer,
   GetResult,
@@ -89,8 +89,7 @@ const maxPurgedPerWrite = 300;
 export class Engine {
   /**
    * Simulates etcd's `NOSPACE` alarm. While true, the engine rejects puts, lease grants, and transactions
-   * with a put in either branch. All other requests work. Puts in nested transactions are not detected, as in
-   * etcd before 3.5.33 and 3.6.14, because clients must handle that behavior.
+   * with a put in any branch at any depth, even one that would not run. All other requests work.
    */
   noSpace = false;
   /**
@@ -276,8 +275,7 @@ export class Engine {
 
   #txn(op: TxnOp): Answer<TxnResult> {
     checkRequest(op);
-    if (this.noSpace && [...op.then, ...op.else].some(({ kind }) => kind === 'put'))
-      throw etcdError('noSpace');
+    if (this.noSpace && containsPut(op)) throw etcdError('noSpace');
     const plan = planTxn(this.#store, op);
     checkPlan(this.#store, plan, (lease) => this.#lessor.has(lease));
     return this.#write((write) => runPlan(write, plan));
@@ -341,4 +339,8 @@ export class Engine {
     if (this.#closed) served.end(etcdError('stopped'));
     return served;
   }
+}
+
+function containsPut(op: Op): boolean {
+  return op.kind === 'txn' ? [...op.then, ...op.else].some(containsPut) : op.kind === 'put';
 }

@@ -85,9 +85,12 @@ describe.each(etcdVersions)('etcd (%s)', (version) => {
     await expectSame('leaseGrant', { id: 8n, ttlSeconds: 600 });
     await expectSame('txn', txn({ then: [get('a')], else: [put('b', '')] }));
     await expectSame('txn', txn({ then: [put('b', ''), put('b', '')] }));
-    if (!differences.countsNestedPuts)
-      await expectSame('txn', txn({ then: [txn({ then: [put('nested', '')] })] }));
-    await expectSame('txn', txn({ then: [remove('a')] }));
+    // The put is in a branch that does not run, so the revisions stay equal if the release accepts it.
+    const nestedPut = txn({ then: [txn({ then: [txn({ else: [put('nested', '')] })] })] });
+    if (differences.ignoresNestedPuts)
+      expect(await answerOf(server, 'txn', nestedPut)).toContain('succeeded');
+    else await expectSame('txn', nestedPut);
+    await expectSame('txn', txn({ then: [txn({ then: [remove('a')] })] }));
     await expectSame('leaseTimeToLive', { id: 7n, keys: true });
     await expectSame('leaseRevoke', { id: 7n });
     await alarm('DEACTIVATE');

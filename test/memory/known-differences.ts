@@ -13,8 +13,8 @@ export interface KnownDifferences {
    * The release rejects a transaction for its first invalid operation. Other releases check all puts first.
    */
   readonly checksInOrder: boolean;
-  /** While the NOSPACE alarm is raised, the release also rejects puts in nested transactions. */
-  readonly countsNestedPuts: boolean;
+  /** While the NOSPACE alarm is raised, the release accepts puts in nested transactions. */
+  readonly ignoresNestedPuts: boolean;
 }
 
 /**
@@ -27,7 +27,7 @@ export function differencesOf(version: string): KnownDifferences {
     watchesFromNegative: isBefore(version, { 3.4: 38, 3.5: 24, 3.6: 6 }),
     losesCompactedRevision: isBefore(version, { 3.4: 36, 3.5: 18 }),
     checksInOrder: !isBefore(version, { 3.4: Infinity, 3.5: Infinity }),
-    countsNestedPuts: !isBefore(version, { 3.4: Infinity, 3.5: 33, 3.6: 14 }),
+    ignoresNestedPuts: isBefore(version, { 3.4: Infinity, 3.5: 33, 3.6: 14 }),
   };
 }
 

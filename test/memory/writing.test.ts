@@ -181,6 +181,15 @@ describe('an engine that is over quota', () => {
     engine.noSpace = false;
     engine.execute('put', put('b', ''));
   });
+
+  it('rejects a nested put, even in a branch that would not run, but allows a nested delete', () => {
+    const { engine } = open();
+    engine.execute('put', put('a', ''));
+    engine.noSpace = true;
+    for (const nested of [txn({ then: [put('b', '')] }), txn({ then: [txn({ else: [put('b', '')] })] })])
+      expect(refusalOf(() => engine.execute('txn', txn({ then: [nested] })))).toMatch(/^resource-exhausted/);
+    expect(engine.execute('txn', txn({ then: [txn({ then: [remove('a')] })] })).header.revision).toBe(3n);
+  });
 });
 
 it('counts the whole request against the 1.5 MiB limit, unless it is read-only', () => {

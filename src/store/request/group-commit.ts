@@ -323,7 +323,7 @@ export class GroupCommit {
 }
 
 /**
- * Combines transactions into one. The server checks only top-level puts against its quota; nested puts
+ * Combines transactions into one. Older servers check only top-level puts against the quota; nested puts
  * succeed even during a `NOSPACE` alarm (measured on 3.4.23). To enforce the quota, the combined transaction
  * also has a top-level put, in a branch that never runs. That put uses the key of `probe`, which is one of
  * the nested puts.
