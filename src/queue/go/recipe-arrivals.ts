@@ -5,22 +5,25 @@ import type { KeyRange } from '../../store/model/operations.js';
 import type { Store } from '../../store/store.js';
 import type { Watch } from '../../store/watch/watch.js';
 
-/** How often to read again even if the watch is silent: some versions of etcd lose events (3.4.23 around compactions). */
+/**
+ * The interval at which to read again even without an event, because some etcd versions drop watch events
+ * (3.4.23 does around compactions).
+ */
 const recheckMs = 15_000;
 
 /**
- * Tells when to read a range again, because something may have been put there since the last read.
+ * Signals when a range should be read again because a key may have been written since the last read.
  *
- * Uses one watch, from the first call of `after` until `close`. The watch starts at the store's current revision: one that
- * starts in the past is served by the server's 100 ms loop. It may miss what was put between the read and its start, so its
- * start is also a reason to read again.
+ * It uses one watch, from the first call of `after` until `close`. The watch starts at the current revision,
+ * because etcd serves a watch on older revisions from a loop that runs only every 100 ms. It can therefore
+ * miss a write between the read and its own creation, so its creation also triggers a read.
  */
 export class Arrivals {
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #range: KeyRange;
   #watch: Watch | undefined;
-  /** The latest revision at which something may have been put. */
+  /** The latest revision at which a key may have been written. */
   #latest = 0n;
   #wake: ((error?: ConclaveError) => void) | undefined;
 
@@ -31,13 +34,13 @@ export class Arrivals {
   }
 
   /**
-   * Resolves when something may have been put after `revision`.
+   * Resolves when a key may have been written after `revision`.
    *
-   * @throws the signal's reason; AuthError, ClosedError if the watch has ended for good
+   * @throws the signal's reason; AuthError or ClosedError if the watch has failed permanently
    */
   async after(revision: bigint, signal: AbortSignal): Promise<void> {
     let recheck: Timer | undefined;
-    const messages = new Promise<void>((resolve, reject) => {
+    const woken = new Promise<void>((resolve, reject) => {
       recheck = this.#runtime.setTimer(recheckMs, resolve, { background: true });
       this.#wake = (error) => {
         if (error) reject(error);
@@ -47,7 +50,7 @@ export class Arrivals {
     if (this.#watch === undefined) this.#open();
     else this.#wake?.();
     try {
-      await raceSignal(messages, signal);
+      await raceSignal(woken, signal);
     } finally {
       recheck?.cancel();
       this.#wake = undefined;
@@ -59,7 +62,7 @@ export class Arrivals {
   }
 
   #open(): void {
-    const come = (revision: bigint): void => {
+    const advanceTo = (revision: bigint): void => {
       if (revision > this.#latest) this.#latest = revision;
       this.#wake?.();
     };
@@ -69,12 +72,12 @@ export class Arrivals {
       {
         created: (revision) => {
           this.#runtime.probe('recipe.watching');
-          come(revision);
+          advanceTo(revision);
         },
-        events: come,
+        events: advanceTo,
         ended: (error) => {
           this.#watch = undefined;
-          this.#latest = 0n; // another store may be behind
+          this.#latest = 0n; // the next watch may reach a cluster with lower revisions
           this.#wake?.(error instanceof CompactedError ? undefined : error);
         },
       },

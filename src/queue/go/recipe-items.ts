@@ -12,16 +12,17 @@ import { Arrivals } from './recipe-arrivals.js';
 import { NextItemFinder } from './recipe-next-item.js';
 
 export interface RecipeItemsOptions {
-  /** The prefix of the keys of all items. */
+  /** The key prefix of all items. */
   readonly prefix: string;
-  /** The order in which items are taken. */
+  /** The order in which items are dequeued. */
   readonly order: 'age' | 'name';
-  /** For messages: `queue "/q"`. */
+  /** The label used in messages, such as `queue "/q"`. */
   readonly title: string;
 }
 
 /**
- * What Go's two queues have in common: items below a prefix. Each is put once, and the process that deletes it has taken it.
+ * The logic shared by the two Go-compatible queues. Items are keys under a prefix. Each item is written once,
+ * and belongs to the process that deletes it.
  */
 export class RecipeItems {
   readonly title: string;
@@ -38,51 +39,55 @@ export class RecipeItems {
     this.#finder = new NextItemFinder(connection.store, this.#range, options.order);
   }
 
-  /** Puts an item once. @param attempt tries one key, and resolves with false if that is taken: then it is called again */
+  /**
+   * Enqueues an item exactly once.
+   *
+   * @param attempt tries one key. If it resolves with false, the key was in use and it is called shouldRetry.
+   */
   async add(attempt: (wait: Wait) => Promise<boolean>): Promise<void> {
     return withStoreTimeout(this.#connection, `${this.title}: enqueue`, (wait) =>
-      this.#tryPlaces(attempt, wait),
+      this.#tryKeys(attempt, wait),
     );
   }
 
-  /** As `add`, but calls of this process with the same `place` run one after the other. */
-  async addInTurn(place: string, attempt: (wait: Wait) => Promise<boolean>): Promise<void> {
+  /** Enqueues like `add`, but serializes the calls in this process that have the same `scope`. */
+  async addSerialized(scope: string, attempt: (wait: Wait) => Promise<boolean>): Promise<void> {
     return withStoreTimeout(this.#connection, `${this.title}: enqueue`, (wait) =>
-      this.#inTurn(place, wait, () => this.#tryPlaces(attempt, wait)),
+      this.#serialize(scope, wait, () => this.#tryKeys(attempt, wait)),
     );
   }
 
-  /** Removes the first item and returns its value; waits if there is none. */
-  async take(options: WaitOptions): Promise<Uint8Array> {
+  /** Removes the first item and returns its value. Waits while the queue is empty. */
+  async dequeue(options: WaitOptions): Promise<Uint8Array> {
     const wait = Wait.start(this.#connection.runtime, options, `${this.title}: dequeue`);
     wait.abortOn(this.#connection.closing);
     try {
-      if (wait.immediate) return await this.#takeFirst(wait);
-      return await this.#inTurn('take', wait, () => this.#takeFirst(wait));
+      if (wait.immediate) return await this.#dequeueFirst(wait);
+      return await this.#serialize('dequeue', wait, () => this.#dequeueFirst(wait));
     } finally {
       wait.end();
     }
   }
 
-  /** Commits a transaction once, or not at all. @returns false if its conditions did not hold */
-  async once(parts: ExactlyOnceParts, signal: AbortSignal): Promise<boolean> {
+  /** Commits a transaction at most once. @returns false if its comparisons failed */
+  async commitOnce(parts: ExactlyOnceParts, signal: AbortSignal): Promise<boolean> {
     const { isDone } = await commitExactlyOnceAcrossSessions(this.#connection, parts, signal);
     return isDone;
   }
 
-  async #tryPlaces(attempt: (wait: Wait) => Promise<boolean>, wait: Wait): Promise<void> {
+  async #tryKeys(attempt: (wait: Wait) => Promise<boolean>, wait: Wait): Promise<void> {
     const tryOnce = async (): Promise<void> => {
-      if (!(await attempt(wait))) throw placeTaken;
+      if (!(await attempt(wait))) throw keyInUse;
     };
-    const again = (error: unknown): boolean => error === placeTaken;
-    return retry(this.#connection.runtime, tryOnce, { signal: wait.signal, shouldRetry: again });
+    const shouldRetry = (error: unknown): boolean => error === keyInUse;
+    return retry(this.#connection.runtime, tryOnce, { signal: wait.signal, shouldRetry });
   }
 
-  /** Runs calls of this process one after the other, in their order, so that they do not race for the same key. */
-  async #inTurn<T>(what: string, wait: Wait, work: () => Promise<T>): Promise<T> {
+  /** Runs the calls in this process in call order, so that they do not compete for the same key. */
+  async #serialize<T>(scope: string, wait: Wait, work: () => Promise<T>): Promise<T> {
     const session = await this.#retryWhileWaiting(wait, () => wait.race(this.#connection.session()));
     if (this.#connection.isForOneSession) wait.abortOn(session.signal);
-    const queue = this.#connection.queues.of(session, `${this.#prefix} ${what}`);
+    const queue = this.#connection.queues.of(session, `${this.#prefix} ${scope}`);
     if (queue.isBusy) wait.waitReason = '; other calls in this process are also waiting for the queue';
     const turn = await queue.enter(wait.signal);
     wait.waitReason = '';
@@ -93,16 +98,16 @@ export class RecipeItems {
     }
   }
 
-  async #takeFirst(wait: Wait): Promise<Uint8Array> {
+  async #dequeueFirst(wait: Wait): Promise<Uint8Array> {
     const { store, runtime } = this.#connection;
     const arrivals = new Arrivals(store, runtime, this.#range);
     try {
       while (true) {
         const { revision, item } = await this.#retryWhileWaiting(wait, () => this.#finder.find(wait.signal));
         if (item) {
-          const isOurs = await this.#retryWhileWaiting(wait, () => this.#claim(item, wait.signal));
+          const isClaimed = await this.#retryWhileWaiting(wait, () => this.#claim(item, wait.signal));
           this.#finder.forget(item);
-          if (isOurs) return item.value;
+          if (isClaimed) return item.value;
           continue;
         }
         wait.waitReason = '; the queue is empty';
@@ -114,13 +119,13 @@ export class RecipeItems {
     }
   }
 
-  /** @returns false if another process has taken the item */
+  /** Deletes an item. @returns false if another process dequeued it first */
   async #claim(item: KeyValue, signal: AbortSignal): Promise<boolean> {
-    const isThere = compare.modRevision(item.key, '=', item.modRevision);
-    const removal = { if: [isThere], then: [remove(item.key)] };
+    const isUnchanged = compare.modRevision(item.key, '=', item.modRevision);
+    const removal = { if: [isUnchanged], then: [remove(item.key)] };
     try {
-      return await this.once(removal, signal).catch((error: unknown) =>
-        this.#claimWithoutSpace(removal, error),
+      return await this.commitOnce(removal, signal).catch((error: unknown) =>
+        this.#claimOverQuota(removal, error),
       );
     } catch (error) {
       if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) throw error;
@@ -133,17 +138,18 @@ export class RecipeItems {
   }
 
   /**
-   * Over its quota the store has no space for a receipt, so the item is removed without one. The refused request is settled
-   * by its answer: if the item is still there, it was not taken.
+   * Deletes the item without a receipt, which cannot be written while etcd is over quota. The rejected
+   * request got a response, so it is no longer in flight: if the item still exists, that request did not
+   * delete it.
    */
-  async #claimWithoutSpace(removal: ExactlyOnceParts, error: unknown): Promise<true> {
+  async #claimOverQuota(removal: ExactlyOnceParts, error: unknown): Promise<true> {
     if (!isSpaceExceeded(error)) throw error;
     const { succeeded } = await this.#connection.store.txn(removal);
     if (!succeeded) throw error;
     return true;
   }
 
-  /** Tries at least once, and again while the store is unreachable, until `wait` ends. */
+  /** Runs `work` at least once, and retries while etcd is unavailable until `wait` times out or aborts. */
   async #retryWhileWaiting<T>(wait: Wait, work: () => Promise<T>): Promise<T> {
     const result = await retry(this.#connection.runtime, work, {
       signal: wait.signal,
@@ -157,5 +163,5 @@ export class RecipeItems {
   }
 }
 
-/** Thrown to try another key. */
-const placeTaken = new Error('the key is already in use');
+/** Thrown to retry with another key. */
+const keyInUse = new Error('the key is already in use');

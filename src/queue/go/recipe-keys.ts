@@ -1,11 +1,15 @@
 import { prefix, type KeyRange } from '../../store/model/operations.js';
 
 /**
- * The keys of Go's `recipes.Queue` and `recipes.PriorityQueue`. Programs in both languages share them: nothing here may
- * change.
+ * The key layout of Go's `recipes.Queue` and `recipes.PriorityQueue`. Go and Node.js applications share these
+ * keys, so the layout must not change.
  */
 
-/** The prefix of all items of a queue. @throws TypeError unless `path` is non-empty, well-formed text */
+/**
+ * Returns the key prefix of all items of a queue.
+ *
+ * @throws TypeError unless `path` is a non-empty, well-formed string
+ */
 export function itemPrefix(path: string): string {
   if (typeof path !== 'string' || path === '') throw new TypeError('path must be a non-empty string');
   if (!path.isWellFormed()) throw new TypeError('path contains a lone surrogate');
@@ -13,16 +17,16 @@ export function itemPrefix(path: string): string {
 }
 
 /**
- * A name for an item of a queue: nanoseconds since 1970, as in Go. It only has to be unused, since the order of the items is
- * that in which they were put.
+ * Returns a name for an item: nanoseconds since the Unix epoch, as in Go. The name only has to be unused,
+ * because items are ordered by revision.
  *
- * @param chance 0 up to 1, for the digits below a millisecond, which the clock does not have
+ * @param random a number in [0, 1) for the sub-millisecond digits, which the clock does not provide
  */
-export function itemName(wallMs: number, chance: number): string {
-  return String(BigInt(Math.floor(wallMs)) * 1_000_000n + BigInt(Math.floor(chance * 1_000_000)));
+export function itemName(wallMs: number, random: number): string {
+  return String(BigInt(Math.floor(wallMs)) * 1_000_000n + BigInt(Math.floor(random * 1_000_000)));
 }
 
-/** The keys of one priority: its items are below `start`, and `guard` is written with each of them. */
+/** The keys of one priority. Its items have the prefix `start`, and every enqueue also writes `guard`. */
 export interface PriorityKeys {
   readonly start: string;
   readonly range: KeyRange;
@@ -30,15 +34,15 @@ export interface PriorityKeys {
 }
 
 export function priorityKeys(path: string, priority: number): PriorityKeys {
-  const place = itemPrefix(path) + String(priority).padStart(5, '0');
-  return { start: `${place}/`, range: prefix(`${place}/`), guard: `__${place}` };
+  const base = itemPrefix(path) + String(priority).padStart(5, '0');
+  return { start: `${base}/`, range: prefix(`${base}/`), guard: `__${base}` };
 }
 
 /**
- * The name after the last one of its priority.
+ * Returns the name of the next item of a priority.
  *
- * @param last undefined if there is none
- * @returns undefined if `last` is not a number, so that none can follow
+ * @param last the name of the last item, or undefined if the priority has no items
+ * @returns undefined if `last` is not a number
  */
 export function nextItemName(last: string | undefined): string | undefined {
   if (last === undefined) return '0'.padStart(16, '0');

@@ -23,7 +23,12 @@ export class RecipePriorityQueue {
   readonly #path: string;
   readonly #items: RecipeItems;
 
-  /** @internal No I/O. @throws TypeError for a bad path */
+  /**
+   * Performs no I/O.
+   *
+   * @internal
+   * @throws TypeError for an invalid path
+   */
   constructor(connection: ClientContext, path: string) {
     this.#connection = connection;
     this.#path = path;
@@ -46,14 +51,14 @@ export class RecipePriorityQueue {
       this.#path,
       checkIntegerRange(priority, 'priority', { min: 0, max: maxPriority }),
     );
-    return this.#items.addInTurn(keys.guard, async ({ signal }) => {
-      const { revision, name } = await this.#nextPlace(keys, signal);
+    return this.#items.addSerialized(keys.guard, async ({ signal }) => {
+      const { revision, name } = await this.#nextName(keys, signal);
       const key = keys.start + name;
-      // Another process may have put an item of this name, and a third one may have taken it: only the guard shows that.
+      // Other processes may have enqueued and dequeued an item with this name. Only the guard detects that.
       const isLast = compare.modRevision(keys.guard, '<', revision + 1n);
       const isFree = compare.createRevision(key, '=', 0n);
       const item = { if: [isLast, isFree], then: [put(keys.guard, ''), put(key, bytes)] };
-      return this.#items.once(item, signal);
+      return this.#items.commitOnce(item, signal);
     });
   }
 
@@ -63,10 +68,10 @@ export class RecipePriorityQueue {
    * @throws the same errors as `RecipeQueue.dequeue`
    */
   async dequeue(options: WaitOptions = {}): Promise<Uint8Array> {
-    return this.#items.take(options);
+    return this.#items.dequeue(options);
   }
 
-  async #nextPlace(
+  async #nextName(
     { range, start }: PriorityKeys,
     signal: AbortSignal,
   ): Promise<{ readonly revision: bigint; readonly name: string }> {

@@ -33,7 +33,12 @@ export class RecipeQueue {
   readonly #prefix: string;
   readonly #items: RecipeItems;
 
-  /** @internal No I/O. @throws TypeError for a bad path */
+  /**
+   * Performs no I/O.
+   *
+   * @internal
+   * @throws TypeError for an invalid path
+   */
   constructor(connection: ClientContext, path: string) {
     this.#connection = connection;
     this.#prefix = itemPrefix(path);
@@ -56,7 +61,7 @@ export class RecipeQueue {
     return this.#items.add(async ({ signal }) => {
       const key = this.#prefix + itemName(runtime.wallNow(), runtime.random());
       const isFree = compare.createRevision(key, '=', 0n);
-      return this.#items.once({ if: [isFree], then: [put(key, bytes)] }, signal);
+      return this.#items.commitOnce({ if: [isFree], then: [put(key, bytes)] }, signal);
     });
   }
 
@@ -76,6 +81,6 @@ export class RecipeQueue {
    *   includes the item's key.
    */
   async dequeue(options: WaitOptions = {}): Promise<Uint8Array> {
-    return this.#items.take(options);
+    return this.#items.dequeue(options);
   }
 }

@@ -9,7 +9,7 @@ import { type Calendar, calendarOf } from '../schedule/calendar.js';
 import { encode, freshRecord, type JobBody } from '../model/records.js';
 import { aboveFloors, floorReads, laneKeyFor, lanesOfAll, putJobUnlessKnown } from '../model/put-job.js';
 import {
-  dueInstants,
+  dueOccurrences,
   firedId,
   isSameTiming,
   nameIn,
@@ -150,7 +150,7 @@ async function fire(
 ): Promise<KeyValue | undefined> {
   const { runtime, store } = connection;
   const now = runtime.wallNow();
-  const due = dueInstants(record, calendar, now);
+  const due = dueOccurrences(record, calendar, now);
   if (!due) return undefined;
   const { group } = record.job;
   const lanes = lanesOfAll(layout, [record.job]);
@@ -163,9 +163,9 @@ async function fire(
   const [lastJobs, ...floorsRead] = results;
   const isSkipped = record.overlap === 'skip' && lastJobs.kvs.length > 0;
   const count = Math.min(jobsPerTransaction, Math.ceil(bytesPerTransaction / kv.value.length));
-  const instants = isSkipped ? [] : due.instants.slice(0, count);
+  const instants = isSkipped ? [] : due.occurrences.slice(0, count);
   const last = instants.at(-1);
-  const upTo = last !== undefined && instants.length < due.instants.length ? last : due.upTo;
+  const upTo = last !== undefined && instants.length < due.occurrences.length ? last : due.upTo;
   const updated: ScheduleRecord = { ...record, upTo, ...(last !== undefined && { last }) };
   const floors = aboveFloors(lanes, floorsRead, revision);
   const body: Omit<JobBody, 'place'> = { ...record.job, enqueuedAt: now, isNamed: true };

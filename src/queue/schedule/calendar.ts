@@ -38,127 +38,138 @@ export interface IntervalTiming {
   readonly timeZone?: never;
 }
 
-/** A timing as it is stored. */
+/** A validated timing, in the form in which it is stored. */
 export type CheckedTiming =
   { readonly cron: string; readonly timeZone: string } | { readonly everyMs: number };
 
-/** The instants of a schedule: wall clock, milliseconds since 1970. */
+/** The occurrences of a schedule, as wall-clock times in milliseconds since the Unix epoch. */
 export interface Calendar {
-  /** The first instant after this time; undefined if there is none. */
+  /** Returns the first occurrence after this time, or undefined if there is none. */
   next(after: number): number | undefined;
   /**
-   * The latest `count` instants after `after` and up to `until`, in order. Takes time for `count` instants, not for all that
-   * there are.
+   * Returns the last `count` occurrences that are after `after` and not after `until`, in order. The cost
+   * depends on `count`, not on the number of occurrences in that range.
    */
   latest(count: number, after: number, until: number): readonly number[];
 }
 
 const dayMs = 86_400_000;
 const minEveryMs = 1_000;
-/** A hundred years: multiples of the interval have to stay within the range of a Date. */
+/** 100 years, so that multiples of the interval stay within the range of a Date. */
 const maxEveryMs = 100 * 366 * dayMs;
-/** How far back the search for the latest instants of a cron expression begins. */
-const firstLookMs = 60_000;
+/** The initial window of the backward search for the latest occurrences of a cron expression. */
+const initialWindowMs = 60_000;
 
-/** No I/O. @param now wall clock @throws TypeError, RangeError */
-export async function checkTiming(timing: Timing, now: number, what: string): Promise<CheckedTiming> {
-  checkOptions(timing, ['cron', 'timeZone', 'everyMs'], `${what}: when`);
-  // From plain JavaScript it may be anything.
+/**
+ * Validates a timing. Performs no I/O.
+ *
+ * @param now the wall-clock time
+ * @throws TypeError, RangeError
+ */
+export async function checkTiming(timing: Timing, now: number, label: string): Promise<CheckedTiming> {
+  checkOptions(timing, ['cron', 'timeZone', 'everyMs'], `${label}: when`);
+  // JavaScript callers can pass values of any type.
   const { cron, timeZone, everyMs }: { cron?: unknown; timeZone?: unknown; everyMs?: unknown } = timing;
   if ((cron === undefined) === (everyMs === undefined))
-    throw new TypeError(`${what} requires either { cron } or { everyMs }`);
+    throw new TypeError(`${label} requires either { cron } or { everyMs }`);
   if (everyMs !== undefined) {
-    if (timeZone !== undefined) throw new TypeError(`${what}: timeZone applies only to cron, not to everyMs`);
+    if (timeZone !== undefined)
+      throw new TypeError(`${label}: timeZone applies only to cron, not to everyMs`);
     return {
-      everyMs: checkIntegerRange(everyMs as number, `${what}: everyMs`, { min: minEveryMs, max: maxEveryMs }),
+      everyMs: checkIntegerRange(everyMs as number, `${label}: everyMs`, {
+        min: minEveryMs,
+        max: maxEveryMs,
+      }),
     };
   }
-  const checked = { cron: checkCron(cron, what), timeZone: checkTimeZone(timeZone, what) };
-  if ((await cronCalendar(checked, what)).next(now) === undefined)
-    throw new RangeError(`${what}: cron ${JSON.stringify(checked.cron)} never fires`);
+  const checked = { cron: checkCron(cron, label), timeZone: checkTimeZone(timeZone, label) };
+  if ((await cronCalendar(checked, label)).next(now) === undefined)
+    throw new RangeError(`${label}: cron ${JSON.stringify(checked.cron)} never fires`);
   return checked;
 }
 
 /**
+ * Creates the calendar of a stored timing.
+ *
  * @param since the time from which `everyMs` counts
  * @throws RangeError for an expression that only another version of the parser accepts
  */
-export async function calendarOf(timing: CheckedTiming, since: number, what: string): Promise<Calendar> {
-  return 'cron' in timing ? cronCalendar(timing, what) : intervalCalendar(timing.everyMs, since);
+export async function calendarOf(timing: CheckedTiming, since: number, label: string): Promise<Calendar> {
+  return 'cron' in timing ? cronCalendar(timing, label) : intervalCalendar(timing.everyMs, since);
 }
 
-function checkCron(cron: unknown, what: string): string {
-  if (typeof cron !== 'string') throw new TypeError(`${what}: cron must be a string`);
+function checkCron(cron: unknown, label: string): string {
+  if (typeof cron !== 'string') throw new TypeError(`${label}: cron must be a string`);
   const fields = cron.trim().split(/\s+/);
-  // The parser would accept dates and years as well.
+  // The parser would also accept dates and a year field.
   if (fields.length !== 5 && fields.length !== 6 && !(fields.length === 1 && fields[0]?.startsWith('@')))
     throw new RangeError(
-      `${what}: cron ${JSON.stringify(cron)} must have five fields, or six with seconds first, or be an alias such as "@daily"`,
+      `${label}: cron ${JSON.stringify(cron)} must have five fields, or six with seconds first, or be an alias such as "@daily"`,
     );
   return fields.join(' ');
 }
 
-function checkTimeZone(timeZone: unknown = 'UTC', what: string): string {
-  if (typeof timeZone !== 'string') throw new TypeError(`${what}: timeZone must be a string`);
+function checkTimeZone(timeZone: unknown = 'UTC', label: string): string {
+  if (typeof timeZone !== 'string') throw new TypeError(`${label}: timeZone must be a string`);
   try {
     new Intl.DateTimeFormat('en', { timeZone });
   } catch (error) {
-    throw new RangeError(`${what}: unknown time zone ${JSON.stringify(timeZone)}`, { cause: error });
+    throw new RangeError(`${label}: unknown time zone ${JSON.stringify(timeZone)}`, { cause: error });
   }
   return timeZone;
 }
 
-/** Loads the parser only here: programs without cron schedules do not need it. */
+/** Imports the parser lazily, so that applications without cron schedules never load it. */
 async function cronCalendar(
   { cron, timeZone }: { readonly cron: string; readonly timeZone: string },
-  what: string,
+  label: string,
 ): Promise<Calendar> {
   const { Cron } = await import('croner');
   const parse = (): InstanceType<typeof Cron> => {
     try {
-      // It only tells which local times match. What the clocks do on the days when they are changed is up to `TimeZone`.
+      // The parser only finds matching local times. `TimeZone` handles daylight saving changes.
       return new Cron(cron, { paused: true, utcOffset: 0, mode: '5-or-6-parts' });
     } catch (error) {
-      const why = error instanceof Error ? error.message : String(error);
-      throw new RangeError(`${what}: cron ${JSON.stringify(cron)}: ${why}`, { cause: error });
+      const reason = error instanceof Error ? error.message : String(error);
+      throw new RangeError(`${label}: cron ${JSON.stringify(cron)}: ${reason}`, { cause: error });
     }
   };
   const parsed = parse();
   const zone = new TimeZone(timeZone);
   const nextLocal = (after: number): number | undefined => parsed.nextRun(toDate(after))?.getTime();
-  const next = isEveryHour(cron) ? nextByClock(zone, nextLocal) : nextOfDay(zone, nextLocal);
+  const next = isEveryHour(cron) ? nextEveryHour(zone, nextLocal) : nextOncePerDay(zone, nextLocal);
   const between = (after: number, until: number): readonly number[] => {
-    const instants: number[] = [];
-    for (let at = next(after); at !== undefined && at <= until; at = next(at)) instants.push(at);
-    return instants;
+    const occurrences: number[] = [];
+    for (let at = next(after); at !== undefined && at <= until; at = next(at)) occurrences.push(at);
+    return occurrences;
   };
   return {
     next,
     latest: (count, after, until) => {
-      for (let lookMs = firstLookMs; ; lookMs *= 4) {
-        const from = Math.max(after, until - lookMs);
-        const instants = between(from, until);
-        if (instants.length >= count || from === after) return instants.slice(-count);
+      for (let windowMs = initialWindowMs; ; windowMs *= 4) {
+        const from = Math.max(after, until - windowMs);
+        const occurrences = between(from, until);
+        if (occurrences.length >= count || from === after) return occurrences.slice(-count);
       }
     },
   };
 }
 
-/** @param cron as `checkCron` returns it */
+/** @param cron an expression normalized by `checkCron` */
 function isEveryHour(cron: string): boolean {
   const hour = cron.split(' ').at(-4);
   return cron === '@hourly' || (hour !== undefined && /^([*?]|0-23)(\/1)?$/.test(hour));
 }
 
-/** The first time after another one. */
+/** Returns the first matching time after the given time. */
 type Next = (after: number) => number | undefined;
 
-/** The instants of a cron expression that names hours: each local time once. */
-function nextOfDay(zone: TimeZone, nextLocal: Next): Next {
+/** For a cron expression that specifies hours: each matching local time occurs once. */
+function nextOncePerDay(zone: TimeZone, nextLocal: Next): Next {
   return (after) => {
     let local = nextLocal(after + zone.offsetAt(after));
     while (local !== undefined) {
-      const at = zone.firstInstantOf(local);
+      const at = zone.toUtc(local);
       if (at > after) return at;
       local = nextLocal(local);
     }
@@ -166,8 +177,8 @@ function nextOfDay(zone: TimeZone, nextLocal: Next): Next {
   };
 }
 
-/** The instants of a cron expression for every hour: whenever the clocks show a time that matches. */
-function nextByClock(zone: TimeZone, nextLocal: Next): Next {
+/** For a cron expression that matches every hour: a repeated local time occurs twice. */
+function nextEveryHour(zone: TimeZone, nextLocal: Next): Next {
   return (after) => {
     let from = after;
     let offset = zone.offsetAt(from);
@@ -176,7 +187,7 @@ function nextByClock(zone: TimeZone, nextLocal: Next): Next {
       if (local === undefined) return undefined;
       const at = local - offset;
       if (at - from > 2 * dayMs) {
-        // No local time matches until then, whatever the clocks do.
+        // No offset change can produce a match that much earlier, so skip ahead.
         from = at - dayMs;
         offset = zone.offsetAt(from);
       } else if (zone.offsetAt(at) === offset) {

@@ -25,27 +25,27 @@ export const catchUps: readonly CatchUp[] = ['none', 'last', 'all'];
 export type Overlap = 'allow' | 'skip';
 
 export const overlaps: readonly Overlap[] = ['allow', 'skip'];
-/** How many missed instants fire with `all`. */
+/** The maximum number of missed occurrences that fire with `catchUp: 'all'`. */
 export const maxCatchUp = 100;
-/** An instant that is later than this was missed. Another process takes over from a lost one in less time. */
+/** An occurrence that is overdue by more than this counts as missed. A failover takes less time. */
 const lateMs = 60_000;
 
-/** What the caller of `Queue.schedule` has defined. */
+/** A schedule as defined by the caller of `Queue.schedule`. */
 export interface ScheduleDefinition {
   readonly timing: CheckedTiming;
   readonly catchUp: CatchUp;
-  /** undefined: `allow`. Older versions of this library do not know `skip`, and fire. */
+  /** Undefined means `allow`. Older versions of Conclave ignore `skip`. */
   readonly overlap?: 'skip' | undefined;
-  /** The set to which it belongs: see `Queue.scheduleAll`. */
+  /** The set that the schedule belongs to. See `Queue.scheduleAll`. */
   readonly set?: string | undefined;
   readonly job: Pick<JobBody, 'value' | 'priority' | 'attempts' | 'backoff' | 'group'>;
 }
 
-/** A schedule as it is stored. All times are of the wall clock, milliseconds since 1970. */
+/** A stored schedule. All times are wall-clock times in milliseconds since the Unix epoch. */
 export interface ScheduleRecord extends ScheduleDefinition {
   /** The time from which `everyMs` counts. */
   readonly since: number;
-  /** All instants up to this one have fired or are left out. */
+  /** Every occurrence up to and including this time has fired or was skipped. */
   readonly upTo: number;
   /** The most recent occurrence that fired. */
   readonly last?: number;
@@ -76,53 +76,60 @@ export interface Schedule {
   readonly next: Date | undefined;
 }
 
-/** undefined if another program wrote it. @throws ConflictError if a newer version of this library did */
+/**
+ * Decodes a stored schedule. Returns undefined if another application wrote the key.
+ *
+ * @throws ConflictError if a newer version of Conclave wrote it
+ */
 export function scheduleIn(kv: KeyValue): ScheduleRecord | undefined {
   const record = decode(kv);
   return record && 'timing' in record && 'job' in record ? (record as ScheduleRecord) : undefined;
 }
 
 /**
- * The record that replaces the stored one when a schedule is defined again. It is the same object if nothing has changed, so
- * that every process can define its schedules when it starts.
+ * Returns the record to store when a schedule is defined. If nothing has changed, it returns `old` itself, so
+ * that every process can define its schedules at startup without a write.
  *
- * A new timing begins now, and missed instants of the old one do not fire. It never begins before the latest instant that
- * has fired, since clocks differ.
+ * A new timing starts now, and missed occurrences of the old timing do not fire. It never starts before the
+ * last occurrence that fired, because clocks differ between processes.
  */
 export function updatedSchedule(
   old: ScheduleRecord | undefined,
-  fresh: ScheduleDefinition,
+  definition: ScheduleDefinition,
   now: number,
 ): ScheduleRecord {
-  const { timing } = fresh;
-  if (!old) return { ...fresh, since: now, upTo: now };
-  if (textOf(old.timing) !== textOf(timing)) {
+  const { timing } = definition;
+  if (!old) return { ...definition, since: now, upTo: now };
+  if (!isSameJson(old.timing, timing)) {
     const { last } = old;
-    return { ...fresh, since: now, upTo: Math.max(now, last ?? 0), ...(last !== undefined && { last }) };
+    return { ...definition, since: now, upTo: Math.max(now, last ?? 0), ...(last !== undefined && { last }) };
   }
-  return textOf(changeable(old)) === textOf(changeable(fresh)) ? old : { ...old, ...fresh };
+  return isSameJson(settingsOf(old), settingsOf(definition)) ? old : { ...old, ...definition };
 }
 
-/** What applies from the next job on. */
-function changeable({ catchUp, overlap, set, job }: ScheduleDefinition): unknown {
+/** Returns the settings that can change without restarting the timing. */
+function settingsOf({ catchUp, overlap, set, job }: ScheduleDefinition): unknown {
   return { catchUp, overlap, set, job };
 }
 
-/** The instants to fire now, in order, and the new `upTo` of the record after that. undefined if nothing is due. */
-export function dueInstants(
+/**
+ * Returns the occurrences to fire now, in order, and the `upTo` to store once they have fired. Returns
+ * undefined if nothing is due.
+ */
+export function dueOccurrences(
   { catchUp, overlap, upTo }: ScheduleRecord,
   calendar: Calendar,
   now: number,
-): { readonly instants: readonly number[]; readonly upTo: number } | undefined {
-  const instants = calendar.latest(catchUp === 'all' && overlap !== 'skip' ? maxCatchUp : 1, upTo, now);
-  const last = instants.at(-1);
+): { readonly occurrences: readonly number[]; readonly upTo: number } | undefined {
+  const occurrences = calendar.latest(catchUp === 'all' && overlap !== 'skip' ? maxCatchUp : 1, upTo, now);
+  const last = occurrences.at(-1);
   if (last === undefined) return undefined;
-  return { instants: catchUp === 'none' && last < now - lateMs ? [] : instants, upTo: last };
+  return { occurrences: catchUp === 'none' && last < now - lateMs ? [] : occurrences, upTo: last };
 }
 
-/** The id of the job that a schedule puts for an instant. */
-export function firedId(name: string, instant: number): string {
-  return `${name}@${isoTime(instant)}`;
+/** Returns the id of the job that a schedule enqueues for an occurrence. */
+export function firedId(name: string, occurrence: number): string {
+  return `${name}@${isoTime(occurrence)}`;
 }
 
 export function toSchedule(name: string, record: ScheduleRecord, next: number | undefined): Schedule {
@@ -143,12 +150,12 @@ export function nameIn({ key }: KeyValue, schedules: string): string {
   return decodeName(toText(key).slice(schedules.length));
 }
 
-/** Whether both fire at the same instants. */
+/** Returns whether two schedules have the same occurrences. */
 export function isSameTiming(a: ScheduleRecord, b: ScheduleRecord): boolean {
-  return a.since === b.since && textOf(a.timing) === textOf(b.timing);
+  return a.since === b.since && isSameJson(a.timing, b.timing);
 }
 
-/** For comparisons: equal values give equal texts, as the stored one was read from such a text. */
-function textOf(part: unknown): string {
-  return JSON.stringify(part);
+/** Compares by JSON text. The key order is stable, because the stored value was parsed from such a text. */
+function isSameJson(a: unknown, b: unknown): boolean {
+  return JSON.stringify(a) === JSON.stringify(b);
 }

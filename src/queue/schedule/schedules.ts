@@ -61,10 +61,12 @@ const optionNames = [
   'group',
 ] satisfies (keyof ScheduleOptions)[];
 
-/** Smaller than for `enqueue`: the transaction that fires a schedule writes the value twice. */
+/**
+ * Lower than the limit of `enqueue`, because the transaction that fires a schedule writes the value twice.
+ */
 const maxValueBytes = 400_000;
 
-/** See `Queue.schedule`. */
+/** Creates, lists and removes the schedules of a queue. See `Queue.schedule`. */
 export class Schedules {
   readonly #context: QueueContext;
   readonly #options: CheckedQueueOptions;
@@ -78,7 +80,7 @@ export class Schedules {
     return this.#put(name, await this.#definition(name, timing, value, options));
   }
 
-  /** All definitions are checked before any I/O. */
+  /** Replaces a set of schedules. Validates all definitions before any I/O. */
   async putSet(set: string, schedules: readonly NewSchedule<unknown>[]): Promise<readonly Schedule[]> {
     const { layout } = this.#context;
     if (typeof set !== 'string' || set === '')
@@ -97,11 +99,11 @@ export class Schedules {
         );
       definitions.set(name, { ...(await this.#definition(name, when, value, options)), set });
     }
-    const put: Schedule[] = [];
-    for (const [name, definition] of definitions) put.push(await this.#put(name, definition));
-    for (const { name, set: of } of await this.list())
-      if (of === set && !definitions.has(name)) await this.remove(name);
-    return put;
+    const stored: Schedule[] = [];
+    for (const [name, definition] of definitions) stored.push(await this.#put(name, definition));
+    for (const schedule of await this.list())
+      if (schedule.set === set && !definitions.has(schedule.name)) await this.remove(schedule.name);
+    return stored;
   }
 
   async #put(name: string, definition: ScheduleDefinition): Promise<Schedule> {
@@ -113,7 +115,7 @@ export class Schedules {
         const [kv] = kvs;
         const old = kv && scheduleIn(kv);
         const record = updatedSchedule(old, definition, connection.runtime.wallNow());
-        if (record === old) return this.#show(name, record);
+        if (record === old) return this.#describe(name, record);
         const { isDone } = await commitExactlyOnceAcrossSessions(
           connection,
           {
@@ -122,14 +124,14 @@ export class Schedules {
           },
           signal,
         );
-        if (isDone) return this.#show(name, record);
+        if (isDone) return this.#describe(name, record);
       }
     });
   }
 
   async remove(name: string): Promise<boolean> {
     const { connection, layout } = this.#context;
-    const key = layout.schedule(name); // a bad name is an error before any I/O
+    const key = layout.schedule(name); // validates the name before any I/O
     return this.#withStoreTimeout('unschedule', async (signal) => {
       const { kvs } = await connection.store.get(key, { signal });
       return kvs[0] ? removeExactlyOnce(connection, kvs[0], signal) : false;
@@ -140,15 +142,15 @@ export class Schedules {
     const { connection, layout } = this.#context;
     connection.closing.throwIfAborted();
     const { kvs } = await connection.store.get(prefix(layout.schedules));
-    const shown: Schedule[] = [];
+    const schedules: Schedule[] = [];
     for (const kv of kvs) {
       const record = scheduleIn(kv);
-      if (record) shown.push(await this.#show(nameIn(kv, layout.schedules), record));
+      if (record) schedules.push(await this.#describe(nameIn(kv, layout.schedules), record));
     }
-    return shown;
+    return schedules;
   }
 
-  /** No I/O. */
+  /** Validates the arguments of `Queue.schedule`. Performs no I/O. */
   async #definition(
     name: string,
     when: Timing,
@@ -156,29 +158,29 @@ export class Schedules {
     options: ScheduleOptions,
   ): Promise<ScheduleDefinition> {
     const { connection, layout } = this.#context;
-    const what = `${layout.title}: schedule ${JSON.stringify(name)}`;
+    const label = `${layout.title}: schedule ${JSON.stringify(name)}`;
     encodeName(name);
-    encodeName(firedId(name, 0)); // the name becomes part of job ids, which have a maximal length
-    checkOptions(options, optionNames, what);
-    const { catchUp = 'last', overlap = 'allow', ...forJobs } = options;
+    encodeName(firedId(name, 0)); // the name becomes part of job ids, whose length is limited
+    checkOptions(options, optionNames, label);
+    const { catchUp = 'last', overlap = 'allow', ...jobOptions } = options;
     if (!catchUps.includes(catchUp))
       throw new RangeError(
-        `${what}: catchUp must be one of ${catchUps.join(', ')}; got ${JSON.stringify(catchUp)}`,
+        `${label}: catchUp must be one of ${catchUps.join(', ')}; got ${JSON.stringify(catchUp)}`,
       );
     if (!overlaps.includes(overlap))
       throw new RangeError(
-        `${what}: overlap must be one of ${overlaps.join(', ')}; got ${JSON.stringify(overlap)}`,
+        `${label}: overlap must be one of ${overlaps.join(', ')}; got ${JSON.stringify(overlap)}`,
       );
     const now = connection.runtime.wallNow();
-    const { priority, attempts, backoff, group } = checkEnqueueOptions(forJobs, this.#options, now, what);
-    const timing = await checkTiming(when, now, what);
+    const { priority, attempts, backoff, group } = checkEnqueueOptions(jobOptions, this.#options, now, label);
+    const timing = await checkTiming(when, now, label);
     connection.closing.throwIfAborted();
-    const snapshot = await snapshotValue(this.#options, value, maxValueBytes, `value for ${what}`);
+    const snapshot = await snapshotValue(this.#options, value, maxValueBytes, `value for ${label}`);
     const job = { value: snapshot.value, priority, attempts, backoff, ...(group !== undefined && { group }) };
     return { timing, catchUp, overlap: overlap === 'skip' ? overlap : undefined, set: undefined, job };
   }
 
-  async #show(name: string, record: ScheduleRecord): Promise<Schedule> {
+  async #describe(name: string, record: ScheduleRecord): Promise<Schedule> {
     const { connection, layout } = this.#context;
     const after = Math.max(record.upTo, connection.runtime.wallNow());
     const next = await calendarOf(record.timing, record.since, layout.title).then(
@@ -188,8 +190,8 @@ export class Schedules {
     return toSchedule(name, record, next);
   }
 
-  #withStoreTimeout<T>(what: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  #withStoreTimeout<T>(label: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { connection, layout } = this.#context;
-    return withStoreTimeout(connection, `${layout.title}: ${what}`, ({ signal }) => work(signal));
+    return withStoreTimeout(connection, `${layout.title}: ${label}`, ({ signal }) => work(signal));
   }
 }

@@ -1,30 +1,33 @@
 const dayMs = 86_400_000;
 
 /**
- * When the clocks of a time zone show what. A local time is written like an instant: what they show, taken for UTC, in
- * milliseconds since 1970.
+ * Converts between UTC and the local time of a time zone. A local time is represented as milliseconds since
+ * the Unix epoch, as if its date and time were in UTC.
  */
 export class TimeZone {
   readonly #format: Intl.DateTimeFormat | undefined;
 
-  /** @param name known to `Intl` */
+  /** @param name a time zone that `Intl` supports */
   constructor(name: string) {
     if (name === 'UTC') return;
     this.#format = new Intl.DateTimeFormat('en-US', { timeZone: name, timeZoneName: 'longOffset' });
   }
 
-  /** By how much the clocks are ahead of UTC, milliseconds. */
-  offsetAt(instant: number): number {
+  /** Returns the offset from UTC at this time, in milliseconds. It is positive east of Greenwich. */
+  offsetAt(time: number): number {
     if (!this.#format) return 0;
-    const text = this.#format.format(instant);
+    const text = this.#format.format(time);
     const [, sign, hours, minutes, seconds = 0] = /GMT([+-])(\d+):(\d+)(?::(\d+))?$/.exec(text) ?? [];
     if (sign === undefined) return 0;
     const ms = ((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * 1_000;
     return sign === '-' ? -ms : ms;
   }
 
-  /** When the clocks show this local time first. If they leave it out: when they do. */
-  firstInstantOf(local: number): number {
+  /**
+   * Converts a local time to UTC. A repeated local time maps to its first occurrence, and a skipped local
+   * time maps to the offset change that skips it.
+   */
+  toUtc(local: number): number {
     const before = this.offsetAt(local - dayMs);
     const after = this.offsetAt(local + dayMs);
     if (before === after || this.offsetAt(local - before) === before) return local - before;
@@ -32,7 +35,7 @@ export class TimeZone {
     return this.changeBetween(local - after, local - before);
   }
 
-  /** The first instant after a change of the clocks. @param from before it. @param to after it */
+  /** Finds the offset change between two times, and returns the first millisecond with the new offset. */
   changeBetween(from: number, to: number): number {
     const before = this.offsetAt(from);
     let [low, high] = [from, to];

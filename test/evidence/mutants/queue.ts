@@ -186,7 +186,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'Go queue: a consumer misses an item enqueued before its watch started',
     file: 'src/queue/go/recipe-arrivals.ts',
-    find: '          come(revision);\n',
+    find: '          advanceTo(revision);\n',
     replace: '',
     test: 'queue-27',
   },
@@ -235,7 +235,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'Go queue: an item is dequeued even though it was rewritten concurrently',
     file: 'src/queue/go/recipe-items.ts',
-    find: 'if: [isThere]',
+    find: 'if: [isUnchanged]',
     replace: 'if: []',
     test: 'queue-30',
     simulation: { workload: 'recipe-queues', size: 'micro', seed: 4, rule: 'I5' },
@@ -243,7 +243,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'Go queue: an item is dequeued without a receipt',
     file: 'src/queue/go/recipe-items.ts',
-    find: 'return await this.once(removal, signal).catch(',
+    find: 'return await this.commitOnce(removal, signal).catch(',
     replace: 'return await this.#connection.store.txn(removal).then(({ succeeded }) => succeeded).catch(',
     test: 'queue-24',
   },
