@@ -1,4 +1,5 @@
 import { isConclaveError } from '../base/errors.js';
+import { inOwnContext } from '../base/in-own-context.js';
 import { sleep } from '../base/runtime.js';
 import { checkTimeout, raceSignal, settledWithin, Wait } from '../base/wait.js';
 import type { ClientContext } from './client-context.js';
@@ -93,7 +94,7 @@ export async function wheneverHeld<H extends Hold>(
         await sleep(runtime, pauseMs, { signal: lifetime.signal });
       } else if (typeof outcome === 'object') {
         if (!onError) throw outcome.error;
-        onError(outcome.error);
+        inOwnContext(() => onError(outcome.error));
         await backOff(Math.max(pauseMs, minBackoffMs));
       } else {
         if (outcome === 'lost') failures = 0;
@@ -116,8 +117,9 @@ async function runWhileHeld<H extends Hold>(
   drainTimeoutMs: number,
 ): Promise<HoldOutcome> {
   let outcome: HoldOutcome = 'done';
+  const callback = (): unknown => inOwnContext(() => work(hold));
   const finished = connection
-    .runCallback(() => hold.runAndRelease(work, signal))
+    .runCallback(() => hold.runAndRelease(callback, signal))
     .catch((error: unknown) => {
       outcome = isCausedByStop(error, hold) ? 'lost' : { error };
     });

@@ -597,8 +597,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'close does not wait for a callback that has lost its leadership',
     file: 'src/hold/whenever-held.ts',
-    find: 'connection\n    .runCallback(() => hold.runAndRelease(work, signal))',
-    replace: 'hold.runAndRelease(work, signal)',
+    find: 'connection\n    .runCallback(() => hold.runAndRelease(callback, signal))',
+    replace: 'hold.runAndRelease(callback, signal)',
     test: 'election-22',
   },
   {
