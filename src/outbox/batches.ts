@@ -2,11 +2,13 @@ import { ConflictError } from '../base/errors.js';
 import type { InputOf } from '../base/schema.js';
 import type { JobToPut } from '../queue/enqueue/next-job.js';
 import { jobsPerTransaction, splitForTransactions } from '../queue/model/prepare-job.js';
+import type { Entry } from './checkpoint.js';
+import { digestOf } from './digest.js';
 import type { CheckedOutboxOptions, OutboxId, OutboxRow } from './options.js';
 
 /** A row that is ready to be enqueued. */
-export interface RowJob<Id> extends JobToPut {
-  readonly rowId: Id;
+export interface RowJob<Id extends OutboxId> extends JobToPut {
+  readonly entry: Entry<Id>;
 }
 
 /**
@@ -65,9 +67,10 @@ export class Batches<T, Id extends OutboxId> {
     return jobs.slice(0, first.length);
   }
 
-  async #prepare({ id, value, options }: OutboxRow<InputOf<T>, Id>): Promise<RowJob<Id>> {
-    const prepared = await this.#options.queue.nextJob(value, options ?? {}).prepare();
+  async #prepare(row: OutboxRow<InputOf<T>, Id>): Promise<RowJob<Id>> {
+    const entry = { id: row.id, digest: digestOf(row) }; // first, because a schema may mutate the value
+    const prepared = await this.#options.queue.nextJob(row.value, row.options ?? {}).prepare();
     if (prepared.job.replaces) throw new TypeError('an outbox row cannot use replace. Use reuseId instead.');
-    return { ...prepared, rowId: id };
+    return { ...prepared, entry };
   }
 }

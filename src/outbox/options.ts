@@ -1,3 +1,4 @@
+import { inOwnContext } from '../base/in-own-context.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { maxTimerMs } from '../base/runtime.js';
 import type { InputOf } from '../base/schema.js';
@@ -25,7 +26,7 @@ export interface OutboxOptions<T = unknown, Id extends OutboxId = OutboxId> {
   /**
    * Returns the first `limit` committed rows, in the order in which they should be enqueued. It must not
    * return rows that `remove` has removed, so read from the primary. `signal` aborts when the relay stops
-   * waiting for the result.
+   * waiting for the result. A row's `value`, `options.id` and `options.group` must be the same in every read.
    */
   readonly read: (
     limit: number,
@@ -38,9 +39,9 @@ export interface OutboxOptions<T = unknown, Id extends OutboxId = OutboxId> {
   readonly remove: (ids: Id[], signal: AbortSignal) => unknown;
   /**
    * Identifies the table within the namespace. All relays of a table must use the same name, and each table
-   * needs a different name, because a relay removes the ids that any relay with its name has enqueued.
+   * needs a different name, because relays with the same name share one leader and one checkpoint.
    *
-   * @default the name of the queue
+   * @default the name of the queue, with a warning
    */
   readonly name?: string;
   /** The polling interval while the table is empty or the queue is full, in milliseconds. @default 500 */
@@ -93,5 +94,7 @@ export function checkOutboxOptions<T, Id extends OutboxId>(
   for (const [option, ms] of Object.entries({ pollMs, timeoutMs }))
     checkIntegerRange(ms, `relayOutbox: ${option}`, { max: maxTimerMs });
   const { name = Queue.contextOf(queue).layout.name } = options;
-  return { ...options, name, pollMs, timeoutMs, title: `outbox ${JSON.stringify(name)}` };
+  const title = `outbox ${JSON.stringify(name)}`;
+  const report: typeof onError = (...args) => inOwnContext(() => onError(...args));
+  return { ...options, name, pollMs, timeoutMs, title, ...(options.onError && { onError: report }) };
 }

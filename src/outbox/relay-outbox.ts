@@ -6,6 +6,7 @@ import type { Hold } from '../hold/hold.js';
 import { isTransient } from '../hold/is-transient.js';
 import { Queue } from '../queue/queue.js';
 import { checkOutboxOptions, type OutboxId, type OutboxOptions } from './options.js';
+import { RowMismatchError } from './ownership.js';
 import { Relay } from './relay.js';
 
 /** The names of the running relays. */
@@ -24,7 +25,8 @@ const running = new WeakMap<ClientContext, Set<string>>();
  * Not guaranteed: that a job runs only once; that jobs are ordered by row id; or that `remove` is called only
  * once per row, or only by the current leader.
  *
- * @throws ConflictError if this Conclave is already running a relay with this name
+ * @throws ConflictError if this Conclave is already running a relay with this name, or, even with `onError`,
+ *   if a row differs from the row that was enqueued with its id, which suggests that two tables share a name
  * @throws TypeError or RangeError, before any I/O
  * @throws ClosedError if the Conclave is closed first. This does not cause an unhandled rejection if the call
  *   is not awaited.
@@ -47,6 +49,7 @@ async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): 
   const serve = (leadership: Hold): Promise<void> =>
     relay.run(leadership).catch((error: unknown) => {
       leadership.signal.throwIfAborted();
+      if (error instanceof RowMismatchError) throw error;
       if (onError && !isConclaveError(error, 'AUTH')) onError(error);
       else if (!isTransient(connection, error)) throw error;
     });
@@ -54,6 +57,12 @@ async function runRelay<T, Id extends OutboxId>(options: OutboxOptions<T, Id>): 
   if (names.has(name))
     throw new ConflictError(
       `${checked.title} already has a relay in this Conclave. Give each table its own name, because relays with the same name remove each other's ids.`,
+    );
+  if (options.name === undefined)
+    process.emitWarning(
+      `${checked.title} has no name option, so it would share its checkpoint with any other table that feeds this queue. ` +
+        `Pass name: ${JSON.stringify(name)} to keep this checkpoint, and give every other table a different name.`,
+      'ConclaveWarning',
     );
   running.set(connection, names.add(name));
   try {

@@ -1,6 +1,7 @@
 import { ConflictError } from '../base/errors.js';
 import { outboxKey } from '../base/keys.js';
 import { sleep } from '../base/runtime.js';
+import type { InputOf } from '../base/schema.js';
 import type { ClientContext } from '../hold/client-context.js';
 import type { Hold } from '../hold/hold.js';
 import { beginSending } from '../queue/enqueue/tracing.js';
@@ -11,12 +12,13 @@ import { SizeLimit } from '../queue/enqueue/size-limit.js';
 import { compare, put } from '../store/model/operations.js';
 import { readTogether } from '../store/read/read-together.js';
 import { Batches, type RowJob } from './batches.js';
-import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from './checkpoint.js';
-import type { CheckedOutboxOptions, OutboxId } from './options.js';
+import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, type Entry } from './checkpoint.js';
+import type { CheckedOutboxOptions, OutboxId, OutboxRow } from './options.js';
+import { Ownership } from './ownership.js';
 import { Table } from './table.js';
 
 /** The rows for which the queue has room, and the comparisons that check that it still does. */
-interface Admitted<Id> extends Move {
+interface Admitted<Id extends OutboxId> extends Move {
   readonly jobs: readonly RowJob<Id>[];
 }
 
@@ -30,9 +32,12 @@ const maxConflictBackoffMs = 50;
  * 3. In one transaction, enqueue their jobs and store their ids as the next checkpoint, provided that the
  *    checkpoint has not changed since step 1.
  *
- * An enqueued row is therefore either listed in the checkpoint or gone from the table, so step 2 never reads
- * it again. A stale read or a duplicate request fails the comparison. After a lost response, the checkpoint
+ * An enqueued row is therefore either listed in the checkpoint or gone from the table, so it is never enqueued
+ * again. A stale read or a duplicate request fails the comparison. After a lost response, the checkpoint
  * shows what was committed.
+ *
+ * Step 1 skips entries that another relay wrote until a read shows that they belong to this table (see
+ * `Ownership`). Their rows may be behind a backlog, so step 3 keeps them until the table has been drained.
  *
  * Alternatives not chosen:
  * - Using the row id as the job id, which deduplicates only while the queue retains the id.
@@ -44,6 +49,7 @@ export class Relay<T, Id extends OutboxId> {
   readonly #key: string;
   readonly #table: Table<T, Id>;
   readonly #batches: Batches<T, Id>;
+  readonly #ownership: Ownership;
   readonly #sizeLimit: SizeLimit | undefined;
 
   /** Performs no I/O. @throws TypeError or RangeError for an invalid name */
@@ -54,6 +60,7 @@ export class Relay<T, Id extends OutboxId> {
     this.#key = outboxKey(connection.namespace, options.name);
     this.#table = new Table(connection.runtime, options);
     this.#batches = new Batches(options);
+    this.#ownership = new Ownership(options.title);
     this.#sizeLimit = maxSize === Infinity ? undefined : new SizeLimit(layout, maxSize);
   }
 
@@ -72,25 +79,45 @@ export class Relay<T, Id extends OutboxId> {
   /** Runs one iteration. @returns the next checkpoint, or undefined if the transaction's comparison failed */
   async #advance(checkpoint: Checkpoint<Id>, leadership: Hold): Promise<Checkpoint<Id> | undefined> {
     const { signal } = leadership;
-    await this.#table.remove(checkpoint.ids, signal);
-    const admitted = await this.#admit(await this.#read(checkpoint, signal), signal);
+    const { own, unverified } = this.#ownership.split(checkpoint.entries);
+    const { limit } = this.#batches;
+    const rows = await this.#removeAndRead(
+      own.map(({ id }) => id),
+      limit,
+      signal,
+    );
+    if (this.#ownership.verify(unverified, rows)) return checkpoint;
+    const batch = await this.#prepare(rows, signal);
+    const isDrained = batch.length === 0 && rows.length < limit;
+    const kept = isDrained ? [] : unverified;
+    const admitted = await this.#admit(batch, signal);
     // With no jobs, this clears the checkpoint, so an idle relay leaves no ids for the next leader to remove.
-    if (admitted.jobs.length > 0 || checkpoint.ids.length > 0)
-      return this.#commit(admitted, checkpoint, leadership);
+    if (admitted.jobs.length > 0 || kept.length < checkpoint.entries.length)
+      return this.#commit(admitted, kept, checkpoint, leadership);
     await sleep(this.#connection.runtime, this.#options.pollMs, { signal });
     return checkpoint;
   }
 
-  async #read(checkpoint: Checkpoint<Id>, signal: AbortSignal): Promise<readonly RowJob<Id>[]> {
-    const { title, onError } = this.#options;
-    const rows = await this.#table.read(this.#batches.limit, signal);
-    const removed = new Set(checkpoint.ids.map(String));
+  async #removeAndRead(
+    ids: readonly Id[],
+    limit: number,
+    signal: AbortSignal,
+  ): Promise<readonly OutboxRow<InputOf<T>, Id>[]> {
+    const { title } = this.#options;
+    await this.#table.remove(ids, signal);
+    const rows = await this.#table.read(limit, signal);
+    const removed = new Set(ids.map(String));
     const unremoved = rows.find(({ id }) => removed.has(String(id)));
     if (unremoved)
       throw new ConflictError(
         `${title}: read returned row ${unremoved.id} after remove had resolved, so nothing is enqueued until the row is gone. ` +
           'Make remove wait for its commit, read from the primary, and never reuse a row id.',
       );
+    return rows;
+  }
+
+  #prepare(rows: readonly OutboxRow<InputOf<T>, Id>[], signal: AbortSignal): Promise<readonly RowJob<Id>[]> {
+    const { onError } = this.#options;
     return this.#batches.of(rows, (error, row) => {
       signal.throwIfAborted(); // a closing Conclave rejects every row
       if (!onError) throw error;
@@ -111,10 +138,13 @@ export class Relay<T, Id extends OutboxId> {
 
   async #commit(
     { jobs, ...room }: Admitted<Id>,
+    kept: readonly Entry<Id>[],
     from: Checkpoint<Id>,
     leadership: Hold,
   ): Promise<Checkpoint<Id> | undefined> {
-    const ids = jobs.map(({ rowId }) => rowId);
+    const added = jobs.map(({ entry }) => entry);
+    this.#ownership.add(added);
+    const entries = [...kept, ...added];
     const unchanged = compare.modRevision(this.#key, '=', from.modRevision);
     const prepared = jobs.map(({ job }) => job);
     // The jobs do not inherit this span's trace, because the rows are related only by when they were read.
@@ -124,11 +154,11 @@ export class Relay<T, Id extends OutboxId> {
       const { succeeded, header } = await this.#connection.store.txn(
         {
           if: [unchanged, ...leadership.guard(), ...room.if, ...puts.if],
-          then: [put(this.#key, encodeCheckpoint(ids)), ...room.then, ...puts.then],
+          then: [put(this.#key, encodeCheckpoint(entries)), ...room.then, ...puts.then],
         },
         { signal: leadership.signal },
       );
-      if (succeeded) return { ids, modRevision: header.revision };
+      if (succeeded) return { entries, modRevision: header.revision };
       sending?.fail(
         new ConflictError(
           `${this.#options.title}: a concurrent change in etcd prevented the enqueue, so the rows will be read again`,

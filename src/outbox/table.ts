@@ -1,10 +1,12 @@
 import { inspect } from 'node:util';
+import { inOwnContext } from '../base/in-own-context.js';
 import type { Runtime } from '../base/runtime.js';
 import type { InputOf } from '../base/schema.js';
 import { checkOptions, Wait } from '../base/wait.js';
 import type { CheckedOutboxOptions, OutboxId, OutboxRow } from './options.js';
 
 const maxIdLength = 512;
+const maxIdsPerRemove = 40;
 
 /** Wraps the user's `read` and `remove` functions with a timeout. */
 export class Table<T, Id extends OutboxId> {
@@ -37,8 +39,10 @@ export class Table<T, Id extends OutboxId> {
    */
   async remove(ids: readonly Id[], signal: AbortSignal): Promise<void> {
     const { remove } = this.#options;
-    if (ids.length > 0)
-      await this.#call('remove', signal, (callSignal) => Promise.resolve(remove([...ids], callSignal)));
+    for (let start = 0; start < ids.length; start += maxIdsPerRemove) {
+      const chunk = ids.slice(start, start + maxIdsPerRemove);
+      await this.#call('remove', signal, (callSignal) => Promise.resolve(remove(chunk, callSignal)));
+    }
   }
 
   async #call<Result>(
@@ -50,7 +54,7 @@ export class Table<T, Id extends OutboxId> {
     const wait = Wait.start(this.#runtime, { signal, timeoutMs }, `${title}: ${label}`);
     wait.waitReason = '; no rows are lost. Check the database, or increase timeoutMs.';
     try {
-      return await wait.race(call(wait.signal));
+      return await wait.race(inOwnContext(() => call(wait.signal)));
     } finally {
       wait.end();
     }

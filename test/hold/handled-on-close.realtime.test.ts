@@ -20,7 +20,7 @@ const service = `
   void conclave.queue('child').work(new URL('handler.mjs', import.meta.url));
   void conclave.election('leader').lead(untilStopped);
   void conclave.group('workers').shards(2).run((shard, hold) => untilStopped(hold));
-  void relayOutbox({ queue: conclave.queue('mails'), read: () => [], remove: () => {} });
+  void relayOutbox({ name: 'mails', queue: conclave.queue('mails'), read: () => [], remove: () => {} });
   for (const queue of [conclave.queue('inline'), conclave.queue('child')])
     await queue.waitFor((await queue.enqueue(null)).id);
 

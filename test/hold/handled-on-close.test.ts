@@ -31,7 +31,13 @@ const calls: Record<string, (client: Conclave, options?: object) => Promise<void
       .shards(2)
       .run((_, hold) => untilStopped(hold), options),
   relayOutbox: (client, options) =>
-    relayOutbox({ queue: client.queue('mails'), read: () => [], remove: () => {}, ...options }),
+    relayOutbox({
+      name: 'mails',
+      queue: client.queue('mails'),
+      read: () => [],
+      remove: () => {},
+      ...options,
+    }),
 };
 
 describe.each(Object.entries(calls))('%s, not awaited', (_, start) => {

@@ -146,6 +146,7 @@ it('outbox rows are counted as sent, and each job starts its own trace', async (
   let rows = [1, 2].map((id) => ({ id, value: id }));
   const stop = new AbortController();
   const relaying = relayOutbox({
+    name: 'outbox',
     queue: seen.queue,
     read: () => Promise.resolve(rows),
     remove: () => Promise.resolve(void (rows = [])),

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Conclave, toText } from '../../src/index.js';
@@ -33,7 +34,11 @@ describe('exactly-once relay', () => {
     world.crash(await shop.relay(() => ({ remove: hang })));
     expect(await shop.sentAfter(1)).toEqual([1, 2, 3]);
     const { kvs } = await world.store.get(checkpointKey);
-    expect(toText(kvs[0]!.value)).toBe('{"v":1,"ids":[1,"2",{"bigint":"3"}]}');
+    expect(JSON.parse(toText(kvs[0]!.value))).toEqual({
+      v: 1,
+      ids: [1, '2', { bigint: '3' }],
+      digests: ['cPgU66LoJytYD7n2', 'AjTHCeiWFGI6wZMc', '0ViC3UOmaIXZ_VA_'],
+    });
     await world.advance(86_400_000);
     shop.insert(0);
     await shop.relay();
@@ -171,6 +176,8 @@ describe('the database', () => {
     shop.world.crash(await shop.relay());
     await shop.relay(() => ({ remove: fail }));
     await shop.world.advance(30_000);
+    const { kvs } = await shop.world.store.get(checkpointKey);
+    expect(JSON.parse(toText(kvs[0]!.value))).toMatchObject({ ids: [] });
     const { revision } = shop.world;
     await shop.world.advance(10_000);
     expect([shop.world.revision, shop.errors]).toEqual([revision, []]);
@@ -228,6 +235,26 @@ describe('rows that the queue rejects', () => {
 });
 
 describe('relayOutbox', () => {
+  it('does not leak the async context of one callback into the next', async () => {
+    await using shop = await Shop.open();
+    const storage = new AsyncLocalStorage<string>();
+    const seen = new Set<string | undefined>();
+    const enter = (): void => {
+      seen.add(storage.getStore());
+      storage.enterWith('leaked');
+    };
+    shop.rows = [{ id: 1, value: undefined }];
+    shop.insert(2);
+    await shop.relay(() => ({
+      read: (limit) => (enter(), shop.read(limit)),
+      remove: (ids) => (enter(), shop.remove(ids)),
+      onError: enter,
+    }));
+    await shop.world.advance(2_000);
+    storage.disable();
+    expect([...seen]).toEqual([undefined]);
+  });
+
   it('splits large rows, many groups and duplicate job ids into valid transactions', async () => {
     await using shop = await Shop.open();
     shop.rows = [
@@ -259,11 +286,13 @@ describe('relayOutbox', () => {
     const queue = client.queue('mails');
     const fault = world.dropReply(client, commit);
     shop.insert(1);
-    const relaying = relayOutbox({ queue, read, remove });
+    const relaying = relayOutbox({ name: 'mails', queue, read, remove });
     expect([await shop.sentAfter(2_000), fault.hasFired]).toEqual([[1], true]);
     shop.rows.push({ id: 2, value: undefined });
     await expect(world.run(relaying)).rejects.toThrow(/\brow 2\b/);
-    await expect(relayOutbox({ queue, read: fail, remove })).rejects.toThrow('database is down');
+    await expect(relayOutbox({ name: 'mails', queue, read: fail, remove })).rejects.toThrow(
+      'database is down',
+    );
   });
 
   it('stops immediately on its signal or on close, and aborts a hanging read', async () => {
@@ -271,7 +300,7 @@ describe('relayOutbox', () => {
     const client = await shop.world.client();
     const signals: AbortSignal[] = [];
     const read = (_: number, signal: AbortSignal): Promise<never> => new Promise(() => signals.push(signal));
-    const options = { queue: client.queue('mails'), read, remove: fail };
+    const options = { name: 'mails', queue: client.queue('mails'), read, remove: fail };
     const stopped = relayOutbox({ ...options, signal: shop.stop.signal });
     const closed = relayOutbox({ ...options, name: 'other' }).catch((error: unknown) => error);
     await shop.world.settle();
@@ -305,7 +334,12 @@ describe('relayOutbox', () => {
 
 it('rejects a second relay with the same name while the first is running', async () => {
   await using shop = await Shop.open();
-  const table = { queue: (await shop.world.client()).queue('mails'), read: () => [], remove: () => {} };
+  const table = {
+    name: 'mails',
+    queue: (await shop.world.client()).queue('mails'),
+    read: () => [],
+    remove: () => {},
+  };
   for (let round = 0; round < 2; round++) {
     const stop = new AbortController();
     const { signal } = stop;

@@ -45,6 +45,7 @@ export class Shop implements AsyncDisposable {
   ): Promise<Conclave> {
     const client = await this.world.client({ sessionTtlMs: 3_000 });
     void relayOutbox({
+      name: 'mails',
       queue: client.queue('mails', { keepMs: 0, ...queueOptions }),
       read: this.read,
       remove: this.remove,

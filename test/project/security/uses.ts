@@ -146,6 +146,7 @@ export const uses: Readonly<Record<string, Use>> = {
   relayOutbox: async (conclave) => {
     const stop = new AbortController();
     await relayOutbox({
+      name,
       queue: conclave.queue(name),
       read: () => [{ id: 1, value: 1 }],
       remove: () => stop.abort(),
