@@ -1,15 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { isConclaveError, OutcomeUnknownError } from '../base/errors.js';
 import { raceSignal, withGrace } from '../base/wait.js';
-import {
-  compare,
-  type Compare,
-  get,
-  type Op,
-  put,
-  remove,
-  type RemoveOp,
-} from '../store/model/operations.js';
+import { compare, type Compare, get, type Op, put, remove } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { type KeyValue, kvsOf, type OpResult } from '../store/model/results.js';
 import { fastBackoff, retry } from '../store/request/retry.js';
@@ -150,7 +142,8 @@ async function attempt(
  */
 export interface Removal {
   readonly if: readonly Compare[];
-  readonly then: readonly RemoveOp[];
+  /** Deletes only, which may be nested in transactions. etcd rejects any put while it is over quota. */
+  readonly then: readonly Op[];
 }
 
 /**

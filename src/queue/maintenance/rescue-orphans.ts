@@ -5,7 +5,7 @@ import { readTogether } from '../../store/read/read-together.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { isStillEmpty } from './is-still-empty.js';
 import { repeatWithTimer, type WakeTimer } from './wake-timer.js';
-import { withError } from '../model/attempts.js';
+import { withFailure } from '../model/attempts.js';
 import { bodyIn, recordIn, runIn } from '../model/records.js';
 import { idIn } from '../model/lane.js';
 import { type KnownJob, type Move, toDead, toReady } from '../model/moves.js';
@@ -172,7 +172,7 @@ async function rescue(
     failures,
     crashes: crashes + 1,
     because: 'crashed' as const,
-    errors: withError(before, { at: now, error: `${worker} was lost` }),
+    errors: withFailure(before, { at: now, error: `${worker} was lost` }),
     ...(slot !== undefined && { slot }),
   };
   // If another program has deleted the body, there is nothing to move: only the mark of the running job is removed.

@@ -1,68 +1,92 @@
-import { encodeName, linePrefix, placeText } from '../../base/keys.js';
+import { decodeName, encodeName, linePrefix, placeText } from '../../base/keys.js';
 import { Lane } from './lane.js';
+import type { WaitingState } from './state.js';
 
-/** The priorities of jobs, in the order in which their lanes are emptied. */
+/** The job priorities, in the order in which their jobs are claimed. */
 export const priorities: readonly number[] = [9, 8, 7, 6, 5, 4, 3, 2, 1, 0];
 
-/** The latest time of a Date. A job that is due later never runs. */
+/** The latest time that a Date can represent. */
 const latestMs = 8.64e15;
 
-/** The keys of a queue. `docs/reference/keys.md` describes them. */
+/** The role of a key that belongs to one job. */
+export type KeyRole = WaitingState | 'running' | 'claim' | 'body' | 'dead' | 'result' | 'cancel';
+
+const roles: ReadonlyMap<string, KeyRole> = new Map([
+  ['job', 'body'],
+  ['ready', 'ready'],
+  ['group', 'grouped'],
+  ['delayed', 'delayed'],
+  ['held', 'held'],
+  ['active', 'running'],
+  ['dead', 'dead'],
+  ['result', 'result'],
+  ['cancel', 'cancel'],
+]);
+
+/** The keys of a queue, as described in `docs/reference/keys.md`. */
 export class QueueLayout {
   readonly name: string;
   readonly prefix: string;
-  /** For messages: `queue "emails"`. */
+  /** The name for messages, such as `queue "emails"`. */
   readonly title: string;
-  /** Jobs that workers can take. */
-  readonly ready: Lanes;
-  /** Jobs that are running, and the claims of their workers: see `activeOf` and `claimsOf`. */
-  readonly active: string;
-  /** The bodies of all jobs that have not ended. */
+  /** The bodies of all unfinished jobs. */
   readonly jobs: string;
-  /** Written with each transaction that puts jobs and minds `maxSize`. */
-  readonly puts: string;
+  /** The jobs that workers can claim. */
+  readonly ready: Lanes;
+  /** The jobs of all groups that are waiting for a slot. */
+  readonly grouped: string;
   readonly delayed: string;
-  /** Jobs that wait for others to end. */
+  /** The jobs that are waiting for dependencies, and pending next runs. */
   readonly held: string;
-  /** Which of those have ended already: see `endedFor`. */
+  /** The dependencies that have finished. See `endedFor`. */
   readonly ended: string;
+  /** The running jobs and their claims. See `activeOf` and `claimsOf`. */
+  readonly active: string;
   readonly dead: string;
+  /** See `result`. */
+  readonly results: string;
+  /** See `cancelledOf`. */
+  readonly cancelled: string;
+  /** A key that every enqueue with a `maxSize` writes. */
+  readonly puts: string;
   /** The floors of all groups. */
   readonly groups: string;
   /** The occupied slots of all groups. */
   readonly slots: string;
   readonly schedules: string;
-  /** The line of the workers that wait for a job. */
+  /** The wait queue of idle workers. */
   readonly workers: string;
-  /** Their places in it. */
+  /** The tickets in `workers`. */
   readonly waiting: string;
-  /** While this key exists, no job is taken. */
+  /** No job is claimed while this key exists. */
   readonly paused: string;
-  /**
-   * The line of the processes that can do the maintenance of the queue; the first one does. Released versions that cannot do all of it
-   * stand in another one, `upkeep/`: while there are any, both do what they can.
-   */
+  /** The wait queue of the processes that can run maintenance. The first one runs it. */
   readonly maintenance: string;
-  /** The line for permits to run a job, in a queue with `maxRunning`. */
+  /** The maintenance wait queue of releases that cannot resolve dependencies. */
+  readonly legacyMaintenance: string;
+  /** The wait queue for `maxRunning` permits. */
   readonly permits: string;
-  /** The line for tokens, if workers name a `rate`. */
+  /** The wait queue for `rate` tokens. */
   readonly rate: string;
 
-  /** @throws TypeError, RangeError for a bad name */
+  /** @throws TypeError or RangeError for an invalid name */
   constructor(namespace: string, name: string) {
     if (typeof name !== 'string') throw new TypeError('the queue name must be a string');
     const prefix = linePrefix(namespace, 'queue', name);
     this.prefix = prefix;
     this.name = name;
     this.title = `queue ${placeText(name)}`;
-    this.ready = new Lanes(`${prefix}ready/`, `${prefix}floor/ready/`);
-    this.active = `${prefix}active/`;
     this.jobs = `${prefix}job/`;
-    this.puts = `${prefix}puts`;
+    this.ready = new Lanes(`${prefix}ready/`, `${prefix}floor/ready/`);
+    this.grouped = `${prefix}group/`;
     this.delayed = `${prefix}delayed/`;
     this.held = `${prefix}held/`;
     this.ended = `${prefix}ended/`;
+    this.active = `${prefix}active/`;
     this.dead = `${prefix}dead/`;
+    this.results = `${prefix}result/`;
+    this.cancelled = `${prefix}cancelled/`;
+    this.puts = `${prefix}puts`;
     this.groups = `${prefix}floor/group/`;
     this.slots = `${prefix}slot/`;
     this.schedules = `${prefix}schedule/`;
@@ -70,30 +94,52 @@ export class QueueLayout {
     this.waiting = `${prefix}workers/t/`;
     this.paused = `${prefix}workers/paused`;
     this.maintenance = `${prefix}keepers/`;
+    this.legacyMaintenance = `${prefix}upkeep/`;
     this.permits = `${prefix}permits/`;
     this.rate = `${prefix}rate/`;
+  }
+
+  /** Returns the job that a key belongs to and the key's role, or undefined for any other key. */
+  parse(key: string): { readonly id: string; readonly role: KeyRole } | undefined {
+    const [area = '', ...path] = key.slice(this.prefix.length).split('/');
+    const role = roles.get(area);
+    if (role === 'running' && path.length > 1) return { id: decodeName(path[0] ?? ''), role: 'claim' };
+    return role && { id: decodeName(path.at(-1) ?? ''), role };
+  }
+
+  /** Returns the prefix of the keys at which jobs wait in this state. */
+  prefixOf(state: WaitingState): string {
+    return state === 'ready' ? this.ready.prefix : this[state];
+  }
+
+  /** Returns the priority and group that the key of a `ready` or `grouped` job names. */
+  laneIn(key: string): { readonly priority: number; readonly group?: string } {
+    const [, first = '', second] = key.slice(this.prefix.length).split('/');
+    return key.startsWith(this.grouped)
+      ? { priority: Number(second), group: decodeName(first) }
+      : { priority: Number(first) };
   }
 
   job(id: string): string {
     return this.jobs + encodeName(id);
   }
 
-  /** Exists while a job runs, and says since when and where. It has no lease, so it outlives a lost worker. */
+  /** Returns the key of a running job. It has no lease, so it outlives a lost worker. */
   activeOf(id: string): string {
     return this.active + encodeName(id);
   }
 
-  /** The worker's claim is below this prefix, under the lease of its session. A running job without a claim is an orphan. */
+  /** Returns the prefix of the worker's claim. A running job without a claim is an orphan. */
   claimsOf(id: string): string {
     return `${this.activeOf(id)}/`;
   }
 
-  /** Where a job waits for others; or one more run of a job for the end of the present one. */
+  /** Returns the key of a job that is waiting for dependencies, or of the job's pending next run. */
   heldOf(id: string): string {
     return this.held + encodeName(id);
   }
 
-  /** Below this prefix is a key for each job that this one waits for no longer, named by its id. */
+  /** Returns the prefix under which each finished dependency of a job has a key. */
   endedFor(id: string): string {
     return `${this.ended}${encodeName(id)}/`;
   }
@@ -102,48 +148,48 @@ export class QueueLayout {
     return this.dead + encodeName(id);
   }
 
-  /** How a job has ended, kept for `keepMs`. */
+  /** Returns the key that retains the outcome of a job that ran, for `keepMs`. */
   result(id: string): string {
-    return `${this.prefix}result/${encodeName(id)}`;
+    return this.results + encodeName(id);
   }
 
-  /** Holds the key at which the job waits, once it has left the first one (`JobBody.place`). */
+  /** Returns the key that points to a waiting job once it has left `JobBody.place`. */
   placeOf(id: string): string {
     return `${this.prefix}place/${encodeName(id)}`;
   }
 
-  /** Exists when a running job was cancelled. */
+  /** Returns the key that marks a running job as canceled. */
   cancelOf(id: string): string {
     return `${this.prefix}cancel/${encodeName(id)}`;
   }
 
-  /** Says for `keepMs` that a job was cancelled while it waited. Its id is free again. */
+  /** Returns the key that records, for `keepMs`, that a job was canceled while waiting. Its id is free. */
   cancelledOf(id: string): string {
-    return `${this.prefix}cancelled/${encodeName(id)}`;
+    return this.cancelled + encodeName(id);
   }
 
   delayedAt(due: number, id: string): string {
     return `${this.delayedBefore(due)}/${encodeName(id)}`;
   }
 
-  /** The time in a key of `delayedAt`. */
+  /** Returns the due time in the key of a delayed job. */
   dueIn(key: string): number {
     return Number.parseInt(key.slice(this.delayed.length, this.delayed.length + 16), 16);
   }
 
-  /** All jobs that are due before this time have smaller keys. @param due wall clock, milliseconds since 1970 */
+  /** Returns a key that is greater than the keys of all jobs that are due before this wall-clock time. */
   delayedBefore(due: number): string {
     const at = Math.min(latestMs, Math.max(0, Math.ceil(due)));
     return this.delayed + at.toString(16).padStart(16, '0');
   }
 
-  /** The lanes in which jobs of a group wait for a slot. */
+  /** Returns the lanes in which the jobs of a group wait for a slot. */
   group(group: string): Lanes {
     const name = encodeName(group);
-    return new Lanes(`${this.prefix}group/${name}/`, `${this.groups}${name}/`);
+    return new Lanes(`${this.grouped}${name}/`, `${this.groups}${name}/`);
   }
 
-  /** The slots of a group: each of its jobs that is ready or runs occupies one. */
+  /** Returns the prefix of a group's slots. Each ready or running job of the group occupies one. */
   slotsOf(group: string): string {
     return `${this.slots}${encodeName(group)}/`;
   }

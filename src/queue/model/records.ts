@@ -3,6 +3,8 @@ import { checkFormat } from '../../base/json.js';
 import type { Holder } from '../../session/holder.js';
 import type { KeyValue } from '../../store/model/results.js';
 
+// All times in this file are wall-clock milliseconds since the Unix epoch.
+
 /**
  * Exponential backoff between attempts. The delay is `minMs` after the first failure and doubles with each
  * further failure, up to `maxMs`. Random jitter then reduces it to between 50% and 100% of that value.
@@ -14,106 +16,158 @@ export interface Backoff {
   readonly maxMs?: number;
 }
 
-/** The part of a job that attempts do not change: written when it is enqueued, and with each step that is done. */
-export interface JobBody {
-  readonly value: unknown;
+/** The options that determine the lanes of a job. */
+export interface Routing {
   readonly priority: number;
   readonly group?: string;
-  /** How often it may fail. */
+}
+
+/** The value and options of a job that is not stored yet. */
+export interface NewBody extends Routing {
+  readonly value: unknown;
   readonly attempts: number;
   readonly backoff: Required<Backoff>;
-  /** By the wall clock of the process that enqueued it, milliseconds since 1970. */
   readonly enqueuedAt: number;
-  /** If the job has not begun by then, it becomes a dead letter. Wall clock, milliseconds since 1970. */
   readonly expiresAt?: number;
-  /** How long one attempt may take. @default as the workers say */
   readonly timeoutMs?: number;
-  /** The id was chosen by the caller: it is remembered for a while after the job's end (`keepMs`). */
+  /** The caller chose the id, so it is retained for `keepMs` after the job finishes. */
   readonly isNamed?: true;
-  /** The trace context of its sender, such as `traceparent`. Released versions put none, and do not read it. */
+  /** Other jobs depend on this one, so it must not finish without a stored outcome. */
+  readonly hasDependents?: true;
+  /** The time of the first call in a series of replacements, from which `maxWaitMs` counts. */
+  readonly debouncedAt?: number;
+  /** The producer's trace context, such as `traceparent`. */
   readonly trace?: Readonly<Record<string, string>>;
-  /** The key under which it was put first. */
+}
+
+/** The part of a job that is stored once, however often the job moves. */
+export interface JobBody extends NewBody {
+  /** The key at which the job first waited. */
   readonly place: string;
-  /** What was done of it already, by name: the only part that is written again. */
+  /** The completed steps, by name. */
   readonly steps?: Readonly<Record<string, Step>>;
 }
 
-/** A step of a job that is done. */
 export interface Step {
   readonly result?: unknown;
 }
 
-/**
- * The part of a job that changes with each attempt: stored at the place where the job waits, and in `active` while it runs.
- */
+/** The part of a job that moves with it. The key that stores it determines the job's state. */
 export interface JobRecord {
   readonly failures: number;
-  /** How many workers were lost while they ran it. */
+  /** The number of workers that were lost while running the job. */
   readonly crashes: number;
-  /** The slot of its group that it occupies. */
+  /** The group slot that a ready or running job occupies. */
   readonly slot?: number;
-  /** The latest error. */
+  /** The most recent error. */
   readonly error?: string;
-  /** What attempts have failed with, the oldest first. Released versions put none, and leave these there. */
+  /** The failed attempts, oldest first. */
   readonly errors?: readonly StoredError[];
-  /** Why it waits again. */
+  /** The reason why the job is waiting again. */
   readonly because?: 'failed' | 'crashed' | 'returned' | 'retried';
-  /** Of a delayed job. Older versions of this library leave it there: see `delayIn`. */
   readonly delay?: Delay;
-  /** Of a job that waits for others, and of a dead letter that was one: what for. */
+  /** The dependencies of a held job, or of a job that was dead-lettered while it was held. */
   readonly after?: readonly Prerequisite[];
 }
 
-/** A job that another one waits for. */
+/** A job that another job depends on. */
 export interface Prerequisite {
   readonly id: string;
-  /** What becomes of the other one if this is not completed. @default 'hold' */
+  /** What happens to the dependent if this job does not complete. @default 'hold' */
   readonly ifFailed?: IfFailed;
+  /**
+   * Set when a dependent with the policy `fail` is retried while this job is still dead: the mod revision of
+   * that dead letter, in decimal. The dependent waits for it to be retried, and fails on any later one.
+   */
+  readonly failsAfter?: string;
 }
 
 /** What happens to the dependents of a job that fails permanently. See `FlowJob.dependentsIfFailed`. */
 export type IfFailed = 'hold' | 'fail' | 'run';
 
-/** What an attempt has failed with. */
 export interface StoredError {
   readonly attempt: number;
-  /** Wall clock, milliseconds since 1970. */
   readonly at: number;
   readonly error?: string;
 }
 
-/** What a delayed job waits for, beside the time in its key. */
+/** The details of a delayed job. An older release may leave stale ones in the record. */
 export interface Delay {
-  /** The time in the key for which this was written: with any other one, it is of an earlier delay. */
+  /** The due time that these details were written for. They are stale if the key has a different one. */
   readonly until: number;
-  /** How long it was to wait; undefined if it waits for a certain time. */
+  /** The requested delay, or undefined if the job waits for a fixed time. */
   readonly ms?: number;
-  /** Of the job. */
   readonly group?: string;
+  /**
+   * The group slot that the job keeps (`strictGroupOrder`). An older release may free it, so the job owns the
+   * slot only while the slot's value is the job's id.
+   */
+  readonly slot?: number;
 }
 
-/** What `active` says beside the record: who runs the job, and what its worker was told of the queue. */
+/** What a running job's record also contains: its worker, and the worker's queue options. */
 export interface JobRun {
   readonly holder: Holder;
-  /** By the clock of the worker, milliseconds since 1970. */
   readonly since: number;
   readonly maxCrashes: number;
   readonly groupConcurrency: number;
 }
 
+/** The record of a job that is waiting for dependencies. */
+export interface HeldRecord extends JobRecord, Routing {
+  readonly after: readonly Prerequisite[];
+  readonly runAt?: number;
+  /** The job's position in the transaction that enqueued it. */
+  readonly index?: number;
+}
+
+/** A pending next run, which is enqueued when the current job with its id finishes. */
+export interface NextRunRecord extends JobRecord {
+  readonly next: NewBody;
+  readonly runAt?: number;
+}
+
+/** The reason why a job was dead-lettered. See `DeadLetter.reason`. */
+export type DeadReason = 'failed' | 'crashed' | 'expired' | 'unreadable';
+
+export interface DeadRecord {
+  readonly body: JobBody;
+  readonly record: JobRecord;
+  readonly reason: DeadReason;
+  readonly at: number;
+}
+
+/** The retained outcome of a job that ran. */
+export interface EndRecord {
+  readonly state: 'completed' | 'cancelled';
+  readonly result?: unknown;
+  readonly at: number;
+}
+
 export const freshRecord: JobRecord = { failures: 0, crashes: 0 };
 
-/** Programs of different versions share queues during a rolling deploy as long as this number is the same. */
-const version = 1;
+/** Replaces a body that is missing or unreadable. */
+export const placeholderBody: JobBody = {
+  value: null,
+  priority: 0,
+  attempts: 1,
+  backoff: { minMs: 0, maxMs: 0 },
+  enqueuedAt: 0,
+  place: '',
+};
+
+/** Processes can share a queue as long as they use the same format. */
+const format = 1;
 
 export function encode(content: object): string {
-  return JSON.stringify({ v: version, ...content });
+  return JSON.stringify({ v: format, ...content });
 }
 
 /**
- * What this library has stored there; undefined if another program wrote it.
+ * Decodes a stored value. The other decoders in this file follow the same conventions.
  *
- * @throws ConflictError if a newer version of this library wrote it
+ * @returns undefined if another application wrote the value
+ * @throws ConflictError if a newer version of Conclave wrote it
  */
 export function decode({ key, value }: KeyValue): object | undefined {
   let content: unknown;
@@ -125,30 +179,29 @@ export function decode({ key, value }: KeyValue): object | undefined {
   if (typeof content !== 'object' || content === null || !('v' in content)) return undefined;
   const { v, ...rest } = content;
   if (typeof v !== 'number') return undefined;
-  checkFormat(key, v, version);
+  checkFormat(key, v, format);
   return rest;
 }
 
-/** undefined if another program wrote it. @throws ConflictError as `decode` */
 export function bodyIn(kv: KeyValue | undefined): JobBody | undefined {
   return kv && (decode(kv) as JobBody | undefined);
 }
 
-/**
- * The record that is stored in this key; a fresh one if another program has overwritten it.
- *
- * @throws ConflictError as `decode`
- */
+/** Returns a fresh record if another application overwrote the key. */
 export function recordIn(kv: KeyValue): JobRecord {
   return { ...freshRecord, ...decode(kv) };
 }
 
-/** Empty if another program has overwritten it. @param kv of `active` @throws ConflictError as `decode` */
-export function runIn(kv: KeyValue): Partial<JobRun> {
-  return decode(kv) ?? {};
+export function deadIn(kv: KeyValue): DeadRecord | undefined {
+  const dead = decode(kv);
+  return dead && 'body' in dead && 'record' in dead ? (dead as DeadRecord) : undefined;
 }
 
-/** The number of the next attempt, 1 for the first. */
+/** Returns the number of the job's current or next attempt, starting at 1. */
 export function attemptOf({ failures, crashes }: JobRecord): number {
   return failures + crashes + 1;
+}
+
+export function runIn(kv: KeyValue): Partial<JobRun> {
+  return decode(kv) ?? {};
 }

@@ -37,6 +37,11 @@ export class Retention {
     this.keepMs = keepMs;
   }
 
+  /** Returns a lease for one outcome, or undefined if outcomes are not retained. */
+  async leaseIfRetained(): Promise<bigint | undefined> {
+    return this.keepMs === 0 ? undefined : this.lease();
+  }
+
   /** Deletes the job, and keeps how it ended for `keepMs`, unless that is 0. */
   async moveToEnd(layout: QueueLayout, job: KnownJob, end: EndRecord): Promise<Move> {
     return this.keepMs === 0 ? toEnd(layout, job) : toResult(layout, job, end, await this.lease());

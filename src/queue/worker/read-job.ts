@@ -3,7 +3,7 @@ import { report } from '../../base/diagnostics.js';
 import { type StandardSchema, validate } from '../../base/schema.js';
 import { beginProcessing } from './tracing.js';
 import type { ClaimedJob } from './claim.js';
-import { afterFailure } from '../model/attempts.js';
+import { afterFailure } from '../model/old-attempts.js';
 import { attemptOf, bodyIn, type JobBody } from '../model/records.js';
 import type { DeadReason } from '../model/moves.js';
 import { type HeldJob, settle } from './settle.js';

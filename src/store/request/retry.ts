@@ -71,7 +71,7 @@ export function backoffMs(
   failures: number,
   { minMs, maxMs, jitter }: BackoffPolicy,
 ): number {
-  const ceilingMs = Math.min(maxMs, minMs * 2 ** failures);
+  const ceilingMs = minMs === 0 ? 0 : Math.min(maxMs, minMs * 2 ** failures); // 0 * Infinity is NaN
   switch (jitter) {
     case 'full':
       return ceilingMs * runtime.random();

@@ -1,0 +1,68 @@
+import type { Compare, Op } from '../../store/model/operations.js';
+
+/**
+ * Operations and the comparisons that guard them, not yet committed. `txn(move)` nests a move in a batch in
+ * which each move succeeds or fails independently. A request may contain at most one transition per job id.
+ */
+export interface Move {
+  readonly if: readonly Compare[];
+  readonly then: readonly Op[];
+}
+
+export const noMove: Move = { if: [], then: [] };
+
+/** Combines moves so that either all of them apply or none does. */
+export function atomically(moves: readonly Move[]): Move {
+  return { if: moves.flatMap((move) => move.if), then: moves.flatMap((move) => move.then) };
+}
+
+/** The number of jobs that fit in one transaction, given etcd's default limit of 128 operations. */
+export const jobsPerTransaction = 40;
+/** The bytes that the jobs of one request may use. etcd's default limit is 1,572,864. */
+export const bytesPerTransaction = 1_500_000;
+
+/** A job and the number of bytes that it adds to a request. */
+export interface Sized {
+  readonly id: string;
+  readonly bytes: number;
+}
+
+/** Splits jobs, in order, into batches that each fit in one transaction and contain no id twice. */
+export function splitForTransactions<Job extends Sized>(
+  jobs: readonly Job[],
+  maxBytes: number = bytesPerTransaction,
+): readonly (readonly Job[])[] {
+  const batches: Job[][] = [];
+  let budget = new Budget(maxBytes);
+  for (const job of jobs) {
+    const last = batches.at(-1);
+    if (last && budget.add([job])) {
+      last.push(job);
+      continue;
+    }
+    budget = new Budget(maxBytes);
+    budget.add([job]);
+    batches.push([job]);
+  }
+  return batches;
+}
+
+/** Tracks how full a transaction is. */
+export class Budget {
+  readonly #ids = new Set<string>();
+  #freeBytes: number;
+
+  constructor(maxBytes: number = bytesPerTransaction) {
+    this.#freeBytes = maxBytes;
+  }
+
+  /** Adds all the jobs if they fit, or if the transaction is empty. @returns whether they were added */
+  add(jobs: readonly Sized[]): boolean {
+    const bytes = jobs.reduce((sum, job) => sum + job.bytes, 0);
+    const isFull = this.#ids.size + jobs.length > jobsPerTransaction || bytes > this.#freeBytes;
+    if (this.#ids.size > 0 && (isFull || jobs.some(({ id }) => this.#ids.has(id)))) return false;
+    for (const { id } of jobs) this.#ids.add(id);
+    this.#freeBytes -= bytes;
+    return true;
+  }
+}

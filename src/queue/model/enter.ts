@@ -1,0 +1,262 @@
+import { compare, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
+import { bytesPerTransaction, type Move } from './batch.js';
+import { firstLaneOf } from './floors.js';
+import type { QueueLayout } from './keys.js';
+import { type Lane, revisionIn } from './lane.js';
+import { isUnfinished, isWaiting, type JobLocation } from './location.js';
+import {
+  type DeadRecord,
+  type Delay,
+  encode,
+  type EndRecord,
+  type HeldRecord,
+  type JobBody,
+  type JobRecord,
+  placeholderBody,
+  type Routing,
+} from './records.js';
+import type { State } from './state.js';
+import type { DelayedTarget, FinalTarget, FrontTarget, HeldTarget, LaneTarget, Target } from './target.js';
+
+/** A job in transit: where it comes from, and the data that it will have. */
+export interface MovingJob {
+  readonly from: JobLocation;
+  readonly body: JobBody | undefined;
+  readonly isBodyChanged: boolean;
+  readonly record: JobRecord;
+}
+
+/** The writes that store a job at its target. */
+export interface Entry extends Move {
+  /** The job's new state. There are two if the transaction decides whether the job has a group slot. */
+  readonly states: readonly State[];
+  /** The key of the job's record, unless the job finishes. */
+  readonly key: string | undefined;
+}
+
+/** The largest body that steps may produce. The rest of a request is reserved for the dead letter's errors. */
+export const maxBodyBytes: number = bytesPerTransaction;
+
+export function enter(layout: QueueLayout, job: MovingJob, to: Target): Entry {
+  const mover = new Mover(layout, job);
+  switch (to.kind) {
+    case 'lane':
+      return mover.toLane(to);
+    case 'front':
+      return mover.toFront(to);
+    case 'delayed':
+      return mover.toDelayed(to);
+    case 'held':
+      return mover.toHeld(to);
+    case 'running':
+      return mover.toRunning(to.run, to.claim);
+    case 'dead':
+    case 'completed':
+    case 'cancelled':
+    case 'absent':
+      return mover.finish(to);
+  }
+}
+
+class Mover {
+  readonly #layout: QueueLayout;
+  readonly #job: MovingJob;
+  readonly #id: string;
+  readonly #routing: Routing;
+  /** The slot that the job occupies and may keep. A job that changes its group cannot keep its slot. */
+  readonly #slot: number | undefined;
+
+  constructor(layout: QueueLayout, job: MovingJob) {
+    const { from, body } = job;
+    const before = isUnfinished(from) ? from.routing : undefined;
+    this.#layout = layout;
+    this.#job = job;
+    this.#id = from.id;
+    this.#routing = (job.isBodyChanged ? body : before) ?? body ?? placeholderBody;
+    this.#slot = before?.group === this.#routing.group ? slotAt(from) : undefined;
+  }
+
+  toLane({ position, slot: wanted }: LaneTarget): Entry {
+    const layout = this.#layout;
+    const { from } = this.#job;
+    const { priority, group } = this.#routing;
+    const { revision, index = 0, isFloorChecked } = position;
+    const ready = layout.ready.lane(priority);
+    const keyIn = (lane: Lane): string =>
+      isWaiting(from) && from.modRevision > 0n && from.key.startsWith(lane.prefix)
+        ? from.key
+        : lane.keyOf(revision, index, this.#id);
+    const floors = (...lanes: Lane[]): Move['if'] =>
+      isFloorChecked ? [] : lanes.map((lane) => lane.isAbove(revision));
+    const readyKey = keyIn(ready);
+    const hasSlot = from.state === 'running' || (from.state === 'ready' && this.#slot !== undefined);
+    if (group === undefined || hasSlot) {
+      const then = [...this.#store(readyKey, this.#record(this.#slot)), ...this.#freeSlotUnless(this.#slot)];
+      return { states: ['ready'], key: readyKey, if: floors(ready), then };
+    }
+    if (typeof wanted === 'number') {
+      const slot = layout.slot(group, wanted);
+      return {
+        states: ['ready'],
+        key: readyKey,
+        if: [compare.createRevision(slot, '=', 0n), ...floors(ready)],
+        then: [put(slot, this.#id), ...this.#store(readyKey, this.#record(wanted))],
+      };
+    }
+    const grouped = firstLaneOf(layout, this.#routing);
+    const key = keyIn(grouped);
+    const slot = this.#slot ?? (wanted && 0);
+    if (slot === undefined) {
+      const then = [...this.#store(key, this.#record()), ...this.#freeSlotUnless(undefined)];
+      return { states: ['grouped'], key, if: floors(grouped), then };
+    }
+    const slotKey = layout.slot(group, slot);
+    const canHaveSlot =
+      this.#slot === undefined
+        ? [
+            // The slots come first: while one is occupied, etcd does not need to load the waiting jobs.
+            compare.createRevision(prefix(layout.slotsOf(group)), '=', 0n),
+            compare.createRevision(prefix(layout.group(group).prefix), '=', 0n),
+            ready.endsBefore(revision),
+          ]
+        : [compare.value(slotKey, '=', this.#id)];
+    const choice = txn({
+      if: canHaveSlot,
+      then: [put(slotKey, this.#id), put(readyKey, encode(this.#record(slot))), this.#pointTo(readyKey)],
+      else: [put(key, encode(this.#record())), this.#pointTo(key)],
+    });
+    const then = [choice, ...this.#storeBody(readyKey)];
+    return { states: ['ready', 'grouped'], key, if: floors(grouped, ready), then };
+  }
+
+  toFront({ key: original, floor }: FrontTarget): Entry {
+    const lane = this.#layout.ready.lane(this.#routing.priority);
+    const before = revisionIn(lane, original);
+    const revision = before > floor ? before : floor + 1n;
+    const key = before > floor ? original : lane.keyOf(revision, 0, this.#id);
+    return {
+      states: ['ready'],
+      key,
+      if: [lane.isAbove(revision)],
+      then: this.#store(key, this.#record(this.#slot)),
+    };
+  }
+
+  toDelayed({ runAt, delayMs = Infinity, keepsSlot }: DelayedTarget): Entry {
+    const key = this.#layout.delayedAt(runAt, this.#id);
+    const { group } = this.#routing;
+    const slot = keepsSlot || this.#job.from.state === 'delayed' ? this.#slot : undefined;
+    const delay: Delay = {
+      until: this.#layout.dueIn(key),
+      ...(delayMs !== Infinity && { ms: delayMs }),
+      ...(group !== undefined && { group }),
+      ...(slot !== undefined && { slot }),
+    };
+    const then = [...this.#store(key, { ...this.#record(), delay }), ...this.#freeSlotUnless(slot)];
+    return { states: ['delayed'], key, if: [], then };
+  }
+
+  toHeld({ after, runAt, index }: HeldTarget): Entry {
+    const layout = this.#layout;
+    const key = layout.heldOf(this.#id);
+    const { priority, group } = this.#routing;
+    const record: HeldRecord = {
+      ...this.#record(),
+      ...{ priority, after, index },
+      ...(group !== undefined && { group }),
+      ...(runAt !== undefined && { runAt }),
+    };
+    const then = this.#store(key, record);
+    if (this.#job.from.state === 'held') return { states: ['held'], key, if: [], then };
+    // An older release may have left the finished dependencies of an earlier job with this id.
+    return { states: ['held'], key, if: [], then: [...then, remove(prefix(layout.endedFor(this.#id)))] };
+  }
+
+  toRunning(run: object, claim: Op): Entry {
+    const key = this.#layout.activeOf(this.#id);
+    return {
+      states: ['running'],
+      key,
+      if: [],
+      then: [put(key, encode({ ...this.#record(this.#slot), ...run })), claim],
+    };
+  }
+
+  finish(to: FinalTarget): Entry {
+    const layout = this.#layout;
+    const id = this.#id;
+    const bodyKeys = to.kind === 'absent' && to.keepsBody ? [] : [layout.job(id)];
+    const keys = isUnfinished(this.#job.from) ? [...bodyKeys, layout.placeOf(id), layout.cancelOf(id)] : [];
+    const then = [
+      ...keys.map((key) => remove(key)),
+      ...this.#freeSlotUnless(undefined),
+      ...this.#outcome(to),
+    ];
+    return { states: [to.kind], key: undefined, if: [], then };
+  }
+
+  #outcome(to: FinalTarget): readonly Op[] {
+    const layout = this.#layout;
+    const { from, body = placeholderBody, record } = this.#job;
+    if (to.kind === 'absent') return [];
+    if (to.kind === 'dead') {
+      const after = from.state === 'held' && from.record.after;
+      const letter = { body, record: { ...record, ...(after && { after }) }, reason: to.reason, at: to.at };
+      return [put(layout.deadOf(this.#id), encodeDead(letter))];
+    }
+    const { kind, result, at, lease } = to;
+    if (lease === undefined) return [];
+    if (from.state !== 'running') return [put(layout.cancelledOf(this.#id), encode({ at }), { lease })];
+    const outcome: EndRecord = { state: kind, at, ...(result !== undefined && { result }) };
+    return [put(layout.result(this.#id), encode(outcome), { lease })];
+  }
+
+  #record(slot?: number): JobRecord {
+    return slot === undefined ? this.#job.record : { ...this.#job.record, slot };
+  }
+
+  /** Stores a waiting job at a key, where `locate` can find it. */
+  #store(key: string, record: JobRecord): readonly Op[] {
+    const { from } = this.#job;
+    const hasMoved = isUnfinished(from) && from.key !== key;
+    return [...this.#storeBody(key), put(key, encode(record)), ...(hasMoved ? [this.#pointTo(key)] : [])];
+  }
+
+  #storeBody(key: string): readonly Op[] {
+    const { from, body, isBodyChanged } = this.#job;
+    if (!body || !isBodyChanged) return [];
+    return [
+      put(
+        this.#layout.job(this.#id),
+        encode(isUnfinished(from) && from.body ? body : { ...body, place: key }),
+      ),
+    ];
+  }
+
+  #pointTo(key: string): Op {
+    return put(this.#layout.placeOf(this.#id), key);
+  }
+
+  /** Frees the slot that the job occupied, unless it keeps one. */
+  #freeSlotUnless(kept: number | undefined): readonly Op[] {
+    const { from } = this.#job;
+    const slot = slotAt(from);
+    if (kept !== undefined || slot === undefined || !isUnfinished(from) || from.routing.group === undefined)
+      return [];
+    const key = this.#layout.slot(from.routing.group, slot);
+    if (from.state !== 'delayed') return [remove(key)];
+    return [txn({ if: [compare.value(key, '=', this.#id)], then: [remove(key)] })];
+  }
+}
+
+function slotAt(location: JobLocation): number | undefined {
+  if (location.state === 'delayed') return location.record.delay?.slot;
+  return location.state === 'ready' || location.state === 'running' ? location.record.slot : undefined;
+}
+
+/** Drops the steps of a body that an older release let grow until no dead letter would fit in a request. */
+function encodeDead(letter: DeadRecord): string {
+  const { steps, ...body } = letter.body;
+  const isTooLarge = steps !== undefined && Buffer.byteLength(encode(letter.body)) > maxBodyBytes;
+  return encode(isTooLarge ? { ...letter, body } : letter);
+}

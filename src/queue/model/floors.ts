@@ -1,0 +1,79 @@
+import { get, type GetOp, put } from '../../store/model/operations.js';
+import type { GetResult } from '../../store/model/results.js';
+import { readTogether } from '../../store/read/read-together.js';
+import type { Store } from '../../store/store.js';
+import type { Move } from './batch.js';
+import type { QueueLayout } from './keys.js';
+import { hex16, type Lane } from './lane.js';
+import type { Routing } from './records.js';
+
+/** A position at the back of a lane. */
+export interface Position {
+  /** A revision that was read after the job was found. It must be above the lane's floor. */
+  readonly revision: bigint;
+  /** The job's position within its transaction. @default 0 */
+  readonly index?: number;
+  /** The transaction includes a `Floors` move. Otherwise the transition fails if its lane has no floor. */
+  readonly isFloorChecked?: true;
+}
+
+/** The move that lets a whole batch enter its lanes: it checks their floors and creates missing ones. */
+export interface Floors extends Move {
+  /** Returns the position of the batch's job with this index. */
+  readonly at: (index: number) => Position;
+}
+
+/** Returns the distinct lanes that jobs pass through: the lane of their group, if any, then a ready lane. */
+export function lanesOf(layout: QueueLayout, jobs: readonly Routing[]): readonly Lane[] {
+  return distinct(jobs.flatMap((job) => [firstLaneOf(layout, job), layout.ready.lane(job.priority)]));
+}
+
+export function firstLaneOf(layout: QueueLayout, { priority, group }: Routing): Lane {
+  return (group === undefined ? layout.ready : layout.group(group)).lane(priority);
+}
+
+/** Reads the floors of lanes, which may belong to several queues. Costs one read. */
+export async function readFloors(
+  store: Store,
+  all: readonly Lane[],
+  options: { readonly signal?: AbortSignal } = {},
+): Promise<Floors> {
+  const lanes = distinct(all);
+  const { revision, results } = await readTogether(store, floorReads(lanes), options);
+  return floorsIn(lanes, results, revision);
+}
+
+export function floorReads(lanes: readonly Lane[]): readonly GetOp[] {
+  return lanes.map(({ floorKey }) => get(floorKey, { keysOnly: true }));
+}
+
+/** @param results the responses to `floorReads`, at `revision` */
+export function floorsIn(lanes: readonly Lane[], results: readonly GetResult[], revision: bigint): Floors {
+  const exists = (i: number): boolean => (results[i]?.kvs.length ?? 0) > 0;
+  return {
+    if: lanes.map((lane, i) => (exists(i) ? lane.isAbove(revision) : lane.hasNoFloor())),
+    then: lanes.flatMap((lane, i) => (exists(i) ? [] : [put(lane.floorKey, hex16(revision - 1n))])),
+    at: (index) => ({ revision, index, isFloorChecked: true }),
+  };
+}
+
+/**
+ * Returns floors for a producer that has read nothing, so its revision may be stale. The comparisons fail if
+ * a later job is already waiting, or if a lane has no floor.
+ */
+export function assumedFloors(layout: QueueLayout, jobs: readonly Routing[], revision: bigint): Floors {
+  const firstLanes = distinct(jobs.map((job) => firstLaneOf(layout, job)));
+  return {
+    // The floors come first: if one is too high, etcd does not need to visit the range below it.
+    if: [
+      ...lanesOf(layout, jobs).map((lane) => lane.isAbove(revision)),
+      ...firstLanes.map((lane) => lane.endsBefore(revision)),
+    ],
+    then: [],
+    at: (index) => ({ revision, index, isFloorChecked: true }),
+  };
+}
+
+function distinct(lanes: readonly Lane[]): readonly Lane[] {
+  return [...new Map(lanes.map((lane) => [lane.prefix, lane])).values()];
+}

@@ -1,0 +1,136 @@
+import { toText } from '../../base/bytes.js';
+import { isConclaveError } from '../../base/errors.js';
+import { get, type GetOp, prefix } from '../../store/model/operations.js';
+import type { GetResult } from '../../store/model/results.js';
+import { readTogether } from '../../store/read/read-together.js';
+import type { QueueContext } from './context.js';
+import type { QueueLayout } from './keys.js';
+import {
+  type AbsentLocation,
+  deadAt,
+  type FinishedLocation,
+  type JobLocation,
+  nextRunIn,
+  outcomeAt,
+  runningAt,
+  waitingAt,
+  withBody,
+} from './location.js';
+import { bodyIn } from './records.js';
+
+/** The result of a read, and the revision at which it was true. */
+export interface AtRevision<Location> {
+  readonly revision: bigint;
+  readonly location: Location;
+}
+
+/**
+ * Finds a job at one revision, with its body and its pending next run. Costs one read, or two for a job that
+ * is ready, grouped or delayed.
+ *
+ * @throws TypeError or RangeError for an invalid id, before any I/O
+ * @throws ConflictError if a newer version of Conclave wrote the job
+ */
+export async function locate(
+  context: QueueContext,
+  id: string,
+  options: { readonly signal?: AbortSignal } = {},
+): Promise<AtRevision<JobLocation>> {
+  const { connection, layout } = context;
+  const reads = [
+    get(layout.job(id)),
+    get(layout.placeOf(id)),
+    get(layout.activeOf(id)),
+    get(prefix(layout.claimsOf(id))),
+    ...finishedReads(layout, id),
+  ];
+  connection.closing.throwIfAborted();
+  const { revision, results } = await readTogether(connection.store, reads, options);
+  const [body, pointer, active, claim, held] = results.map(({ kvs }) => kvs[0]);
+  if (!body) return { revision, location: finishedIn(id, results.slice(4)) };
+  const nextRun = nextRunIn(held);
+  if (active) return { revision, location: { ...withBody(runningAt(active, claim), body), nextRun } };
+  // The key is unknown if another application overwrote the body.
+  const key = (pointer ? toText(pointer.value) : bodyIn(body)?.place) ?? '';
+  if (!waitingAt(layout, key, undefined)) return { revision, location: { id, state: 'absent' } };
+  try {
+    const isHeld = key === layout.heldOf(id);
+    const kv = isHeld ? held : (await connection.store.get(key, { ...options, revision })).kvs[0];
+    const waiting = waitingAt(layout, key, kv);
+    return {
+      revision,
+      location: waiting ? { ...withBody(waiting, body), nextRun } : { id, state: 'absent' },
+    };
+  } catch (error) {
+    if (!isConclaveError(error, 'COMPACTED')) throw error;
+    return locate(context, id, options);
+  }
+}
+
+/** What `locateFinished` found for one id. */
+export interface FinishedLookup {
+  /** The key of the body, without its value, if the job is unfinished. */
+  readonly body: GetResult['kvs'][number] | undefined;
+  /**
+   * Decodes where the job is, provided that `body` is undefined.
+   *
+   * @throws ConflictError if a newer version of Conclave wrote the job
+   */
+  readonly location: () => FinishedLocation | AbsentLocation;
+}
+
+/** The maximum number of ids per `locateFinished` call, given etcd's limit on operations. */
+export const maxLookups = 25;
+
+/** Finds out which jobs have finished, and how, in one read that transfers no bodies of unfinished jobs. */
+export async function locateFinished(
+  { connection, layout }: QueueContext,
+  ids: readonly string[],
+  signal: AbortSignal,
+): Promise<{ readonly revision: bigint; readonly jobs: readonly FinishedLookup[] }> {
+  const reads = ids.map((id) => [get(layout.job(id), { keysOnly: true }), ...finishedReads(layout, id)]);
+  const { revision, results } = await readTogether(connection.store, reads.flat(), { signal });
+  const width = reads[0]?.length ?? 0;
+  const jobs = ids.map((id, i): FinishedLookup => {
+    const [body, ...rest] = results.slice(i * width, (i + 1) * width);
+    return { body: body?.kvs[0], location: () => finishedIn(id, rest) };
+  });
+  return { revision, jobs };
+}
+
+function finishedReads(layout: QueueLayout, id: string): readonly GetOp[] {
+  return [
+    get(layout.heldOf(id)),
+    get(layout.deadOf(id)),
+    get(layout.result(id)),
+    get(layout.cancelledOf(id), { keysOnly: true }),
+  ];
+}
+
+function finishedIn(id: string, results: readonly GetResult[]): FinishedLocation | AbsentLocation {
+  const [held, dead, result, cancelled] = results.map(({ kvs }) => kvs[0]);
+  const nextRun = nextRunIn(held);
+  if (dead) return { ...deadAt(dead), nextRun };
+  if (result) return { ...outcomeAt(result), nextRun };
+  return { id, state: cancelled ? 'cancelled' : 'absent', nextRun };
+}
+
+/**
+ * The state of an existing job with the same id: waiting, running, in the dead-letter queue, or finished less
+ * than `keepMs` ago.
+ */
+export type KnownJobState = 'waiting' | 'running' | 'dead' | 'ended';
+
+/** Returns the reads that explain why an id is taken. They transfer no values. The first one reads the body. */
+export function knownStateReads(layout: QueueLayout, id: string, revision = 0n): readonly GetOp[] {
+  const keys = [layout.job(id), layout.activeOf(id), layout.heldOf(id), layout.deadOf(id)];
+  return keys.map((key) => get(key, { keysOnly: true, revision }));
+}
+
+/** @param results the responses to `knownStateReads` */
+export function knownStateIn(results: readonly GetResult[]): KnownJobState {
+  const [body, active, held, dead] = results.map(({ kvs }) => kvs.length > 0);
+  if (body && active) return 'running';
+  if (body || held) return 'waiting';
+  return dead ? 'dead' : 'ended';
+}

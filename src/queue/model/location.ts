@@ -1,0 +1,171 @@
+import { toText } from '../../base/bytes.js';
+import type { KeyValue } from '../../store/model/results.js';
+import type { QueueLayout } from './keys.js';
+import { idIn } from './lane.js';
+import {
+  bodyIn,
+  deadIn,
+  type DeadRecord,
+  decode,
+  type Delay,
+  type EndRecord,
+  freshRecord,
+  type HeldRecord,
+  type JobBody,
+  type JobRecord,
+  type JobRun,
+  type NewBody,
+  type NextRunRecord,
+  recordIn,
+  type Routing,
+} from './records.js';
+import { type WaitingState, waitingStates } from './state.js';
+
+/**
+ * Where a job is, as it was read. A transition from a location applies only if the job is still there.
+ *
+ * `locate` finds a job by its id. The decoders in this file build a location from keys that the caller has
+ * already read or watched. They throw ConflictError if a newer version of Conclave wrote the job.
+ */
+export type JobLocation = WaitingLocation | RunningLocation | FinishedLocation | AbsentLocation;
+export type FinishedLocation = DeadLocation | OutcomeLocation;
+
+interface Located {
+  readonly id: string;
+  /** The pending next run, if there is one and it was read. */
+  readonly nextRun?: NextRun | undefined;
+}
+
+/** A run that `replace` requested while the job was running. It starts when the job finishes. */
+export interface NextRun {
+  readonly body: NewBody;
+  readonly runAt: number | undefined;
+  readonly createRevision: bigint;
+  readonly modRevision: bigint;
+}
+
+interface Unfinished extends Located {
+  /** The key of the record. */
+  readonly key: string;
+  /** The mod revision of `key`, which is 0 if another application deleted it. */
+  readonly modRevision: bigint;
+  readonly record: JobRecord;
+  /** Taken from the body if it was read. Otherwise it has only what the key and the record show. */
+  readonly routing: Routing;
+  /** Undefined if the body was not read, is missing, or was overwritten by another application. */
+  readonly body?: JobBody | undefined;
+  /** The mod revision of the body, if it was read. */
+  readonly bodyRevision?: bigint;
+}
+
+export interface WaitingLocation extends Unfinished {
+  readonly state: WaitingState;
+  /** The due time of a delayed job, or of a held job that has one. */
+  readonly runAt?: number | undefined;
+}
+
+export interface RunningLocation extends Unfinished {
+  readonly state: 'running';
+  readonly record: JobRecord & Partial<JobRun>;
+  /** Undefined if the worker was lost. `kv` is set if the claim was read from etcd. */
+  readonly claim:
+    { readonly key: string; readonly createRevision: bigint; readonly kv?: KeyValue } | undefined;
+  /** The create revision of the cancel marker, or 0 for none, if a transition must compare it. */
+  readonly cancelRevision?: bigint;
+}
+
+export interface DeadLocation extends Located {
+  readonly state: 'dead';
+  readonly modRevision: bigint;
+  /** Undefined if another application overwrote the dead letter. */
+  readonly letter: DeadRecord | undefined;
+}
+
+export interface OutcomeLocation extends Located {
+  readonly state: 'completed' | 'cancelled';
+  readonly result?: unknown;
+}
+
+/** Also the source of an enqueue that has read nothing: the transition then compares that the id is free. */
+export interface AbsentLocation extends Located {
+  readonly state: 'absent';
+}
+
+export function isWaiting(location: JobLocation): location is WaitingLocation {
+  return (waitingStates as readonly string[]).includes(location.state);
+}
+
+export function isUnfinished(location: JobLocation): location is WaitingLocation | RunningLocation {
+  return location.state === 'running' || isWaiting(location);
+}
+
+/**
+ * Decodes the key at which a job waits. For a key in `held`, check `nextRunIn` first.
+ *
+ * @param kv undefined if another application deleted the key
+ * @returns undefined if `key` is not the key of a waiting job
+ */
+export function waitingAt(
+  layout: QueueLayout,
+  key: string,
+  kv: KeyValue | undefined,
+): WaitingLocation | undefined {
+  const state = waitingStates.find((each) => key.startsWith(layout.prefixOf(each)));
+  if (!state) return undefined;
+  const { delay, ...record } = kv ? recordIn(kv) : freshRecord;
+  const found = { id: idIn(key), state, key, modRevision: kv?.modRevision ?? 0n, record };
+  if (state === 'ready' || state === 'grouped') return { ...found, routing: layout.laneIn(key) };
+  if (state === 'held') {
+    const held: Partial<HeldRecord> = record;
+    return { ...found, routing: routingOf(held), runAt: held.runAt };
+  }
+  const runAt = layout.dueIn(key);
+  const current: Partial<Delay> = delay?.until === runAt ? delay : {};
+  const withDelay = current === delay ? { ...record, delay } : record;
+  return { ...found, record: withDelay, routing: routingOf(current), runAt };
+}
+
+/** Decodes a running job. @param claim undefined if the job has no claim */
+export function runningAt(active: KeyValue, claim: KeyValue | undefined): RunningLocation {
+  const key = toText(active.key);
+  return {
+    id: idIn(key),
+    state: 'running',
+    key,
+    modRevision: active.modRevision,
+    record: recordIn(active),
+    routing: { priority: 0 },
+    claim: claim && { key: toText(claim.key), createRevision: claim.createRevision, kv: claim },
+  };
+}
+
+/** Adds the body to a location. @param kv undefined if the body is missing */
+export function withBody<Location extends WaitingLocation | RunningLocation>(
+  location: Location,
+  kv: KeyValue | undefined,
+): Location {
+  const body = bodyIn(kv);
+  return { ...location, body, bodyRevision: kv?.modRevision ?? 0n, routing: body ?? location.routing };
+}
+
+export function deadAt(kv: KeyValue): DeadLocation {
+  return { id: idIn(toText(kv.key)), state: 'dead', modRevision: kv.modRevision, letter: deadIn(kv) };
+}
+
+/** Decodes a key in `results`. */
+export function outcomeAt(kv: KeyValue): OutcomeLocation {
+  const { state, result } = (decode(kv) ?? {}) as Partial<EndRecord>;
+  const id = idIn(toText(kv.key));
+  return state === 'cancelled' ? { id, state } : { id, state: 'completed', result };
+}
+
+/** Decodes a key in `held`. @returns undefined unless it is a pending next run */
+export function nextRunIn(kv: KeyValue | undefined): NextRun | undefined {
+  if (!kv) return undefined;
+  const { next, runAt } = (decode(kv) ?? {}) as Partial<NextRunRecord>;
+  return next && { body: next, runAt, createRevision: kv.createRevision, modRevision: kv.modRevision };
+}
+
+function routingOf({ priority = 0, group }: Partial<Routing>): Routing {
+  return group === undefined ? { priority } : { priority, group };
+}

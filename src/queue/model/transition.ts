@@ -1,0 +1,147 @@
+import { compare, put, remove } from '../../store/model/operations.js';
+import { type StoredFailure, withFailure } from './attempts.js';
+import { atomically, type Move, noMove } from './batch.js';
+import { enter } from './enter.js';
+import type { QueueLayout } from './keys.js';
+import { guard, leave } from './leave.js';
+import { isUnfinished, type JobLocation } from './location.js';
+import {
+  encode,
+  freshRecord,
+  type JobBody,
+  type JobRecord,
+  type NewBody,
+  type NextRunRecord,
+} from './records.js';
+import type { State } from './state.js';
+import { type Cause, type Rule, transitions } from './table.js';
+import type { Target } from './target.js';
+
+/** A transition to build. The row of `cause` in the table determines which of the optional inputs apply. */
+export interface Transition {
+  readonly cause: Cause;
+  readonly from: JobLocation;
+  /** Omitted if the job stays at its key. */
+  readonly to?: Target;
+  /** The new value and options. */
+  readonly body?: NewBody;
+  /** The parts of the value and options to update. */
+  readonly update?: Partial<Pick<NewBody, 'value' | 'trace' | 'priority'>>;
+  /** All completed steps, including the new one. */
+  readonly steps?: NonNullable<JobBody['steps']>;
+  /** The failure or crash to count. */
+  readonly failure?: StoredFailure;
+  /** An error to record that does not count as an attempt. */
+  readonly error?: string | undefined;
+  readonly nextRun?: Pick<NextRunRecord, 'next' | 'runAt'>;
+  /** Marks a running job as canceled at this time. */
+  readonly cancelledAt?: number;
+}
+
+/**
+ * Builds the move that takes a job from one location to the next. Every write of job state goes through this
+ * function. It performs no I/O: callers combine moves into batches and decide how to commit them.
+ *
+ * The move applies only if the job is still at `from`, so a duplicate request has no effect. The exceptions
+ * are an enqueue and a transition without a target, which need a receipt or another guard.
+ *
+ * @throws TypeError if the table does not allow the transition, which is a bug in the caller
+ */
+export function transition(layout: QueueLayout, request: Transition): Move {
+  const { cause, from, to, cancelledAt } = request;
+  const rule = transitions[cause];
+  const before = bodyAt(from);
+  const body = nextBody(rule, before, request);
+  const isNamed = body?.isNamed === true;
+  const source = { if: guard(layout, from, rule, isNamed), then: [] };
+  if (!to) {
+    checkEdge(cause, from.state, undefined);
+    const writes = [
+      ...(body && body !== before ? [put(layout.job(from.id), encode(body))] : []),
+      ...(cancelledAt === undefined ? [] : [put(layout.cancelOf(from.id), encode({ at: cancelledAt }))]),
+    ];
+    return atomically([source, nextRunMove(layout, rule, request), { if: [], then: writes }]);
+  }
+  const record = nextRecord(rule, isUnfinished(from) ? from.record : freshRecord, request);
+  const entry = enter(layout, { from, body, isBodyChanged: body !== before, record }, to);
+  for (const state of entry.states) checkEdge(cause, from.state, state);
+  const exit = { if: [], then: leave(layout, from, rule, { isNamed, nextKey: entry.key }) };
+  return atomically([source, nextRunMove(layout, rule, request), exit, entry]);
+}
+
+function checkEdge(cause: Cause, from: State, to: State | undefined): void {
+  const rule = transitions[cause];
+  const isLegal = rule.to === 'same' ? to === undefined : to !== undefined && rule.to.includes(to);
+  if (!isLegal || !rule.from.includes(from))
+    throw new TypeError(`${cause} cannot take a job from ${from} to ${to ?? 'the same state'}`);
+}
+
+function bodyAt(location: JobLocation): JobBody | undefined {
+  if (location.state === 'dead') return location.letter?.body;
+  return isUnfinished(location) ? location.body : undefined;
+}
+
+/** Applies the columns `value`, `options` and `steps`. Returns the same object if nothing changes. */
+function nextBody(rule: Rule, body: JobBody | undefined, request: Transition): JobBody | undefined {
+  if (rule.value === 'new') {
+    if (!request.body) throw new TypeError(`${request.cause} requires a body`);
+    // Dependents refer to the id, so they also depend on the job that replaces this one.
+    const hasDependents = isUnfinished(request.from) && body?.hasDependents;
+    return { ...request.body, ...(hasDependents && { hasDependents }), place: body?.place ?? '' };
+  }
+  if (!body) return undefined;
+  if (rule.steps === 'add' && request.steps) return { ...body, steps: request.steps };
+  if (rule.options === 'clear expiry') return without(body, 'expiresAt');
+  const { update } = request;
+  if (rule.value !== 'update' || !update) return body;
+  const dropsSteps = rule.steps === 'follow value' && 'value' in update;
+  return { ...(dropsSteps ? without(body, 'steps') : body), ...update };
+}
+
+/** Applies the columns `failures` and `because`. The fields that belong to a state are added by `enter`. */
+function nextRecord(rule: Rule, record: JobRecord, { failure, error }: Transition): JobRecord {
+  const next = { ...history(rule, record, failure), ...(error !== undefined && { error }) };
+  return rule.because ? { ...next, because: rule.because } : next;
+}
+
+function history(
+  { failures: effect }: Rule,
+  record: JobRecord,
+  failure: StoredFailure | undefined,
+): JobRecord {
+  if (effect === 'reset') return freshRecord;
+  const { failures, crashes, error, errors, because } = record;
+  const kept = {
+    failures,
+    crashes,
+    ...(error !== undefined && { error }),
+    ...(errors && { errors }),
+    ...(because && { because }),
+  };
+  if (effect === 'keep') return kept;
+  if (!failure) throw new TypeError(`"${effect}" requires a failure`);
+  const counted = { ...kept, errors: withFailure(record, failure) };
+  if (effect === 'count crash') return { ...without(counted, 'error'), crashes: crashes + 1 };
+  return { ...counted, failures: failures + 1, ...(failure.error !== undefined && { error: failure.error }) };
+}
+
+/** Applies the column `nextRun`. */
+function nextRunMove(layout: QueueLayout, rule: Rule, { from, to, body, nextRun }: Transition): Move {
+  if (rule.nextRun === 'keep') return noMove;
+  const key = layout.heldOf(from.id);
+  const isUnchanged = from.nextRun ? [compare.modRevision(key, '=', from.nextRun.modRevision)] : [];
+  switch (rule.nextRun) {
+    case 'forbid':
+      return body?.isNamed ? { if: [compare.createRevision(key, '=', 0n)], then: [] } : noMove;
+    case 'set':
+      return { if: isUnchanged, then: [put(key, encode({ ...freshRecord, ...nextRun }))] };
+    case 'start':
+    case 'drop':
+      // The key of a held job is its own, and such a job has no next run.
+      return from.state === 'held' || to?.kind === 'held' ? noMove : { if: isUnchanged, then: [remove(key)] };
+  }
+}
+
+function without<T extends object, Key extends keyof T>(object: T, key: Key): Omit<T, Key> {
+  return Object.fromEntries(Object.entries(object).filter(([name]) => name !== key)) as Omit<T, Key>;
+}
