@@ -2,7 +2,7 @@ import { toBytes, toText } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
 import { exactDurationText } from '../base/format.js';
 import type { Conclave } from '../conclave.js';
-import { type DeadLetter, letterIn } from '../queue/manage/dead-letters.js';
+import { type DeadLetter, letterIn } from '../queue/read/dead-letter.js';
 import type { FailedAttempt } from '../queue/model/attempts.js';
 import type { JobInfo } from '../queue/read/jobs.js';
 import { QueueLayout } from '../queue/model/keys.js';

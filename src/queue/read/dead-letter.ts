@@ -1,0 +1,78 @@
+import { toText } from '../../base/bytes.js';
+import { toDate } from '../../base/runtime.js';
+import type { KeyValue } from '../../store/model/results.js';
+import { type FailedAttempt, failedAttemptsIn } from '../model/attempts.js';
+import { idIn } from '../model/lane.js';
+import { deadIn, type DeadReason, type DeadRecord } from '../model/records.js';
+
+/** A job that failed permanently. It does not run again unless you call `deadLetters.retry`. */
+export interface DeadLetter {
+  readonly id: string;
+  /** The value as it was enqueued. It is not validated against the queue's schema. */
+  readonly value: unknown;
+  /**
+   * The reason why the job was dead-lettered:
+   *
+   * - `failed`: its last attempt failed, or its handler failed it permanently (`fail`, `FailJob`).
+   * - `crashed`: too many workers were lost while running it (`maxCrashes`).
+   * - `expired`: no worker claimed it before `expiresAt`.
+   * - `unreadable`: the worker's schema rejected its value on the last attempt, or another application
+   *   overwrote the job.
+   */
+  readonly reason: DeadReason;
+  /** The most recent error. */
+  readonly error: string | undefined;
+  /**
+   * The error of each failed attempt, oldest first. If there are more than ten, or they are long, entries in
+   * the middle are omitted. Attempts by workers whose Conclave version does not record errors are also
+   * missing. `attempts` counts every attempt.
+   */
+  readonly errors: readonly FailedAttempt[];
+  /** The number of attempts, including those whose worker was lost. */
+  readonly attempts: number;
+  /**
+   * The time the job was enqueued, by the clock of the enqueuing process. It is the Unix epoch if the job is
+   * unreadable.
+   */
+  readonly enqueuedAt: Date;
+  /**
+   * The time the job was dead-lettered, by the clock of the process that did so. It is the Unix epoch if the
+   * job is unreadable.
+   */
+  readonly diedAt: Date;
+}
+
+/** Decodes a dead letter. Never throws, so that a list also shows the ones that are unreadable. */
+export function letterIn(kv: KeyValue): DeadLetter {
+  const id = idIn(toText(kv.key));
+  let error = "the job's data was written by another application";
+  try {
+    const dead = deadIn(kv);
+    if (dead) return readable(id, dead);
+  } catch (cause) {
+    error = String(cause);
+  }
+  return {
+    id,
+    value: toText(kv.value),
+    reason: 'unreadable',
+    error,
+    errors: [],
+    attempts: 0,
+    enqueuedAt: toDate(0),
+    diedAt: toDate(0),
+  };
+}
+
+function readable(id: string, { body, record, reason, at }: DeadRecord): DeadLetter {
+  return {
+    id,
+    value: body.value,
+    reason,
+    error: record.error,
+    errors: failedAttemptsIn(record),
+    attempts: record.failures + record.crashes,
+    enqueuedAt: toDate(body.enqueuedAt),
+    diedAt: toDate(at),
+  };
+}
