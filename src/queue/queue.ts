@@ -233,16 +233,16 @@ export class Queue<T = unknown> {
   /**
    * Runs CPU-bound jobs in child processes. The handler is the default export of `module`, a
    * `ProcessHandler`. Starts `concurrency` processes, each running one job at a time. Results and errors are
-   * treated as they are for a function handler. If a process crashes, its attempt fails and the process is
-   * replaced.
+   * treated as they are for a function handler. If a process crashes, its attempt fails. A process is
+   * replaced after a failed attempt, and after `maxJobsPerProcess` jobs.
    *
    * Guarantees: a process is killed immediately when its job is lost or exceeds `timeoutMs`, and
    * `drainTimeoutMs` after the job is canceled or `signal` aborts. No child process outlives this call or the
    * parent process.
    *
    * @param module the URL of the handler module, such as `new URL('./resize.js', import.meta.url)`
-   * @throws Error if the module cannot be loaded or exports no handler. This does not use up an attempt of
-   *   any job.
+   * @throws Error if the module cannot be loaded at first, or exports no handler. A later failure to load it
+   *   is passed to `onError` and retried. Neither uses up an attempt of any job.
    * @throws the same errors as with a function handler
    */
   work(module: URL, options?: ProcessWorkOptions): Promise<void>;

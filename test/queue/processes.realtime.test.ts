@@ -1,4 +1,4 @@
-import { rmSync, writeFileSync } from 'node:fs';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
@@ -143,6 +143,16 @@ describe('a handler in a child process', () => {
     );
   });
 
+  it('does not inherit the async context of the previous job', async () => {
+    const { run } = await start(
+      {},
+      moduleOf(`import { AsyncLocalStorage } from 'node:async_hooks';
+      const storage = new AsyncLocalStorage();
+      export default ({ id }) => { const before = storage.getStore(); storage.enterWith(id); return before ?? 'none'; }`),
+    );
+    expect([await run(''), await run('')]).toEqual(['none', 'none']);
+  });
+
   it('receives the output of the schema if it can be cloned', async () => {
     const schema = z.string().transform((text) => (text === 'date' ? new Date(5) : () => {}));
     const { run } = await start({}, moduleOf('export default ({ value }) => value.getTime()'), { schema });
@@ -223,9 +233,9 @@ describe('a handler process', () => {
     const clock = new VirtualClock();
     const runtime = { ...systemRuntime, setTimer: clock.setTimer.bind(clock) };
     const url = moduleOf('await new Promise(() => {});').href;
-    const pool = new Pool('queue "q": work', { runtime, url, execArgv: [], graceMs: 0 });
+    const pool = new Pool('queue "q": work', { runtime, url, execArgv: [], graceMs: 0, maxJobs: Infinity });
     onTestFinished(() => pool.close());
-    void Promise.allSettled([1, 2].map(() => pool.take(new AbortController().signal)));
+    void Promise.allSettled([1, 2].map(() => pool.acquire(new AbortController().signal, () => {})));
 
     await clock.advance(29_999);
     expect(warn).not.toHaveBeenCalled();
@@ -288,6 +298,69 @@ describe('a handler process', () => {
   });
 });
 
+describe('a handler process is replaced', () => {
+  it.each(['throw new Error("no")', 'await delivery.retry()', 'await delivery.fail("no")'])(
+    'after %s, so that a leftover timer cannot crash the next job #process-replaced',
+    async (failure) => {
+      const { run } = await start();
+      const first = (await run(pid)) as number;
+      const leftover = 'setInterval(() => { if (globalThis.isNextJob) throw new Error("leftover"); }, 1)';
+      expect(await run(`${leftover}; ${failure}`)).toMatchObject({ state: 'dead' });
+      const next = 'globalThis.isNextJob = true; await new Promise((resolve) => setTimeout(resolve, 5))';
+      expect(await run(`${next}; ${pid}`)).toEqual(expect.any(Number));
+      expect(isRunning(first)).toBe(false);
+    },
+  );
+
+  it('after maxJobsPerProcess jobs, once it has run its exit listeners', async () => {
+    const { queue, errors } = await start({ maxJobsPerProcess: 2 });
+    const ids = ['a', 'b', 'c', 'd', 'e'];
+    const marker = join(folder, 'exited');
+    const onExit = `const fs = await import('node:fs'); process.on('exit', () => fs.writeFileSync(${JSON.stringify(marker)}, ''))`;
+    await queue.enqueueAll(ids.map((id) => ({ id, value: `${onExit}; ${pid}` })));
+    const pids = (await Promise.all(ids.map((id) => queue.waitFor(id)))).map(
+      ({ result }) => result as number,
+    );
+    expect(pids.map((each) => pids.indexOf(each))).toEqual([0, 0, 2, 2, 4]);
+    expect(pids.map(isRunning)).toEqual([false, false, false, false, true]);
+    expect([existsSync(marker), errors]).toEqual([true, []]);
+  });
+
+  it.each(['crashed in a job', 'died while idle'])(
+    'when the module loads again, if it %s, and no job is held or uses an attempt until then #process-reload',
+    async (how) => {
+      const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+      onTestFinished(() => warn.mockRestore());
+      const { queue, run, module, errors } = await start();
+      const first = (await run(pid)) as number;
+      writeFileSync(module, 'throw Object.assign(new TypeError("no GPU"), { pid: process.pid })');
+      if (how === 'crashed in a job') await run('process.exit(1)');
+      else process.kill(first, 'SIGKILL');
+      await vi.waitFor(() => expect(() => process.kill(first, 0)).toThrow(), patiently);
+      const next = run('return delivery.attempt');
+
+      const loadErrors = (): unknown[] => errors.filter((error) => String(error).includes('no GPU'));
+      await vi.waitUntil(() => loadErrors().length >= 3, patiently);
+      expect(await queue.inspect()).toMatchObject({ ready: 1, running: [] });
+      writeFileSync(module, interpreter);
+
+      expect(await next).toBe(1);
+      for (const { cause } of loadErrors() as { cause: { pid: number } }[]) await untilGone(cause.pid);
+      expect(warn.mock.calls).toEqual([[expect.stringContaining(module.href), 'ConclaveWarning']]);
+    },
+  );
+
+  it('only until work stops, if the module never loads again', async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    onTestFinished(() => warn.mockRestore());
+    const { run, module, errors, stop, working } = await start({ maxJobsPerProcess: 1 });
+    await run(`(await import('node:fs')).rmSync(new URL(${JSON.stringify(module.href)}))`);
+    await vi.waitUntil(() => errors.length > 0, patiently);
+    stop.abort();
+    await expect(working).resolves.toBeUndefined();
+  });
+});
+
 describe('work rejects without using an attempt', () => {
   it.each([
     ['is missing', pathToFileURL(join(folder, 'missing.js')), 'Cannot find module'],
@@ -310,15 +383,6 @@ describe('work rejects without using an attempt', () => {
     expect(await conclave.store.get('any')).toMatchObject({ header: { revision } });
   });
 
-  it('if the module has been deleted when a process is replaced', async () => {
-    const { queue, run, module, working } = await start();
-    await run(pid);
-    rmSync(module);
-    await queue.enqueueAll([{ value: 'process.exit(1)' }, { value: pid }]);
-    await expect(working).rejects.toThrow(module.href);
-    expect(await queue.receive()).toMatchObject({ value: pid, attempt: 1 });
-  });
-
   it.each<[unknown, object, Error]>([
     ['./resize.js', {}, errorMatching(TypeError, 'import.meta.url')],
     [new URL('node:fs'), {}, errorMatching(TypeError, 'node:')],
@@ -326,6 +390,10 @@ describe('work rejects without using an attempt', () => {
     [moduleOf(''), { execArgs: [] }, errorMatching(TypeError, '"execArgs"')],
     [moduleOf(''), { execArgv: '--inspect' }, errorMatching(TypeError, 'execArgv')],
     [moduleOf(''), { execArgv: ['tsx'] }, errorMatching(TypeError, 'execArgv')],
+    [moduleOf(''), { maxJobsPerProcess: 0 }, errorMatching(RangeError, 'maxJobsPerProcess')],
+    [moduleOf(''), { maxJobsPerProcess: 1.5 }, errorMatching(RangeError, 'maxJobsPerProcess')],
+    [moduleOf(''), { maxJobsPerProcess: '2' }, errorMatching(TypeError, 'maxJobsPerProcess')],
+    [() => {}, { maxJobsPerProcess: 1 }, errorMatching(TypeError, '"maxJobsPerProcess"')],
     [() => {}, { execArgv: [] }, errorMatching(TypeError, '"execArgv"')],
   ])('for invalid input %#', async (module, options, error) => {
     const { working } = await start(options, module as URL);

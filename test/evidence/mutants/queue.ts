@@ -170,6 +170,27 @@ export const queueMutants: readonly Mutant[] = [
     test: 'queue-8',
   },
   {
+    name: 'queue: a handler process is reused after a failed attempt',
+    file: 'src/queue/worker/processes/handler-process.ts',
+    find: ' && !this.#hasFailed',
+    replace: '',
+    test: 'process-replaced',
+  },
+  {
+    name: 'queue: a failed load of a replacement process stops the worker',
+    file: 'src/queue/worker/processes/pool.ts',
+    find: 'const isReplacement = this.#hasLoaded;',
+    replace: 'const isReplacement = false;',
+    test: 'process-reload',
+  },
+  {
+    name: 'queue: a job is given to a process that died while idle',
+    file: 'src/queue/worker/processes/work-in-processes.ts',
+    find: 'if (child.isReusable) return',
+    replace: 'return',
+    test: 'process-reload',
+  },
+  {
     name: 'Go queue: a waiting consumer relies only on its watch',
     file: 'src/queue/go/recipe-arrivals.ts',
     find: 'setTimer(recheckMs, resolve',

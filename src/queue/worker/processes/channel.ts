@@ -2,8 +2,8 @@ import { type PackedError, packError, unpackError } from './packed-error.js';
 
 type Calls<T> = Record<keyof T, (...args: never) => unknown>;
 
-/** What carries out the calls of the other side. */
-export type Served<T extends Calls<T>> = {
+/** The functions that handle the calls of the other process. */
+export type Handlers<T extends Calls<T>> = {
   readonly [Name in keyof T]: (
     ...args: Parameters<T[Name]>
   ) => ReturnType<T[Name]> | Promise<ReturnType<T[Name]>>;
@@ -20,23 +20,25 @@ interface Pending {
   reject(error: unknown): void;
 }
 
-/** Calls in both directions over Node's IPC channel. They begin in the order in which they were made. */
-export class Channel<Theirs extends Calls<Theirs>, Ours extends Calls<Ours>> {
+/**
+ * Remote calls in both directions over Node's IPC channel. Calls start in the order in which they were made.
+ */
+export class Channel<Remote extends Calls<Remote>, Local extends Calls<Local>> {
   readonly #send: (message: Message) => void;
-  readonly #served: Served<Ours>;
+  readonly #handlers: Handlers<Local>;
   readonly #pending = new Map<number, Pending>();
   #nextId = 0;
   #closedBy: Error | undefined;
 
-  constructor(send: (message: object) => void, served: Served<Ours>) {
+  constructor(send: (message: object) => void, handlers: Handlers<Local>) {
     this.#send = send;
-    this.#served = served;
+    this.#handlers = handlers;
   }
 
-  call<Name extends keyof Theirs>(
+  call<Name extends keyof Remote>(
     name: Name,
-    ...args: Parameters<Theirs[Name]>
-  ): Promise<ReturnType<Theirs[Name]>> {
+    ...args: Parameters<Remote[Name]>
+  ): Promise<ReturnType<Remote[Name]>> {
     return new Promise((resolve, reject) => {
       if (this.#closedBy) throw this.#closedBy;
       const id = this.#nextId++;
@@ -54,12 +56,12 @@ export class Channel<Theirs extends Calls<Theirs>, Ours extends Calls<Ours>> {
     });
   }
 
-  /** A call whose outcome is of no interest. */
-  notify<Name extends keyof Theirs>(name: Name, ...args: Parameters<Theirs[Name]>): void {
+  /** Makes a call and ignores its outcome. */
+  notify<Name extends keyof Remote>(name: Name, ...args: Parameters<Remote[Name]>): void {
     this.call(name, ...args).catch(() => {});
   }
 
-  /** Ignores messages of others: loaders and handlers use `process.send`, too. */
+  /** Handles a message. Ignores unrelated messages, because loaders and handlers also use `process.send`. */
   receive(received: unknown): void {
     if (typeof received !== 'object' || received === null || !('conclave' in received)) return;
     const message = received as Message;
@@ -70,7 +72,7 @@ export class Channel<Theirs extends Calls<Theirs>, Ours extends Calls<Ours>> {
     else pending?.reject(unpackError(message.error));
   }
 
-  /** Rejects all calls, open and later ones. The first reason counts. */
+  /** Rejects all pending and future calls. Future calls reject with the first reason. */
   close(reason: Error): void {
     this.#closedBy ??= reason;
     for (const pending of this.#pending.values()) pending.reject(reason);
@@ -79,8 +81,8 @@ export class Channel<Theirs extends Calls<Theirs>, Ours extends Calls<Ours>> {
 
   async #serve({ id, name, args }: Extract<Message, { conclave: 'call' }>): Promise<void> {
     try {
-      const result: unknown = await this.#served[name as keyof Ours](
-        ...(args as Parameters<Ours[keyof Ours]>),
+      const result: unknown = await this.#handlers[name as keyof Local](
+        ...(args as Parameters<Local[keyof Local]>),
       );
       this.#send({ conclave: 'result', id, result });
     } catch (error) {

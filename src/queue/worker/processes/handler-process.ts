@@ -7,7 +7,7 @@ import { settledWithin, withGrace } from '../../../base/wait.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import type { Delivery } from '../delivery.js';
 import { errorText } from '../../model/attempts.js';
-import { Channel, type Served } from './channel.js';
+import { Channel, type Handlers } from './channel.js';
 import { hasGroups, killGroup } from './kill-group.js';
 import { inherited, inheritedText } from './node-options.js';
 import { packError, unpackError } from './packed-error.js';
@@ -16,27 +16,30 @@ import { type ChildCalls, lifelineFd, type ParentCalls } from './protocol.js';
 
 export interface ProcessOptions {
   readonly runtime: Runtime;
-  /** Of the handler's module. */
+  /** The URL of the handler module. */
   readonly url: string;
   readonly execArgv: readonly string[];
-  /** How long a handler may run on once it was told to stop. */
+  /** How long a handler may keep running after its signal has aborted. */
   readonly graceMs: number;
+  /** The maximum number of jobs that one process runs. */
+  readonly maxJobs: number;
 }
 
-/** In the environment of a handler's process: the URL of its module. */
+/** The environment variable that contains the module's URL in a handler process. */
 export const handlerVariable = 'CONCLAVE_HANDLER';
 
-/** How long an idle process has for its `exit` listeners. */
-const exitMs = 1_000;
+/** How long an idle process may take to run its `exit` listeners. */
+const exitTimeoutMs = 1_000;
 
 /**
- * A child process that runs one job at a time, as its parent sees it.
+ * The parent's handle to a child process that runs one job at a time.
  *
- * Rejected: a worker thread, which cannot be stopped within native code, and takes the whole process with it when that crashes.
+ * Alternative not chosen: a worker thread, which cannot be stopped inside native code, and whose native
+ * crashes kill the whole process.
  */
 export class HandlerProcess {
-  /** Resolves when the process is gone. */
-  readonly ended: Promise<void>;
+  /** Resolves when the process has exited. */
+  readonly exited: Promise<void>;
   readonly #child: ChildProcess;
   readonly #options: ProcessOptions;
   readonly #channel: Channel<ChildCalls, ParentCalls>;
@@ -44,10 +47,12 @@ export class HandlerProcess {
   #delivery: Delivery | undefined;
   #renewal: Timer | undefined;
   #crash: ErrorOptions | undefined;
+  #jobCount = 0;
+  #hasFailed = false;
 
   static spawn(options: ProcessOptions): HandlerProcess {
     const { url, execArgv } = options;
-    // `-`: the program comes on stdin. The URL is for those who read the list of processes.
+    // With `-`, Node reads the program from stdin. The URL only identifies the process in tools like `ps`.
     const child = spawn(process.execPath, [...inherited(process.execArgv), ...execArgv, '-', url], {
       env: {
         ...process.env,
@@ -56,7 +61,7 @@ export class HandlerProcess {
       },
       stdio: ['pipe', 'inherit', 'inherit', 'ipc', 'pipe'],
       serialization: 'advanced',
-      detached: hasGroups, // Ctrl-C does not reach it, and what it starts can be killed with it
+      detached: hasGroups, // shields it from Ctrl-C, and lets its subprocesses be killed with it
       windowsHide: true,
     });
     return new HandlerProcess(child, options);
@@ -65,26 +70,35 @@ export class HandlerProcess {
   private constructor(child: ChildProcess, options: ProcessOptions) {
     this.#child = child;
     this.#options = options;
-    this.#channel = new Channel((message) => child.send(message, () => {}), this.#served());
+    this.#channel = new Channel((message) => child.send(message, () => {}), this.#handlers());
     child.on('message', (message) => this.#channel.receive(message));
     child.on('error', (error) => this.#channel.close(error));
     child.on('exit', () => this.#kill());
-    this.ended = new Promise((resolve) => {
+    this.exited = new Promise((resolve) => {
       child.on('close', (code, signal) => {
-        this.#channel.close(this.#endError(code, signal));
+        this.#channel.close(this.#exitError(code, signal));
         resolve();
       });
     });
   }
 
-  get isIdle(): boolean {
+  /**
+   * Whether the process can run another job. It cannot after a failed attempt, because a handler that was cut
+   * short often leaves timers or requests behind, whose errors would crash the next job.
+   */
+  get isReusable(): boolean {
+    return this.#isIdle && !this.#hasFailed && this.#jobCount < this.#options.maxJobs;
+  }
+
+  get #isIdle(): boolean {
     return this.#state === 'loaded' && !this.#delivery && !this.#crash;
   }
 
-  /** @throws why the process cannot be started, or the handler not be loaded */
+  /** Loads the handler. @throws if the process cannot start or the module cannot be loaded */
   async load(): Promise<void> {
     await once(this.#child, 'spawn');
-    for (const pipe of this.#child.stdio) pipe?.on('error', () => {}); // the process has ended, and `close` tells how
+    // A pipe error means that the process has exited, which the `close` event reports.
+    for (const pipe of this.#child.stdio) pipe?.on('error', () => {});
     // Loaded lazily, so that only services that use child processes need a loader that resolves `#` imports.
     const { programs } = await import('#handler-programs');
     this.#child.stdin?.end(programs.main);
@@ -92,73 +106,83 @@ export class HandlerProcess {
     if (this.#state === 'loading') this.#state = 'loaded';
   }
 
-  /** Settles as the handler does; rejects if the process ends first. */
+  /** Runs one job, and settles like the handler. Rejects if the process exits first. */
   async run(delivery: Delivery): Promise<unknown> {
     const { runtime, graceMs } = this.#options;
     const { id, value, attempt, enqueuedAt, key, fencingToken, signal } = delivery;
     const guard = delivery.guard();
-    signal.throwIfAborted(); // that has looked at the clock
+    signal.throwIfAborted(); // `guard` has just checked the session deadline
     this.#delivery = delivery;
+    this.#jobCount++;
     this.#renewDeadline();
     const running = this.#channel.call('run', { id, value, attempt, enqueuedAt, key, fencingToken }, guard);
-    const tell = (): void =>
+    const forwardAbort = (): void =>
       this.#channel.notify('abort', packError(signal.reason), { isCancelled: delivery.isCancelled });
     const listeners = [
-      whenAborted(signal, tell),
-      whenAborted(delivery.releaseRequested, tell),
+      whenAborted(signal, forwardAbort),
+      whenAborted(delivery.releaseRequested, forwardAbort),
       whenAborted(delivery.over, () => {
         if (delivery.isTakenAway) this.#kill();
         else this.#renewDeadline();
       }),
     ];
-    const limit = this.#limitAfterSettling(delivery);
+    const timeout = this.#enforceTimeoutAfterSettling(delivery);
     try {
       return await withGrace(runtime, { signal, graceMs }, (overdue) => {
         whenAborted(overdue, () => this.#kill());
         return running.then(unpackJson);
       });
+    } catch (error) {
+      this.#hasFailed = true;
+      throw error;
     } finally {
-      for (const forget of listeners) forget();
-      limit?.cancel();
+      for (const remove of listeners) remove();
+      timeout?.cancel();
       this.#delivery = undefined;
       this.#renewDeadline();
     }
   }
 
-  /** Lets an idle process exit, and kills any other. Resolves when it is gone. */
+  /** Asks an idle process to exit, and kills any other process. Resolves when it has exited. */
   async stop(): Promise<void> {
-    if (this.isIdle) {
+    if (this.#isIdle) {
       this.#channel.notify('exit');
-      await settledWithin(this.#options.runtime, this.ended, exitMs);
+      await settledWithin(this.#options.runtime, this.exited, exitTimeoutMs);
     }
     this.#kill();
-    await this.ended;
+    await this.exited;
   }
 
-  /** The time limit of a job ends when that is settled. A handler that runs on after it would keep its process for ever. */
-  #limitAfterSettling(delivery: Delivery): Timer | undefined {
+  /**
+   * Enforces `timeoutMs` after the handler has settled its job, which cancels the delivery's own timeout. A
+   * handler that keeps running would otherwise occupy its process forever.
+   */
+  #enforceTimeoutAfterSettling(delivery: Delivery): Timer | undefined {
     const { id, timeoutMs } = delivery;
     if (timeoutMs === Infinity) return undefined;
     const kill = (): void => {
       if (!delivery.over.aborted || delivery.isTakenAway) return;
-      const what = `the handler settled job ${JSON.stringify(id)} but kept running past its timeoutMs of ${timeoutMs}`;
-      const text = `${what}, so its process was killed. Return after calling ack, retry, fail, postpone or release.`;
+      const problem = `the handler settled job ${JSON.stringify(id)} but kept running past its timeoutMs of ${timeoutMs}`;
+      const text = `${problem}, so its process was killed. Return after calling ack, retry, fail, postpone or release.`;
       this.#channel.close(new WaitTimeoutError(text, timeoutMs));
       this.#kill();
     };
     return this.#options.runtime.setTimer(timeoutMs, kill, { isLimit: true });
   }
 
-  /** Only once: later the number may be that of another process. */
+  /** Kills the process group only once, because the system may reuse the pid afterward. */
   #kill(): void {
     if (this.#state !== 'killed' && this.#child.pid !== undefined) killGroup(this.#child.pid);
     this.#state = 'killed';
   }
 
-  /** Keeps the watchdog told how long the job is surely held, so that the child ends in time also if this process does not run. */
+  /**
+   * Periodically sends the watchdog the time until which the job is certain to be held, so that the child
+   * stops in time even if this process is paused.
+   */
   #renewDeadline(): void {
     this.#renewal?.cancel();
-    const now = sharedClockMs(); // first: a pause between the two readings must not put the deadline off
+    const now = sharedClockMs(); // read first, so that a pause between the reads cannot extend the deadline
     const remainingMs = this.#delivery?.over.aborted === false ? this.#delivery.remainingMs : Infinity;
     const lifeline = this.#child.stdio[lifelineFd];
     if (lifeline instanceof Writable) lifeline.write(`${now + remainingMs}\n`);
@@ -168,15 +192,19 @@ export class HandlerProcess {
     );
   }
 
-  #served(): Served<ParentCalls> {
+  #handlers(): Handlers<ParentCalls> {
     const delivery = (): Delivery => {
       if (!this.#delivery) throw new Error('this process has no job');
       return this.#delivery;
     };
+    const failing = (): Delivery => {
+      this.#hasFailed = true;
+      return delivery();
+    };
     return {
       ack: (result) => delivery().ack(unpackJson(result)),
-      retry: (options, error) => delivery().retry({ ...options, error: unpackError(error) }),
-      fail: (error) => delivery().fail(unpackError(error)),
+      retry: (options, error) => failing().retry({ ...options, error: unpackError(error) }),
+      fail: (error) => failing().fail(unpackError(error)),
       postpone: (options) => delivery().postpone(options),
       release: () => delivery().release(),
       progress: (value) => delivery().progress(unpackJson(value)),
@@ -186,13 +214,13 @@ export class HandlerProcess {
     };
   }
 
-  #endError(exitCode: number | null, signal: NodeJS.Signals | null): Error {
-    const how = this.#crash
+  #exitError(exitCode: number | null, signal: NodeJS.Signals | null): Error {
+    const outcome = this.#crash
       ? `crashed: ${errorText(this.#crash.cause)}`
       : signal
         ? `was terminated by ${signal}${hints[signal] ?? ''}`
         : `exited with status ${String(exitCode)}`;
-    return Object.assign(new Error(`the handler process ${how}`, this.#crash), { exitCode, signal });
+    return Object.assign(new Error(`the handler process ${outcome}`, this.#crash), { exitCode, signal });
   }
 }
 

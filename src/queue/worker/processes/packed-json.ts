@@ -1,23 +1,29 @@
 import { type PackedError, packError, unpackError } from './packed-error.js';
 
-/** A value that is to be stored, on its way to the parent. It becomes JSON in the child, where its `toJSON` is. */
+/**
+ * A value to be stored, as it is sent to the parent. The child serializes it, because `toJSON` methods do not
+ * cross the process boundary.
+ */
 export type PackedJson =
-  { readonly text: string | undefined; readonly type: string } | { readonly refusal: PackedError };
+  { readonly text: string | undefined; readonly type: string } | { readonly error: PackedError };
 
 export function packJson(value: unknown): PackedJson {
   try {
     return { text: JSON.stringify(value), type: typeof value };
   } catch (error) {
-    return { refusal: packError(error) };
+    return { error: packError(error) };
   }
 }
 
-/** For what JSON cannot carry, a stand-in that it refuses in the same words: the delivery decides what follows from that. */
+/**
+ * Restores a packed value. If it was not serializable, returns a placeholder that fails to serialize with the
+ * same error, so that the delivery treats it as it would for an in-process handler.
+ */
 export function unpackJson(packed: PackedJson): unknown {
-  if ('refusal' in packed)
+  if ('error' in packed)
     return {
       toJSON(): never {
-        throw unpackError(packed.refusal);
+        throw unpackError(packed.error);
       },
     };
   if (packed.text !== undefined) return JSON.parse(packed.text);

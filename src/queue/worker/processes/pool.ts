@@ -1,64 +1,93 @@
+import { sleep } from '../../../base/runtime.js';
 import { raceSignal } from '../../../base/wait.js';
+import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
 import { errorText } from '../../model/attempts.js';
 import { HandlerProcess, type ProcessOptions } from './handler-process.js';
 
-/** When a module that has not loaded is worth a warning. No limit: a large model may take minutes. */
+/** The load time that causes a warning. Loading has no timeout, because a large model may take minutes. */
 const slowLoadMs = 30_000;
 
-/** The processes of one call of `work`: started when none is free, and kept until it ends. */
+/** The child processes of one `work` call. A process is started only when no idle process can be reused. */
 export class Pool {
   readonly #title: string;
   readonly #options: ProcessOptions;
   readonly #all = new Set<HandlerProcess>();
   readonly #free: HandlerProcess[] = [];
-  #hasWarned = false;
+  readonly #warnings = new Set<string>();
+  #hasLoaded = false;
 
   constructor(title: string, options: ProcessOptions) {
     this.#title = title;
     this.#options = options;
   }
 
-  /** A process that has loaded the handler. @throws the signal's reason; an Error whose cause says why there is none */
-  async take(signal: AbortSignal): Promise<HandlerProcess> {
+  /**
+   * Returns a process that has loaded the handler. Once the module has loaded in any process, a failure to
+   * load it is assumed to be temporary, and is retried with backoff.
+   *
+   * @param onRetry called with each load error that is retried
+   * @throws the signal's reason; an Error if the module has never loaded and does not load now
+   */
+  async acquire(signal: AbortSignal, onRetry: (error: unknown) => void): Promise<HandlerProcess> {
     signal.throwIfAborted();
-    for (let free = this.#free.pop(); free; free = this.#free.pop()) if (free.isIdle) return free;
-    return raceSignal(this.#start(), signal);
+    for (let free = this.#free.pop(); free; free = this.#free.pop()) {
+      if (free.isReusable) return free;
+      await raceSignal(free.stop(), signal); // so that a process never overlaps with its replacement
+    }
+    const isReplacement = this.#hasLoaded;
+    const { runtime, url } = this.#options;
+    for (let failures = 0; ; failures++) {
+      try {
+        return await this.#start(signal);
+      } catch (cause) {
+        signal.throwIfAborted();
+        const problem = `cannot load ${url}: ${errorText(cause)}`;
+        if (!isReplacement) throw new Error(`${this.#title} stopped because it ${problem}`, { cause });
+        this.#warnOnce(
+          `cannot load ${url} in a new process, and keeps retrying. onError receives each error.`,
+        );
+        onRetry(new Error(`${this.#title} will retry because it ${problem}`, { cause }));
+      }
+      await sleep(runtime, backoffMs(runtime, failures, restartBackoff), { signal });
+    }
   }
 
-  giveBack(child: HandlerProcess): void {
+  release(child: HandlerProcess): void {
     this.#free.push(child);
   }
 
-  /** Resolves when all processes are gone. */
+  /** Stops all processes, and resolves when they have exited. */
   async close(): Promise<void> {
     await Promise.all([...this.#all].map((child) => child.stop()));
   }
 
-  async #start(): Promise<HandlerProcess> {
+  async #start(signal: AbortSignal): Promise<HandlerProcess> {
+    signal.throwIfAborted();
+    const child = HandlerProcess.spawn(this.#options);
+    this.#all.add(child);
+    void child.exited.then(() => this.#all.delete(child));
     const slow = this.#options.runtime.setTimer(slowLoadMs, () => this.#warnOfSlowLoad(), { isLimit: true });
     try {
-      const child = HandlerProcess.spawn(this.#options);
-      this.#all.add(child);
-      void child.ended.then(() => this.#all.delete(child));
-      await child.load();
+      await raceSignal(child.load(), signal);
+      this.#hasLoaded = true;
       return child;
-    } catch (cause) {
-      throw new Error(
-        `${this.#title} stopped because it cannot load ${this.#options.url}: ${errorText(cause)}`,
-        { cause },
-      );
+    } catch (error) {
+      void child.stop();
+      throw error;
     } finally {
       slow.cancel();
     }
   }
 
   #warnOfSlowLoad(): void {
-    if (this.#hasWarned) return;
-    this.#hasWarned = true;
-    process.emitWarning(
-      `${this.#title} has waited ${slowLoadMs / 1_000} s for ${this.#options.url} to load, and that process cannot run jobs ` +
+    this.#warnOnce(
+      `has waited ${slowLoadMs / 1_000} s for ${this.#options.url} to load, and that process cannot run jobs ` +
         'until it does. Check for slow top-level code or top-level await in the module and its imports.',
-      'ConclaveWarning',
     );
+  }
+
+  #warnOnce(text: string): void {
+    if (!this.#warnings.has(text)) process.emitWarning(`${this.#title} ${text}`, 'ConclaveWarning');
+    this.#warnings.add(text);
   }
 }

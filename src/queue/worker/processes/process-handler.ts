@@ -48,4 +48,11 @@ export interface ProcessWorkOptions extends WorkOptions {
    * @default none
    */
   readonly execArgv?: readonly string[];
+  /**
+   * The number of jobs after which a child process is replaced with a fresh one. Use it to contain memory
+   * leaks, or set it to 1 so that jobs share no state. A process is also replaced after any failed attempt.
+   *
+   * @default Infinity
+   */
+  readonly maxJobsPerProcess?: number;
 }

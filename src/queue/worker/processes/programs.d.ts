@@ -1,7 +1,9 @@
 /**
- * `#handler-programs`: what the process of a handler runs. scripts/build-handler-programs.js makes it of `child/`.
+ * The type of `#handler-programs`: the code that a handler process runs. scripts/build-handler-programs.js
+ * builds it from `child/`. It is source text, so that bundlers include it in an application's bundle.
  *
- * Source text, so that it goes into the bundle of a service. Rejected: forking a file of this package, which a bundle does not have;
- * `Function.toString`, which breaks when a bundler or a coverage tool adds its helpers to the function.
+ * Alternatives not chosen:
+ * - Forking a file of this package, which does not exist in a bundle.
+ * - `Function.toString`, which breaks when a bundler or a coverage tool injects helpers into the function.
  */
 export declare const programs: Readonly<Record<'main' | 'watchdog', string>>;

@@ -4,27 +4,28 @@ import type { PackedError } from './packed-error.js';
 import type { PackedJson } from './packed-json.js';
 
 /**
- * A pipe from the parent to the watchdog of the child. Each line says until when the child may run, by `sharedClockMs`: a duration
- * would grow by the time that it is under way. The end of the pipe says that the parent is gone.
+ * The file descriptor of a pipe from the parent to the child's watchdog. Each line is the child's deadline,
+ * by `sharedClockMs`. A duration would be extended by the time spent in transit. The pipe closes when the
+ * parent exits.
  */
 export const lifelineFd = 4;
 
-export type JobFacts = Pick<
+export type JobFields = Pick<
   ProcessDelivery,
   'id' | 'value' | 'attempt' | 'enqueuedAt' | 'key' | 'fencingToken'
 >;
 
-/** What the parent asks of the child, which has one job at a time. */
+/** The calls from the parent to the child, which runs one job at a time. */
 export interface ChildCalls {
   load(url: string, watchdog: string): void;
-  run(job: JobFacts, guard: readonly Compare[]): PackedJson;
-  /** @param call as in `step` */
+  run(job: JobFields, guard: readonly Compare[]): PackedJson;
+  /** @param call the number that the child passed to `step` */
   runStep(call: number): PackedJson;
   abort(reason: PackedError, state: { readonly isCancelled: boolean }): void;
   exit(): void;
 }
 
-/** What the child asks of the parent: the methods of the delivery that it runs. */
+/** The calls from the child to the parent, which applies them to the current delivery. */
 export interface ParentCalls {
   ack(result: PackedJson): void;
   retry(options: object, error: PackedError): void;
@@ -32,9 +33,9 @@ export interface ParentCalls {
   postpone(options: { readonly delayMs: number }): void;
   release(): void;
   progress(value: PackedJson): void;
-  /** @param call names the function that does the step */
+  /** @param call identifies the step's function in the child */
   step(name: string, call: number): unknown;
   commit(ops: readonly Op[]): unknown;
-  /** The process is about to end by an error that nobody has caught. */
+  /** Reports the uncaught error that is about to crash the process. */
   crashing(error: PackedError): void;
 }

@@ -1,3 +1,4 @@
+import { checkIntegerRange } from '../../../base/numbers.js';
 import { checkOptions, settledWithin } from '../../../base/wait.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import type { ClientContext } from '../../../hold/client-context.js';
@@ -7,10 +8,13 @@ import { type HandlerProcess, handlerVariable } from './handler-process.js';
 import { Pool } from './pool.js';
 import type { ProcessWorkOptions } from './process-handler.js';
 
-/** How long `work` waits at its end for the store to take back the jobs of killed handlers. That goes on after it. */
-const giveBackMs = 1_000;
+/**
+ * How long `work` waits, before it returns, for the jobs of killed handlers to be returned to the queue. The
+ * requests continue after that.
+ */
+const releaseTimeoutMs = 1_000;
 
-/** `work`, with the handler of a module in child processes. See `Queue.work`. */
+/** Runs `work` with the default export of a module as the handler, in child processes. See `Queue.work`. */
 export async function workInProcesses<T>(
   connection: ClientContext,
   queue: string,
@@ -19,37 +23,43 @@ export async function workInProcesses<T>(
   options: ProcessWorkOptions,
 ): Promise<void> {
   const title = `${queue}: work`;
-  checkOptions(options, [...knownOptions, 'execArgv'], title);
-  const { execArgv = [], ...workOptions } = options;
+  checkOptions(options, [...knownOptions, 'execArgv', 'maxJobsPerProcess'], title);
+  const { execArgv = [], maxJobsPerProcess: maxJobs = Infinity, ...workOptions } = options;
   checkModule(module, title);
   checkExecArgv(execArgv, title);
+  if (maxJobs !== Infinity) checkIntegerRange(maxJobs, `${title}: maxJobsPerProcess`);
 
   const { runtime } = connection;
   const graceMs = options.drainTimeoutMs ?? defaultDrainTimeoutMs;
-  const pool = new Pool(title, { runtime, url: module.href, execArgv, graceMs });
-  /** For jobs whose handler has not begun. */
+  const pool = new Pool(title, { runtime, url: module.href, execArgv, graceMs, maxJobs });
+  /** The processes assigned to jobs whose handlers have not started yet. */
   const reserved = new Map<Delivery, HandlerProcess>();
-  /** Those that run, or have ended during the drain: one that is killed at its very end is not back in the store by then. */
+  /**
+   * The jobs that are running or that finished during the drain. If a handler is killed at the drain timeout,
+   * its job has not been returned to the queue yet when `work` returns.
+   */
   const unsettled = new Set<Delivery>();
 
-  /** The process comes first: starting it costs a job neither an attempt nor a part of its `timeoutMs`. */
-  const receiveWithProcess: Receive<T> = async (wait, onRefused) => {
-    let child = await pool.take(wait.signal);
-    const delivery = await receive(wait, onRefused).catch((error: unknown) => {
-      pool.giveBack(child);
-      throw error;
-    });
-    try {
-      if (!child.isIdle) child = await pool.take(wait.signal); // it has died while there was no job
-    } catch (error) {
-      await delivery[Symbol.asyncDispose]();
-      throw error;
-    }
+  const reserve = (delivery: Delivery<T>, child: HandlerProcess): Delivery<T> => {
     reserved.set(delivery, child);
     whenAborted(delivery.over, () => {
-      if (reserved.delete(delivery)) pool.giveBack(child);
+      if (reserved.delete(delivery)) pool.release(child);
     });
     return delivery;
+  };
+
+  /** Acquires a process before claiming, so that loading uses up neither an attempt nor `timeoutMs`. */
+  const receiveWithProcess: Receive<T> = async (wait, onError) => {
+    for (;;) {
+      const child = await pool.acquire(wait.signal, onError);
+      const delivery = await receive(wait, onError).catch((error: unknown) => {
+        pool.release(child);
+        throw error;
+      });
+      if (child.isReusable) return reserve(delivery, child);
+      // The process died while it was idle. Replacing it may take long, so let any worker have the job.
+      await delivery[Symbol.asyncDispose]();
+    }
   };
 
   const handler = async (delivery: Delivery): Promise<unknown> => {
@@ -61,7 +71,7 @@ export async function workInProcesses<T>(
       return await child.run(delivery);
     } finally {
       if (!options.signal?.aborted) unsettled.delete(delivery);
-      pool.giveBack(child);
+      pool.release(child);
     }
   };
 
@@ -70,7 +80,8 @@ export async function workInProcesses<T>(
   } finally {
     const interrupted = [...unsettled];
     await pool.close();
-    await settledWithin(runtime, Promise.allSettled(interrupted.map((each) => each.release())), giveBackMs);
+    const released = Promise.allSettled(interrupted.map((each) => each.release()));
+    await settledWithin(runtime, released, releaseTimeoutMs);
   }
 }
 

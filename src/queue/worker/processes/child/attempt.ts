@@ -1,31 +1,32 @@
 import { AsyncResource } from 'node:async_hooks';
 import { Cancellation } from '../../../../base/cancellation.js';
 import { HoldLostError } from '../../../../base/errors.js';
+import { inOwnContext } from '../../../../base/in-own-context.js';
 import { systemRuntime } from '../../../../base/runtime.js';
 import type { Compare } from '../../../../store/model/operations.js';
 import type { Channel } from '../channel.js';
 import { packError } from '../packed-error.js';
 import { type PackedJson, packJson } from '../packed-json.js';
 import type { ProcessDelivery, ProcessHandler } from '../process-handler.js';
-import type { ChildCalls, JobFacts, ParentCalls } from '../protocol.js';
+import type { ChildCalls, JobFields, ParentCalls } from '../protocol.js';
 import { ProgressReporter } from './progress-reporter.js';
 
 export type Parent = Channel<ParentCalls, ChildCalls>;
 
-/** Counted across attempts: a step that was left behind is never taken for one of the next job. */
+/** Counts across attempts, so that a leftover step is never mistaken for a step of the next job. */
 let stepCalls = 0;
 
-/** One call of the handler, with a delivery that passes what it is asked on to the parent. */
+/** One call of the handler, with a delivery that forwards its method calls to the parent. */
 export class Attempt {
   readonly #parent: Parent;
-  readonly #job: JobFacts;
+  readonly #job: JobFields;
   readonly #guard: readonly Compare[];
   readonly #stopped = new Cancellation();
   readonly #steps = new Map<number, () => unknown>();
   #isCancelled = false;
-  #hasEnded = false;
+  #isFinished = false;
 
-  constructor(parent: Parent, job: JobFacts, guard: readonly Compare[]) {
+  constructor(parent: Parent, job: JobFields, guard: readonly Compare[]) {
     this.#parent = parent;
     this.#job = job;
     this.#guard = guard;
@@ -33,10 +34,11 @@ export class Attempt {
 
   async run(handler: ProcessHandler): Promise<PackedJson> {
     try {
-      return packJson(await handler(this.#delivery()));
+      return packJson(await inOwnContext(() => handler(this.#delivery())));
     } finally {
-      this.#hasEnded = true;
-      // A rejection that the handler has left unhandled ends the process in this turn: that is to fail this job, not the next.
+      this.#isFinished = true;
+      // An unhandled rejection crashes the process in this event loop turn. Wait for that, so that it fails
+      // this job instead of the next.
       await new Promise<void>((resolve) => systemRuntime.afterThisTurn?.(resolve));
     }
   }
@@ -92,16 +94,18 @@ export class Attempt {
     try {
       return await this.#call('step', name, call);
     } catch (error) {
-      await working; // what that has thrown is thrown itself, not the copy that has come back
+      await working; // rethrows the step's original error instead of the parent's copy
       throw error;
     } finally {
       this.#steps.delete(call);
     }
   }
 
-  /** Refuses what comes late: the parent would apply it to the next job. */
+  /**
+   * Rejects calls made after the handler has finished, because the parent would apply them to the next job.
+   */
   readonly #call: Parent['call'] = (name, ...args) => {
-    if (!this.#hasEnded) return this.#parent.call(name, ...args);
+    if (!this.#isFinished) return this.#parent.call(name, ...args);
     const text = `the handler of job ${JSON.stringify(this.#job.id)} has already finished, so this ${name} call had no effect`;
     return Promise.reject(new HoldLostError(text, this.#job));
   };

@@ -1,4 +1,4 @@
-// The program of a handler's process: loads the handler, and runs the jobs that the parent sends.
+// The entry point of a handler process. It loads the handler and runs the jobs that the parent sends.
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { Channel } from '../channel.js';
@@ -13,7 +13,7 @@ let attempt: Attempt;
 
 const parent: Parent = new Channel<ParentCalls, ChildCalls>((message) => process.send?.(message, () => {}), {
   async load(url, watchdog) {
-    // Node gives these to a program on stdin. An ES module that looks for them would take itself for CommonJS.
+    // Node defines these globals for a program on stdin. They would make an ES module detect CommonJS.
     for (const name of ['module', 'exports', 'require', '__filename', '__dirname'])
       Reflect.deleteProperty(globalThis, name);
     await once(new Worker(watchdog, { eval: true, execArgv: [], env: {} }), 'message');
@@ -33,12 +33,12 @@ process.on('disconnect', () => killGroup(process.pid));
 process.on('uncaughtExceptionMonitor', (error) => {
   if (process.listenerCount('uncaughtException') === 0) parent.notify('crashing', packError(error));
 });
-// systemd and pm2 signal all processes of a service. It is for the parent to say when this one stops.
+// systemd and pm2 signal all processes of a service. Only the parent decides when this process stops.
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {});
 
 function handlerIn(module: unknown): ProcessHandler {
   const exported = defaultOf(module);
-  // An ES module that was compiled to CommonJS has it one level down.
+  // In an ES module that was compiled to CommonJS, the default export is nested one level deeper.
   const found = typeof exported === 'function' ? exported : defaultOf(exported);
   if (typeof found === 'function') return found as ProcessHandler;
   throw new TypeError(

@@ -1,5 +1,5 @@
-// A thread in the process of a handler. It kills that process when the parent cannot, because it is dead or does not run: the main
-// thread would not notice while it computes.
+// A thread that kills its handler process when the parent is dead or paused and so cannot do it. The main
+// thread would not notice that while it runs a CPU-bound handler.
 import { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { parentPort } from 'node:worker_threads';
