@@ -3,8 +3,11 @@ import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** The folder that contains `package.json`, without a trailing slash. */
-export const root: string = fileURLToPath(new URL('../..', import.meta.url)).replace(/\/$/, '');
+/** The folder that contains `package.json`, without a trailing slash. The simulation runs from `.evidence` in it. */
+export const root: string = fileURLToPath(new URL('../..', import.meta.url)).replace(
+  /\/(\.evidence\/)?$/,
+  '',
+);
 
 /**
  * Creates a folder for test programs. It is inside the package, so importing `conclave` resolves to `dist`.

@@ -1,7 +1,7 @@
 import { shrink } from './shrink.js';
 import { drawFor, type Plan, type Size } from './plan.js';
 import { describeFailure, type Failure } from './failure.js';
-import { type Outcome, run, type RunOptions } from './run.js';
+import { namespace, type Outcome, run, type RunOptions } from './run.js';
 import { Sometimes } from './sometimes.js';
 import type { Workload } from '../workload/workload.js';
 
@@ -36,6 +36,8 @@ export class Batch {
     const onWorld: RunOptions['onWorld'] = (world) => this.sometimes.follow(world);
     const outcome = await this.run(plan, { onWorld, trace: false });
     this.sometimes.read(outcome.entries);
+    for (const event of this.workload.reached?.({ ...outcome, namespace, ttlMs: plan.ttlMs }) ?? [])
+      this.sometimes.add(event);
     this.#ran[size]++;
     this.#ms += outcome.ms;
     this.#faults += plan.faults.length;

@@ -1,15 +1,17 @@
-import { Conclave, get, isConclaveError, type Hold } from '../../../src/index.js';
+import { type Conclave, get, isConclaveError, type Hold } from '../../../src/index.js';
 import type { Peer, World } from '../../../src/testing/index.js';
 import type { Random } from '../../../src/testing/random.js';
 import type { Change, Entry } from '../history/record.js';
 import { overtrust } from './lease-judge.js';
 import { overstay } from './stall-judge.js';
+import type { Library } from '../workload/library.js';
 import { Scribe } from '../workload/scribe.js';
 import type { Desk, Workload } from '../workload/workload.js';
 
 export interface ClientParts {
   readonly world: World;
   readonly workload: Workload;
+  readonly library: Library;
   readonly name: string;
   readonly random: Random;
   readonly ttlMs: number;
@@ -74,7 +76,7 @@ export class SimulatedClient {
     const { maxStallMs } = parts.workload;
     this.peer = world.peer({ name, clockRate, hasThread: maxStallMs !== undefined });
     const { runtime, transport, thread } = this.peer;
-    this.#conclave = Conclave.over(transport, {
+    this.#conclave = parts.library.open(transport, {
       runtime,
       sessionTtlMs: ttlMs,
       dialTimeoutMs: 2_000,

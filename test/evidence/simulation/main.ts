@@ -5,6 +5,8 @@
  * - `--only PART` runs some parts; `--scenario 18` and `--connection idle` select within a part.
  * - `--write`, which `--long` implies, records each part that ran in full in docs/internals/evidence.md.
  * - `--workload`, `--size` and `--seed` replay one seed. `--workload`, `--seconds` and `--first-seed` explore more seeds.
+ * - `--version eed2243` runs `mixed-queue` on a release, from `--first-seed` to `--last-seed`, and lists each kind of
+ *   violation. With `--version current` as well, old and new clients share the queue.
  * - `--hunt TEXT` searches up to `--last-seed` for the first seed that kills each mutant with TEXT in its name, and `--write`
  *   stores it. Run `--hunt '' --write` after changing faults or workloads.
  *
@@ -20,6 +22,7 @@ import { type Check, check, output, summaryOf, writeReport } from './check.js';
 import { cleanCommit, recordRun } from './evidence.js';
 import { hunt } from './hunt.js';
 import { partsOf, type Part } from './parts.js';
+import { survey } from './survey.js';
 import { workloadNamed, workloads } from './workloads.js';
 
 const { values } = argumentsOf({
@@ -34,6 +37,7 @@ const { values } = argumentsOf({
     connection: { type: 'string' },
     long: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
+    version: { type: 'string', multiple: true },
     hunt: { type: 'string' },
     'last-seed': { type: 'string' },
     write: { type: 'boolean', default: false },
@@ -47,7 +51,7 @@ const size = orUsage(() => {
     throw new RangeError('--size says how to play one seed: give --seed, too');
   return oneOf('size', values.size ?? 'micro', ['micro', 'full'] as const);
 });
-const [seed, firstSeed, lastSeed = 20_000, seconds] = orUsage(() => [
+const [seed, firstSeed, lastSeed, seconds] = orUsage(() => [
   wanted('seed', { isWhole: true }),
   wanted('first-seed', { isWhole: true }),
   wanted('last-seed', { isWhole: true }),
@@ -59,6 +63,7 @@ const scenarios = orUsage(() =>
 const asksForSeeds = [values.workload, seconds, firstSeed].some((option) => option !== undefined);
 
 if (values.hunt !== undefined) await huntFor(values.hunt);
+else if (values.version) await surveyVersions(values.version);
 else if (seed !== undefined) await playOne(seed);
 else await playAll(values.only ?? partsAskedFor());
 
@@ -89,6 +94,18 @@ async function playOne(seed: number): Promise<void> {
   }
 }
 
+async function surveyVersions(versions: readonly string[]): Promise<void> {
+  const { mixedQueueOf } = await import('./released.js'); // importing it unpacks the releases
+  const workload = orUsage(() => mixedQueueOf(versions));
+  const first = seed ?? firstSeed ?? 1;
+  const last = seed ?? lastSeed ?? first + 499;
+  const findings = await survey(workload, first, last);
+  for (const finding of findings)
+    console.log(`seed ${finding.seed} (${finding.seeds} in all): ${finding.rule}: ${finding.what}`);
+  console.log(`seeds ${first} to ${last}: ${findings.length} kinds of violations`);
+  if (findings.length > 0) process.exitCode = 1;
+}
+
 async function huntFor(part: string): Promise<void> {
   const named = simulatedMutants.filter(({ name }) => name.includes(part));
   orUsage(() => {
@@ -96,7 +113,11 @@ async function huntFor(part: string): Promise<void> {
     if (named.length === 0)
       throw new RangeError(`no mutant has ${JSON.stringify(part)} in its name; there are\n${names}`);
   });
-  const hidden = await hunt({ mutants: named, lastSeed, root: values.write ? root : undefined });
+  const hidden = await hunt({
+    mutants: named,
+    lastSeed: lastSeed ?? 20_000,
+    root: values.write ? root : undefined,
+  });
   if (hidden > 0) process.exitCode = 1;
 }
 

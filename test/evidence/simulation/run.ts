@@ -3,6 +3,7 @@ import { World, type WorldOptions } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
 import { judgeReplay } from '../history/replay.js';
+import { currentLibrary } from '../workload/library.js';
 import { nemesis, type Workload } from '../workload/workload.js';
 import { SimulatedClient } from './client.js';
 import { Dump } from './dump.js';
@@ -30,7 +31,7 @@ export interface RunOptions {
   readonly onWorld?: (world: World) => void;
 }
 
-const namespace = 'conclave';
+export const namespace = 'conclave';
 /** The gap between two entries recorded at the same virtual time. A power of two keeps sums exact. */
 const shortestMs = 2 ** -20;
 /** The time step. Faults are cleared at most this late. */
@@ -212,9 +213,11 @@ class Run {
   #sit(seat: number): void {
     const { ttlMs, clockRates } = this.#plan;
     const generation = this.#all.filter(({ peer }) => peer.name.startsWith(`c${seat}.`)).length;
+    const { libraries = [] } = this.#workload;
     const client = new SimulatedClient({
       world: this.#world,
       workload: this.#workload,
+      library: libraries[(seat + generation) % libraries.length] ?? currentLibrary,
       name: `c${seat}.${generation}`,
       random: this.#random.split(100 * seat + generation),
       ttlMs,

@@ -31,7 +31,8 @@ export async function playSeeds(options: SeedsOptions): Promise<Check[]> {
   const jobs = Array.from({ length: processes }, (_, i) => work(options, firstSeed + i));
   const reports = (await Promise.all(jobs)).flat();
   return workloads.flatMap((workload) => {
-    const { name, sometimes = [] } = workload;
+    const { name, sometimes = [], weight = 1 } = workload;
+    const needed = Math.ceil(atLeast / weight);
     const own = reports.filter((report) => report.workload === name);
     const sum = (read: (report: Report) => number): number => own.reduce((all, one) => all + read(one), 0);
     const small = sum(({ tally }) => tally.micro);
@@ -51,7 +52,7 @@ export async function playSeeds(options: SeedsOptions): Promise<Check[]> {
         : `reached fewer than ${timesReached} times: ${missing.map((what) => `${what} ${counts.get(what) ?? 0}`).join(', ')}`;
     return [
       check(`${name}: no violation in any seed`, failures.length === 0, figures),
-      check(`${name}: at least ${atLeast} seeds were run`, small + large >= atLeast),
+      check(`${name}: at least ${needed} seeds were run`, small + large >= needed),
       check(`${name}: interesting states were reached`, missing.length === 0, reached),
     ];
   });

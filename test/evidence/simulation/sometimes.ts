@@ -11,7 +11,7 @@ export class Sometimes {
   readonly counts: Map<string, number> = new Map();
 
   follow(world: World): void {
-    for (const name of probes) world.onProbe(name, () => this.#add(name));
+    for (const name of probes) world.onProbe(name, () => this.add(name));
   }
 
   read(entries: readonly Entry[]): void {
@@ -19,12 +19,12 @@ export class Sometimes {
     for (const entry of entries) {
       if (entry.kind === 'invoke') calls.set(entry.id, entry.call);
       else if (entry.kind === 'return')
-        this.#add(`${calls.get(entry.id) ?? ''}: ${entry.error ?? entry.outcome}`);
-      else this.#add(entry.what);
+        this.add(`${calls.get(entry.id) ?? ''}: ${entry.error ?? entry.outcome}`);
+      else this.add(entry.what);
     }
   }
 
-  #add(name: string): void {
+  add(name: string): void {
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1);
   }
 }

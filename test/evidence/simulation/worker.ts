@@ -45,10 +45,14 @@ async function work({ workloads, first, step, seconds, atLeast, maxSeconds }: Jo
   const batches = workloads.map((name) => new Batch(workloadNamed(name)));
   const isEnough = (): boolean =>
     used() >= seconds &&
-    batches.every(({ failure, tally }) => failure !== undefined || tally.micro >= atLeast);
+    batches.every(
+      ({ failure, tally, workload: { weight = 1 } }) =>
+        failure !== undefined || tally.micro * weight >= atLeast,
+    );
   for (let seed = first; !isEnough() && now() < end; seed += slice * step) {
     for (const batch of batches) {
-      for (let i = 0; i < slice && now() < end; i++) await batch.play(seed + i * step, 'micro');
+      const { weight = 1 } = batch.workload;
+      for (let i = 0; i < slice / weight && now() < end; i++) await batch.play(seed + i * step, 'micro');
       if (now() < end) await batch.play(seed, 'full');
     }
   }

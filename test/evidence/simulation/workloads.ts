@@ -8,6 +8,7 @@ import { gate } from '../workload/gate.js';
 import { group } from '../workload/group.js';
 import { latch } from '../workload/latch.js';
 import { managedQueue } from '../workload/managed-queue.js';
+import { mixedQueue } from '../workload/mixed-queue.js';
 import { multiLock } from '../workload/multi-lock.js';
 import { mutex } from '../workload/mutex.js';
 import { priorityQueue } from '../workload/priority-queue.js';
@@ -45,6 +46,7 @@ export const workloads: readonly Workload[] = [
   leadCallbacks,
   runCallbacks,
   recipeQueues,
+  mixedQueue,
 ];
 
 /** @throws RangeError if no workload has this name */

@@ -1,6 +1,7 @@
 import type { Conclave, Hold } from '../../../src/index.js';
 import type { Random } from '../../../src/testing/random.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
+import type { Library } from './library.js';
 
 /**
  * The environment of one client in a run. The same workload runs in virtual time and in a process on a real
@@ -95,6 +96,18 @@ export interface Workload {
    */
   readonly maxStallMs?: number;
   /**
+   * The number of ordinary micro runs that one micro run of this workload counts as, because it does more.
+   *
+   * @default 1
+   */
+  readonly weight?: number;
+  /**
+   * The versions of the library that simulated clients run, in turn.
+   *
+   * @default the current version
+   */
+  readonly libraries?: readonly Library[];
+  /**
    * Runs one round of one client. It may throw errors of the library; the runner then continues with the next
    * round.
    */
@@ -111,4 +124,6 @@ export interface Workload {
    * the error codes.
    */
   readonly sometimes?: readonly string[];
+  /** Returns the events for `sometimes` that only etcd's history shows. */
+  reached?(evidence: Evidence): readonly string[];
 }

@@ -1,0 +1,43 @@
+import type { Violation } from '../record.js';
+import { isExpiry } from './check-table.js';
+import { describe, type JobHistory } from './job-history.js';
+import { isUnfinished } from './snapshot.js';
+import type { Transition } from './timeline.js';
+
+/** Checks that a dependent is released only after its prerequisites, and dead-lettered only if one failed. */
+export function checkDependencies(history: JobHistory): Violation[] {
+  return history.timeline.transitions.flatMap((transition) => {
+    const { before, after, revision } = transition;
+    if (before.state !== 'held' || after.state === 'held') return [];
+    const prerequisites = (before.record.after ?? []).map(({ id, ifFailed }) => ({
+      id,
+      mustComplete: ifFailed !== 'run',
+      past: history.transitionsOf(id).filter((each) => each.revision < revision),
+    }));
+    const violation = (what: string): Violation[] => [
+      { rule: 'dependency', what: `${describe(transition)} ${what}` },
+    ];
+    if (after.state === 'dead') {
+      const hasReason = prerequisites.some(({ mustComplete, past }) => mustComplete && past.some(isSetback));
+      return hasReason ? [] : violation('was dead-lettered although no prerequisite failed');
+    }
+    if (!isUnfinished(after)) return [];
+    return prerequisites.flatMap(({ id, mustComplete, past }) => {
+      const latest = past.at(-1)?.after;
+      if (latest && isUnfinished(latest)) return violation(`was released while ${id} was ${latest.state}`);
+      return mustComplete && !past.some(isCompletion)
+        ? violation(`was released, but ${id} never completed`)
+        : [];
+    });
+  });
+}
+
+function isCompletion({ before, after }: Transition): boolean {
+  return before.state === 'running' && ['completed', 'absent'].includes(after.state);
+}
+
+/** Returns whether a job finished without completing, or the record of its completion expired. */
+function isSetback(transition: Transition): boolean {
+  const { before, after } = transition;
+  return isExpiry(transition) || (isUnfinished(before) && !isUnfinished(after) && !isCompletion(transition));
+}

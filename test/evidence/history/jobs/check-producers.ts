@@ -1,0 +1,73 @@
+import { textOf } from '../facts.js';
+import type { Operation, Violation } from '../record.js';
+import { describe, type JobHistory } from './job-history.js';
+
+/** Checks that a value is stored once if its producer was told so, and never if it was told otherwise. */
+export function checkEnqueues(history: JobHistory): Violation[] {
+  return [...history.calls('enqueue'), ...history.calls('change')].flatMap((call) => {
+    const tag = textOf(call.input, 'tag');
+    if (tag === '') return [];
+    const times = history.arrivalsOf(tag).length;
+    const isAccepted = call.outcome === 'ok' && (call.output['isStored'] === true || isReplace(call));
+    // A rejected batch may have been stored in part.
+    const isRefused = call.outcome === 'ok' ? !isAccepted : call.outcome === 'no' && !call.input['isBatch'];
+    const what = `${call.id} (${call.error ?? JSON.stringify(call.output)}): ${tag} was stored ${times} times`;
+    if (isAccepted && times === 0 && !isCoalesced(history, call)) return [{ rule: 'lost', what }];
+    return times > (isRefused ? 0 : 1) ? [{ rule: 'result', what }] : [];
+  });
+}
+
+/** Checks that the value of a `replace` call never takes the place of the value of a later call. */
+export function checkLatestWins(history: JobHistory): Violation[] {
+  const replaces = history.calls('enqueue').filter((call) => isReplace(call) && call.outcome === 'ok');
+  return replaces.flatMap((earlier) => {
+    const { id, tag } = earlier.input;
+    const last = history
+      .transitionsOf(textOf(earlier.input, 'id'))
+      .findLast(
+        ({ before, after }) =>
+          (after.content?.payload.tag === tag && before.content?.payload.tag !== tag) ||
+          (after.nextRun?.payload.tag === tag && before.nextRun?.payload.tag !== tag),
+      );
+    if (!last) return [];
+    return replaces
+      .filter((later) => later.input['id'] === id && precedes(earlier, later))
+      .filter((later) =>
+        history.arrivalsOf(textOf(later.input, 'tag')).some((t) => t.revision < last.revision),
+      )
+      .map((later) => ({
+        rule: 'replace',
+        what: `${describe(last)} got the value of ${earlier.id} after that of ${later.id}`,
+      }));
+  });
+}
+
+/** Checks that every row of the outbox table was enqueued exactly once. */
+export function checkOutbox(history: JobHistory, rowPrefix: string): Violation[] {
+  const rows = history.changes.filter(({ type, key }) => type === 'put' && key.startsWith(rowPrefix));
+  return rows.flatMap(({ key }) => {
+    const times = history.arrivalsOf(key.slice(rowPrefix.length)).length;
+    return times === 1
+      ? []
+      : [{ rule: times === 0 ? 'lost' : 'result', what: `${key} was enqueued ${times} times` }];
+  });
+}
+
+function isReplace({ input }: Operation): boolean {
+  return input['via'] === 'replace';
+}
+
+/** The calls of one process are ordered even if they overlap. */
+function precedes(a: Operation, b: Operation): boolean {
+  return (a.client === b.client ? a.invokedAt : a.returnedAt) < b.invokedAt;
+}
+
+/** Returns whether a concurrent later `replace` of the same process was stored instead. */
+function isCoalesced(history: JobHistory, call: Operation): boolean {
+  const supersedes = (other: Operation): boolean =>
+    other.client === call.client &&
+    other.input['id'] === call.input['id'] &&
+    precedes(call, other) &&
+    history.arrivalsOf(textOf(other.input, 'tag')).some(({ at }) => at < call.returnedAt);
+  return isReplace(call) && history.calls('enqueue').filter(isReplace).some(supersedes);
+}

@@ -1,0 +1,108 @@
+import { type Cause, transitions as table } from '../../../../src/queue/model/table.js';
+import type { Violation } from '../record.js';
+import { hasEdge, violatedColumns } from './columns.js';
+import { describe, isInProgress, type JobHistory } from './job-history.js';
+import type { Transition } from './timeline.js';
+
+const causes = Object.keys(table) as Cause[];
+
+/** Checks that a row of the transition table explains every transition: its edge, its cause and its columns. */
+export function checkTable(history: JobHistory): Violation[] {
+  return history.timeline.transitions.flatMap((transition) => {
+    if (isExpiry(transition)) return [];
+    const rows = candidates(history, transition).map((cause) => ({
+      cause,
+      violated: violatedColumns(table[cause], transition),
+    }));
+    if (rows.some(({ violated }) => violated.length === 0)) return [];
+    const reasons = rows.map(({ cause, violated }) => `as ${cause}, it has the wrong ${violated.join(', ')}`);
+    const rule = rows.length === 0 && isRemoval(transition) ? 'lost' : 'table';
+    return [{ rule, what: `${describe(transition)}: ${reasons.join('; ') || 'nothing caused it'}` }];
+  });
+}
+
+/** Returns the row of each transition that exactly one row explains. */
+export function rowsReached(history: JobHistory): Cause[] {
+  return history.timeline.transitions.flatMap((transition) => {
+    const rows = candidates(history, transition).filter(
+      (cause) => violatedColumns(table[cause], transition).length === 0,
+    );
+    return rows.length === 1 ? rows : [];
+  });
+}
+
+/** Returns whether the lease of a retained outcome ended. */
+export function isExpiry({ before, after }: Transition): boolean {
+  const isRetained = before.state === 'completed' || before.state === 'cancelled';
+  return isRetained && after.state === 'absent' && before.nextRun?.fingerprint === after.nextRun?.fingerprint;
+}
+
+function isRemoval({ before, after }: Transition): boolean {
+  const isStarted = after.content?.fingerprint === before.nextRun?.fingerprint;
+  return Boolean(before.content && !after.content) || Boolean(before.nextRun && !after.nextRun && !isStarted);
+}
+
+function candidates(history: JobHistory, transition: Transition): Cause[] {
+  return causes.filter(
+    (cause) => hasEdge(table[cause], transition) && isPossible(cause, history, transition),
+  );
+}
+
+/**
+ * Returns whether the cause was present. Without this, a permissive row such as `change` or `clear` would
+ * explain almost anything.
+ */
+function isPossible(cause: Cause, history: JobHistory, { id, at, before, after }: Transition): boolean {
+  const isCalled = (name: string): boolean =>
+    history.calls(name).some((call) => (call.input['id'] ?? id) === id && isInProgress(call, at));
+  const isNewValue = after.content?.payload.tag !== before.content?.payload.tag;
+  const via = isNewValue ? after.content?.payload.via : undefined;
+  switch (cause) {
+    case 'enqueue':
+      return via === 'enqueue';
+    case 'reuseId':
+      return via === 'reuseId' || via === 'replace';
+    case 'replace':
+      return via === 'replace';
+    case 'change':
+      return isCalled('change') && (via ?? 'change') === 'change';
+    case 'setNextRun':
+      return (
+        after.nextRun?.payload.via === 'replace' && after.nextRun.fingerprint !== before.nextRun?.fingerprint
+      );
+    case 'startNextRun':
+      return before.nextRun !== undefined;
+    case 'dropNextRun':
+      return before.nextRun !== undefined && (isCalled('cancel') || isCalled('clear'));
+    case 'claim':
+      return after.token !== undefined;
+    case 'step':
+    case 'fail':
+    case 'release':
+    case 'reject':
+      return before.token !== undefined;
+    case 'ack':
+      return history
+        .notes('completing')
+        .some(({ facts }) => facts['token'] === before.token && facts['id'] === id);
+    case 'stop':
+      return before.isCancelRequested;
+    case 'crash':
+      return before.token === undefined;
+    case 'requestCancel':
+      return after.isCancelRequested && isCalled('cancel');
+    case 'cancel':
+    case 'clear':
+    case 'retryDead':
+    case 'dropDead':
+      return isCalled(cause);
+    case 'discard':
+      return false; // only for keys that another application damaged
+    case 'unblock':
+    case 'failDependent':
+    case 'becomeDue':
+    case 'correctDueTime':
+    case 'takeSlot':
+      return true;
+  }
+}

@@ -1,0 +1,106 @@
+import { numberOf, textOf } from '../facts.js';
+import type { Note, Violation } from '../record.js';
+import { describe, type JobHistory } from './job-history.js';
+import type { Transition } from './timeline.js';
+
+/** The tolerance for events at the same virtual time. */
+const instantMs = 1;
+
+/** Checks that each handler runs under a claim of its own, and gets the value and steps of that job. */
+export function checkDeliveries(history: JobHistory): Violation[] {
+  const seen = new Set<Transition>();
+  const starts = history.notes('started').flatMap((start) => {
+    const claim = claimOf(history, start);
+    if (!claim || seen.has(claim))
+      return [{ rule: 'exclusive', what: `a handler has no claim of its own: ${JSON.stringify(start)}` }];
+    seen.add(claim);
+    const enqueued = history.arrivalsOf(textOf(start.facts, 'tag'))[0]?.after;
+    const isAsEnqueued = [enqueued?.content, enqueued?.nextRun].some(
+      (c) => c?.fingerprint === start.facts['value'],
+    );
+    if (isAsEnqueued && claim.after.content?.fingerprint === start.facts['value']) return [];
+    return [{ rule: 'value', what: `${describe(claim)} was delivered as ${textOf(start.facts, 'value')}` }];
+  });
+  const steps = history
+    .notes('step')
+    .filter(({ facts }) => facts['tag'] !== facts['computedFrom'])
+    .map(({ facts }) => ({
+      rule: 'value',
+      what: `a step of another value was reused: ${JSON.stringify(facts)}`,
+    }));
+  return [...starts, ...steps];
+}
+
+/** Checks that an ack resolves only if it was applied, and that its next job is stored in the same transaction. */
+export function checkAcks(history: JobHistory): Violation[] {
+  return history.calls('ack').flatMap(({ id, input, outcome, error }) => {
+    const applied = history
+      .transitionsOf(textOf(input, 'id'))
+      .find(
+        ({ before, after }) =>
+          before.token === input['token'] && ['completed', 'absent'].includes(after.state),
+      );
+    const next = history.arrivalsOf(textOf(input, 'next')).map(({ revision }) => revision);
+    const problems = [
+      outcome === 'ok' && !applied && 'resolved, but was not applied',
+      error === 'HOLD_LOST' && applied && 'reported a lost claim, but was applied',
+      'next' in input && next.join() !== `${applied?.revision ?? ''}` && 'was not atomic with its next job',
+    ];
+    return problems
+      .filter(Boolean)
+      .map((what) => ({ rule: 'ack', what: `${id} ${JSON.stringify(input)} ${what as string}` }));
+  });
+}
+
+/**
+ * Checks that no job is claimed while the queue is paused, and that no handler starts after its job expired.
+ * Until `undisturbedUntil`, no handler may start after a pause, cancel or clear either. Later, the response to
+ * a claim may have been delayed.
+ */
+export function checkStarts(history: JobHistory, undisturbedUntil: number): Violation[] {
+  const pauses = history.changes.filter(({ key }) => key === `${history.prefix}workers/paused`);
+  const isPaused = (at: number): boolean => pauses.findLast((change) => change.at < at)?.type === 'put';
+  return history.notes('started').flatMap((start) => {
+    const claim = claimOf(history, start);
+    if (!claim) return [];
+    const justBefore = start.at - instantMs;
+    const isLate = start.at < undisturbedUntil && claim.at < justBefore;
+    const job = history.transitionsOf(claim.id).findLast(({ at }) => at < justBefore)?.after;
+    const obstacles = {
+      pause: isPaused(claim.at) || (isLate && isPaused(justBefore) && isPaused(start.at)),
+      expiry: numberOf(start.facts, 'wallNow') > (claim.after.content?.options.expiresAt ?? Infinity),
+      cancel: isLate && job?.isCancelRequested,
+      clear:
+        isLate && history.calls('clear').some((c) => claim.at < c.invokedAt && c.returnedAt < justBefore),
+    };
+    return Object.entries(obstacles)
+      .filter(([, isPresent]) => isPresent)
+      .map(([name]) => ({
+        rule: 'start',
+        what: `the handler of ${describe(claim)} started despite ${name}`,
+      }));
+  });
+}
+
+/** Checks that rate-limited handlers start at most `max` times per `perMs`, on clocks up to 10% fast. */
+export function checkRate(
+  history: JobHistory,
+  { max, perMs }: { readonly max: number; readonly perMs: number },
+  undisturbedUntil: number,
+): Violation[] {
+  const starts = history
+    .notes('started')
+    .filter(({ at, facts }) => facts['hasRate'] && at < undisturbedUntil);
+  return starts
+    .filter(({ at }, i) => at - (starts[i - max]?.at ?? -Infinity) < perMs / 1.1 - instantMs)
+    .map(({ at }) => ({
+      rule: 'start',
+      what: `more than ${max} handlers started in the ${perMs} ms before ${at}`,
+    }));
+}
+
+function claimOf(history: JobHistory, { facts }: Note): Transition | undefined {
+  return history
+    .transitionsOf(textOf(facts, 'id'))
+    .find(({ revision, after }) => revision === facts['token'] && after.token === revision);
+}

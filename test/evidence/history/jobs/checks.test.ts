@@ -1,0 +1,92 @@
+import { describe, expect, it } from 'vitest';
+import type { Change, Entry, Facts } from '../record.js';
+import { checkDrained } from './check-operators.js';
+import { checkEnqueues, checkOutbox } from './check-producers.js';
+import { checkTable, rowsReached } from './check-table.js';
+import { checkAcks, checkDeliveries } from './check-workers.js';
+import { JobHistory } from './job-history.js';
+import { fingerprint, type Payload } from './payload.js';
+
+/** The keys that a transaction writes, or deletes if the value is null. */
+type Transaction = Readonly<Record<string, object | string | null>>;
+
+const value: Payload = { tag: 't', via: 'enqueue', options: { priority: 0, attempts: 2 } };
+const body = { value, ...value.options, place: 'q/ready/0/1-0/j' };
+const record = { failures: 0, crashes: 0 };
+const enqueue: Transaction = { 'job/j': body, 'ready/0/1-0/j': record };
+const claim: Transaction = { 'ready/0/1-0/j': null, 'active/j': record, 'active/j/w': {} };
+const finish: Transaction = { 'active/j': null, 'active/j/w': null, 'job/j': null };
+const requeue = (next: object): Transaction => ({
+  'active/j': null,
+  'active/j/w': null,
+  'ready/0/1-0/j': next,
+});
+
+/** The nth transaction has revision and time n. */
+function historyOf(transactions: readonly Transaction[], entries: readonly Entry[] = []): JobHistory {
+  const changes = transactions.flatMap((transaction, i) =>
+    Object.entries(transaction).map(([key, content]): Change => ({
+      ...{ revision: i + 1, at: i + 1, createRevision: i + 1, version: 1, lease: '0' },
+      type: content === null ? 'delete' : 'put',
+      key: `q/${key}`,
+      value: typeof content === 'string' ? content : JSON.stringify(content),
+    })),
+  );
+  return new JobHistory(entries, changes, 'q/');
+}
+
+function note(what: string, facts: Facts): Entry {
+  return { kind: 'note', at: 2.5, client: 'c', on: 'q', what, facts };
+}
+
+function call(name: string, input: Facts, output: Facts = {}): Entry[] {
+  return [
+    { kind: 'invoke', at: 0, client: 'c', id: name, call: name, on: 'q', input },
+    { kind: 'return', at: 9, id: name, outcome: 'ok', output },
+  ];
+}
+
+const completing = note('completing', { id: 'j', token: 2 });
+const started = note('started', { id: 'j', token: 2, tag: 't', value: fingerprint(value) });
+
+function violatedRules(history: JobHistory): string[] {
+  const checks = [checkTable, checkEnqueues, checkDeliveries, checkAcks];
+  const violations = [...history.timeline.violations, ...checks.flatMap((check) => check(history))];
+  return [...violations, ...checkOutbox(history, 'q/row/')].map(({ rule }) => rule);
+}
+
+describe('the checkers of job histories', () => {
+  it('accept a job that is enqueued, claimed and acknowledged, and name the rows', () => {
+    const history = historyOf([enqueue, claim, finish], [started, completing]);
+    expect(violatedRules(history)).toEqual([]);
+    expect(checkDrained(history)).toEqual([]);
+    expect(rowsReached(history)).toEqual(['enqueue', 'claim', 'ack']);
+  });
+
+  it('report a job that remains at the end', () => {
+    expect(checkDrained(historyOf([enqueue])).map(({ rule }) => rule)).toContain('lost');
+  });
+
+  it.each<[string, string, Transaction[], Entry[]]>([
+    ['a job in two states', 'layout', [enqueue, { 'delayed/5/j': record }], []],
+    ['a body without a state', 'layout', [{ 'job/j': body }], []],
+    ['a slot without a job', 'slot', [{ 'slot/g/0': 'j' }], []],
+    ['two claims', 'exclusive', [enqueue, claim, { 'active/j/x': {} }], []],
+    ['two handlers under one claim', 'exclusive', [enqueue, claim], [started, started]],
+    ['a running job that vanishes without an ack', 'lost', [enqueue, claim, finish], []],
+    ['a waiting job that vanishes', 'lost', [enqueue, { 'job/j': null, 'ready/0/1-0/j': null }], []],
+    ['an accepted job that is never stored', 'lost', [], call('enqueue', { tag: 't' }, { isStored: true })],
+    ['an outbox row that is never enqueued', 'lost', [{ 'row/t': '' }], []],
+    ['a refused job that is stored', 'result', [enqueue], call('enqueue', { tag: 't' }, { isStored: false })],
+    ['an uncounted failure', 'table', [enqueue, claim, requeue({ ...record, because: 'failed' })], []],
+    [
+      'a crash of a live worker',
+      'table',
+      [enqueue, claim, requeue({ ...record, crashes: 1, because: 'crashed' })],
+      [],
+    ],
+    ['an ack without effect', 'ack', [enqueue, claim], call('ack', { id: 'j', token: 2 })],
+  ])('report %s', (_, rule, transactions, entries) => {
+    expect(violatedRules(historyOf(transactions, entries))).toContain(rule);
+  });
+});

@@ -1,0 +1,111 @@
+/**
+ * Decodes the keys of one job, as docs/reference/keys.md describes them. It shares no code with the library,
+ * so a bug in the library's decoder cannot hide a bug in a writer.
+ */
+import type { State } from '../../../../src/queue/model/state.js';
+import { fingerprint, type Payload, type PayloadOptions } from './payload.js';
+
+/** A key of a queue, without the queue's prefix. */
+export interface StoredKey {
+  readonly key: string;
+  /** The first segment of the key, or `claim` for a key below `active/<id>`. */
+  readonly kind: string;
+  readonly value: string;
+  readonly json: StoredJson;
+  readonly createRevision: number;
+}
+
+interface StoredBody extends PayloadOptions {
+  readonly value: Payload;
+  readonly backoff: object;
+  readonly enqueuedAt: number;
+  readonly place: string;
+  readonly steps: Readonly<Record<string, unknown>>;
+}
+
+interface StoredRecord {
+  readonly failures: number;
+  readonly crashes: number;
+  readonly because: string;
+  readonly after: readonly { readonly id: string; readonly ifFailed?: string }[];
+  readonly slot: number;
+  readonly delay: { readonly slot?: number };
+}
+
+/** The fields of all kinds of keys. */
+export interface StoredJson extends Partial<StoredBody>, Partial<StoredRecord> {
+  readonly next?: StoredJson;
+  readonly body?: StoredJson;
+  readonly record?: StoredJson;
+  readonly state?: State;
+}
+
+/** The value, options and steps of one run of a job. */
+export interface Content {
+  readonly payload: Payload;
+  readonly fingerprint: string;
+  readonly options: Partial<Omit<StoredBody, 'value' | 'place' | 'steps'>>;
+  readonly steps: readonly string[];
+}
+
+/** A job at one revision. */
+export interface Snapshot {
+  readonly state: State;
+  /** The key that determines the state. */
+  readonly key: string | undefined;
+  /** Undefined unless the job is unfinished or dead. */
+  readonly content: Content | undefined;
+  readonly record: Partial<StoredRecord>;
+  readonly nextRun: Content | undefined;
+  readonly isCancelRequested: boolean;
+  /** The fencing token of the worker's claim. */
+  readonly token: number | undefined;
+}
+
+const states: Readonly<Record<string, State>> = {
+  held: 'held',
+  delayed: 'delayed',
+  group: 'grouped',
+  ready: 'ready',
+  active: 'running',
+  dead: 'dead',
+  result: 'completed',
+  cancelled: 'cancelled',
+};
+
+export const absent: Snapshot = snapshotOf([]);
+
+export function isUnfinished({ state }: Snapshot): boolean {
+  return !['absent', 'completed', 'cancelled', 'dead'].includes(state);
+}
+
+/** Returns the keys that determine a job's state. A valid job has at most one. */
+export function stateKeys(keys: readonly StoredKey[]): StoredKey[] {
+  return keys.filter(({ kind, json }) => kind in states && json.next === undefined);
+}
+
+export function snapshotOf(keys: readonly StoredKey[]): Snapshot {
+  const find = (kind: string): StoredKey | undefined => keys.find((each) => each.kind === kind);
+  const [place] = stateKeys(keys);
+  return {
+    state: place?.json.state ?? states[place?.kind ?? ''] ?? 'absent',
+    key: place?.key,
+    content: contentOf(place?.json.body ?? find('job')?.json),
+    record: place?.json.record ?? place?.json ?? {},
+    nextRun: contentOf(find('held')?.json.next),
+    isCancelRequested: find('cancel') !== undefined,
+    token: find('claim')?.createRevision,
+  };
+}
+
+function contentOf(body: StoredJson | undefined): Content | undefined {
+  if (body?.value === undefined) return undefined;
+  const { value, steps = {} } = body;
+  const names = ['priority', 'attempts', 'group', 'expiresAt', 'timeoutMs', 'backoff', 'enqueuedAt'] as const;
+  return {
+    payload: value,
+    fingerprint: fingerprint(value),
+    options: Object.fromEntries(names.filter((name) => name in body).map((name) => [name, body[name]])),
+    steps: Object.keys(steps).sort(),
+  };
+}

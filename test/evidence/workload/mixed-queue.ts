@@ -1,0 +1,84 @@
+import { transitions } from '../../../src/queue/model/table.js';
+import { checkDependencies } from '../history/jobs/check-dependencies.js';
+import { checkDrained, checkEffects, checkListings, checkWaits } from '../history/jobs/check-operators.js';
+import { checkEnqueues, checkLatestWins, checkOutbox } from '../history/jobs/check-producers.js';
+import { checkTable, rowsReached } from '../history/jobs/check-table.js';
+import { checkAcks, checkDeliveries, checkRate, checkStarts } from '../history/jobs/check-workers.js';
+import { JobHistory } from '../history/jobs/job-history.js';
+import type { Violation } from '../history/record.js';
+import { Actor, queueName } from './mixed/actor.js';
+import { rate } from './mixed/consume.js';
+import { rowPrefix } from './mixed/outbox.js';
+import { drain, playRound } from './mixed/rounds.js';
+import { currentLibrary, type Library } from './library.js';
+import { type Desk, type Evidence, nemesis, type Workload } from './workload.js';
+
+/** The rows of the transition table that the workload must reach. No client damages keys, as `discard` needs. */
+export const expectedRows: readonly string[] = Object.keys(transitions)
+  .filter((cause) => cause !== 'discard')
+  .map((cause) => `row ${cause}`);
+
+/** All features of a job queue in random combinations, checked against the transition table. */
+// guarantees.md: no-job-lost
+export const mixedQueue: Workload = mixedQueueOn([currentLibrary]);
+
+/**
+ * Returns the workload for clients that run these versions of the library, in turn. With several versions, it
+ * checks only what a rolling deploy guarantees: no job is lost, and none runs twice at the same time.
+ */
+export function mixedQueueOn(libraries: readonly Library[]): Workload {
+  const isRollingDeploy = libraries.length > 1;
+  const actorOf = (desk: Desk): Actor => {
+    const library = libraries.find(({ Conclave }) => desk.conclave instanceof Conclave)!;
+    return new Actor(desk, { library, isCareless: !isRollingDeploy });
+  };
+  return {
+    name: 'mixed-queue',
+    libraries,
+    weight: 5,
+    sometimes: expectedRows,
+    turn: (desk) => playRound(actorOf(desk)),
+    finish: (desk) => drain(actorOf(desk)),
+    judge: (evidence) =>
+      check(historyOf(evidence)).filter(
+        ({ rule }) => !isRollingDeploy || ['lost', 'exclusive'].includes(rule),
+      ),
+    reached: (evidence) => rowsReached(historyOf(evidence)).map((cause) => `row ${cause}`),
+  };
+}
+
+function historyOf({ entries, changes, namespace }: Evidence): JobHistory {
+  return new JobHistory(entries, changes, `${namespace}/queue/${queueName}/`);
+}
+
+/** These faults delay no message and stop no process that keeps running. */
+const instantaneous = ['healed', 'crash', 'compact'];
+
+function check(history: JobHistory): Violation[] {
+  const undisturbedUntil =
+    history.notesBy(nemesis).find(({ what }) => !instantaneous.includes(what))?.at ?? Infinity;
+  return [
+    ...history.timeline.violations,
+    ...checkTable(history),
+    ...checkEnqueues(history),
+    ...checkLatestWins(history),
+    ...checkOutbox(history, rowPrefix),
+    ...checkDeliveries(history),
+    ...checkAcks(history),
+    ...checkStarts(history, undisturbedUntil),
+    ...checkRate(history, rate, undisturbedUntil),
+    ...checkDependencies(history),
+    ...checkEffects(history),
+    ...checkListings(history),
+    ...checkWaits(history, undisturbedUntil),
+    ...checkErrors(history),
+    ...checkDrained(history),
+  ];
+}
+
+/** Checks that `work` and the relay never reject, and that etcd never rejects a request as invalid. */
+function checkErrors({ operations }: JobHistory): Violation[] {
+  return operations
+    .filter(({ call, error }) => error === 'INVALID_REQUEST' || (error && ['work', 'relay'].includes(call)))
+    .map(({ id, call, error }) => ({ rule: 'error', what: `${id} (${call}) rejected with ${error}` }));
+}

@@ -1,0 +1,108 @@
+import type { Runtime } from '../../../../src/base/runtime.js';
+import { type Conclave, isConclaveError, type Queue } from '../../../../src/index.js';
+import type { Payload, PayloadOptions } from '../../history/jobs/payload.js';
+import type { Facts } from '../../history/record.js';
+import type { Library } from '../library.js';
+import type { Desk } from '../workload.js';
+
+export const queueName = 'mixed';
+/** The ids that all clients replace. There are few, so that calls collide. */
+export const sharedIds: readonly string[] = ['r0', 'r1'];
+/** The ids of the flow that all clients enqueue repeatedly. */
+export const sharedFlow: readonly string[] = ['f0', 'f1', 'f2'];
+
+export interface ActorOptions {
+  readonly library: Library;
+  /** Whether to mutate values, fill jobs to their size limit, and ignore the promises of `progress`. */
+  readonly isCareless: boolean;
+}
+
+/** Private state of the client, which has its clock. */
+interface Insight {
+  readonly connection: { readonly runtime: Runtime };
+}
+
+const queues = new WeakMap<Conclave, Queue>();
+
+/** One client of the mixed workload: its queue, its randomness and its history. */
+export class Actor {
+  readonly desk: Desk;
+  readonly library: Library;
+  readonly isCareless: boolean;
+  readonly queue: Queue;
+
+  constructor(desk: Desk, { library, isCareless }: ActorOptions) {
+    this.desk = desk;
+    this.library = library;
+    this.isCareless = isCareless;
+    this.queue = queues.get(desk.conclave) ?? this.#openQueue();
+  }
+
+  chance(probability: number): boolean {
+    return this.desk.random.next() < probability;
+  }
+
+  /** Returns an integer from `low` to `high`, inclusive. */
+  integer(low: number, high: number): number {
+    return Math.floor(this.desk.random.between(low, high + 1));
+  }
+
+  pick<T>(choices: readonly T[]): T {
+    return choices[this.integer(0, choices.length - 1)]!;
+  }
+
+  uniqueName(): string {
+    return `${this.desk.name}-${this.desk.random.uint32().toString(36)}`;
+  }
+
+  wallNow(): number {
+    return (this.desk.conclave as unknown as Insight).connection.runtime.wallNow();
+  }
+
+  /** Returns a new value with random options. */
+  payload(via: Payload['via'], paddingBytes = 0): Payload {
+    const options: PayloadOptions = {
+      priority: this.pick([0, 0, 5]),
+      attempts: this.integer(1, 3),
+      ...(this.chance(0.35) && { group: this.pick(['a', 'a', 'b']) }),
+      ...(this.chance(0.15) && { expiresAt: Math.floor(this.wallNow()) + this.integer(0, 600) }),
+      ...(this.chance(0.15) && { timeoutMs: this.integer(20, 200) }),
+    };
+    return {
+      tag: this.uniqueName(),
+      via,
+      options,
+      ...(paddingBytes > 0 && { padding: 'x'.repeat(paddingBytes) }),
+    };
+  }
+
+  /** Runs and records a call. @returns undefined if the library rejected it, which the checkers see */
+  async call<T>(
+    name: string,
+    input: Facts,
+    work: () => Promise<T>,
+    output?: (result: T) => Facts,
+  ): Promise<T | undefined> {
+    try {
+      return await this.desk.call(name, queueName, input, work, output);
+    } catch (error) {
+      if (isConclaveError(error)) return undefined;
+      throw error;
+    }
+  }
+
+  note(what: string, facts: Facts): void {
+    this.desk.note(what, queueName, facts);
+  }
+
+  #openQueue(): Queue {
+    const queue = this.desk.conclave.queue(queueName, {
+      maxCrashes: 2,
+      backoff: { minMs: 40, maxMs: 200 },
+      ...(this.library.isCurrent && NEW.strict && { strictGroupOrder: this.chance(0.5) }),
+    });
+    queues.set(this.desk.conclave, queue);
+    return queue;
+  }
+}
+export const NEW = { strict: false, maxWait: false, priority: false, states: false };

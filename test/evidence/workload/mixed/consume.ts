@@ -1,0 +1,90 @@
+import type { Delivery, Rate } from '../../../../src/index.js';
+import { fingerprint, type Payload } from '../../history/jobs/payload.js';
+import { type Actor, sharedIds } from './actor.js';
+import { replace } from './produce.js';
+
+export const rate: Rate = { max: 2, perMs: 300 };
+
+/** Runs a worker with an erratic handler until `signal` aborts. */
+export function work(actor: Actor, signal: AbortSignal): Promise<void> {
+  const hasRate = actor.chance(0.25);
+  const options = { signal, concurrency: actor.integer(1, 3), drainTimeoutMs: 300, ...(hasRate && { rate }) };
+  const handler = async (delivery: Delivery): Promise<unknown> => {
+    const tag = start(actor, delivery, hasRate);
+    await process(actor, delivery, tag);
+    return settle(actor, delivery, tag);
+  };
+  return actor.call('work', {}, () => actor.queue.work(handler, options));
+}
+
+/** Runs a worker that completes every job until `signal` aborts. */
+export function completeAll(actor: Actor, signal: AbortSignal): Promise<void> {
+  const handler = (delivery: Delivery): string => complete(actor, delivery, start(actor, delivery, false));
+  return actor.call('work', {}, () => actor.queue.work(handler, { signal, concurrency: 8 }));
+}
+
+/** Records the start of a handler. @returns the tag of its value */
+function start(actor: Actor, delivery: Delivery, hasRate: boolean): string {
+  const payload = delivery.value as Payload;
+  const { tag } = payload;
+  actor.note('started', {
+    ...factsOf(delivery),
+    tag,
+    value: fingerprint(payload),
+    wallNow: actor.wallNow(),
+    hasRate,
+  });
+  return tag;
+}
+
+async function process(actor: Actor, delivery: Delivery, tag: string): Promise<void> {
+  const payload = delivery.value as Payload;
+  // JSON cannot represent a bigint.
+  if (actor.isCareless && actor.chance(0.1))
+    Object.assign(payload, { mutated: actor.pick([true, true, 1n]) });
+  if (sharedIds.includes(delivery.id) && actor.chance(0.2)) void replace(actor, delivery.id);
+  if (actor.chance(0.4)) {
+    const computedFrom = await delivery.step(actor.pick(['a', 'b']), () => tag);
+    actor.note('step', { tag, computedFrom });
+  }
+  if (payload.padding !== undefined)
+    for (const bytes of [500_000, 150_000, 20_000]) await delivery.step(`${bytes}`, () => 'x'.repeat(bytes));
+  if (actor.chance(0.6)) await actor.desk.pause(actor.integer(0, 250));
+  if (actor.isCareless && actor.chance(0.1)) for (const percent of [50, 100]) void delivery.progress(percent);
+}
+
+async function settle(actor: Actor, delivery: Delivery, tag: string): Promise<unknown> {
+  if (actor.chance(0.35)) return complete(actor, delivery, tag);
+  if (actor.chance(0.35)) {
+    const acking = ack(actor, delivery, tag);
+    return actor.chance(0.5) ? acking : tag;
+  }
+  const delayMs = actor.pick([0, 150]);
+  const error = new Error('the handler failed');
+  const settlements: Readonly<Record<string, () => Promise<void>>> = {
+    retry: () => delivery.retry({ delayMs, error }),
+    postpone: () => delivery.postpone({ delayMs }),
+    release: () => delivery.release(),
+    fail: () => delivery.fail(error),
+  };
+  if (actor.chance(0.3)) throw error;
+  const [name, settlement] = actor.pick(Object.entries(settlements));
+  return actor.call(name, factsOf(delivery), settlement);
+}
+
+/** Records that the handler wants its job completed. @returns the job's result */
+function complete(actor: Actor, delivery: Delivery, tag: string): string {
+  actor.note('completing', factsOf(delivery));
+  return tag;
+}
+
+function ack(actor: Actor, delivery: Delivery, tag: string): Promise<void> {
+  const value = actor.chance(0.6) ? actor.payload('enqueue') : undefined;
+  const options = value && { next: actor.queue.nextJob(value, value.options) };
+  const input = { ...factsOf(delivery), ...(value && { next: value.tag }) };
+  return actor.call('ack', input, () => delivery.ack(complete(actor, delivery, tag), options));
+}
+
+function factsOf({ id, fencingToken }: Delivery): { readonly id: string; readonly token: number } {
+  return { id, token: Number(fencingToken) };
+}

@@ -1,0 +1,67 @@
+import type { Actor } from './actor.js';
+import { completeAll, work } from './consume.js';
+import {
+  cancel,
+  change,
+  clear,
+  forceRelease,
+  handleDeadLetter,
+  pauseBriefly,
+  read,
+  resume,
+} from './operate.js';
+import { insertRow, readRows, relay } from './outbox.js';
+import { enqueue, enqueueAll, enqueueFlow, replace } from './produce.js';
+
+type Action = (actor: Actor) => Promise<void>;
+
+const weights: readonly (readonly [Action, number])[] = [
+  [enqueue, 4],
+  [enqueueAll, 1],
+  [enqueueFlow, 3],
+  [replace, 6],
+  [insertRow, 1],
+  [cancel, 3],
+  [change, 3],
+  [clear, 1],
+  [forceRelease, 2],
+  [pauseBriefly, 1],
+  [resume, 1],
+  [handleDeadLetter, 3],
+  [read, 1],
+];
+const actions = weights.flatMap(([action, weight]) => Array.from({ length: weight }, () => action));
+
+/** Runs a few concurrent actions, beside a worker and sometimes an outbox relay. */
+export async function playRound(actor: Actor): Promise<void> {
+  const stop = new AbortController();
+  const services = [work(actor, stop.signal), ...(actor.chance(0.15) ? [relay(actor, stop.signal)] : [])];
+  const act = async (): Promise<void> => {
+    // Few distinct delays, so that actions often start at the same instant.
+    await actor.desk.pause(actor.pick([0, 150, 300]));
+    await actor.pick(actions)(actor);
+  };
+  const acting = Promise.all([act(), act(), act(), actor.desk.pause(500)]).finally(() => stop.abort());
+  await Promise.all([acting, ...services]);
+}
+
+/** Completes all jobs and drops the dead letters. Gives up after 150 s, which outlasts any clock jump. */
+export async function drain(actor: Actor): Promise<void> {
+  const stop = new AbortController();
+  await resume(actor);
+  const hasRows = async (): Promise<boolean> => (await readRows(actor, 1)).length > 0;
+  const services = [
+    completeAll(actor, stop.signal),
+    ...((await hasRows()) ? [relay(actor, stop.signal)] : []),
+  ];
+  for (let waitedMs = 0, pauseMs = 100; waitedMs < 150_000; pauseMs = Math.min(2 * pauseMs, 10_000)) {
+    await actor.desk.pause(pauseMs);
+    waitedMs += pauseMs;
+    await actor.call('dropDead', {}, () => actor.queue.deadLetters.dropAll());
+    if (await hasRows()) continue;
+    const { ready, delayed, grouped, held, dead, running } = await actor.queue.inspect();
+    if (ready + delayed + grouped + held + dead + running.length === 0) break;
+  }
+  stop.abort();
+  await Promise.all(services);
+}
