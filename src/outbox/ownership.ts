@@ -4,7 +4,7 @@ import { digestOf } from './digest.js';
 import type { OutboxId, OutboxRow } from './options.js';
 
 /**
- * The maximum number of unverified entries in a checkpoint. Each change of leader during a backlog can add one
+ * The maximum number of unverified entries in a checkpoint. Each leader change during a backlog can add one
  * batch, so without a limit the checkpoint could outgrow a request.
  */
 const maxUnverified = 120;
@@ -47,8 +47,8 @@ export class Ownership {
   }
 
   /**
-   * Verifies the entries whose ids occur in `rows`. If too many remain, the oldest are accepted without proof,
-   * because dropping them could enqueue a row twice even though every table has its own name.
+   * Verifies the entries whose ids occur in `rows`. If too many remain, the oldest are accepted without
+   * proof, because dropping them could enqueue a row twice even though every table has its own name.
    *
    * @returns whether any entry was accepted
    * @throws RowMismatchError, in which case none was accepted

@@ -32,9 +32,9 @@ const maxConflictBackoffMs = 50;
  * 3. In one transaction, enqueue their jobs and store their ids as the next checkpoint, provided that the
  *    checkpoint has not changed since step 1.
  *
- * An enqueued row is therefore either listed in the checkpoint or gone from the table, so it is never enqueued
- * again. A stale read or a duplicate request fails the comparison. After a lost response, the checkpoint
- * shows what was committed.
+ * An enqueued row is therefore either listed in the checkpoint or gone from the table, so it is never
+ * enqueued again. A stale read or a duplicate request fails the comparison. After a lost response, the
+ * checkpoint shows what was committed.
  *
  * Step 1 skips entries that another relay wrote until a read shows that they belong to this table (see
  * `Ownership`). Their rows may be behind a backlog, so step 3 keeps them until the table has been drained.

@@ -372,7 +372,7 @@ describe('a round', () => {
   });
 
   // guarantees.md: barrier-outage
-  it('allows a withdrawal but rejects an arrival while etcd is over quota', async () => {
+  it('rejects an arrival while etcd is over quota, and lets a party give up and withdraw once there is space', async () => {
     await using world = await World.open();
     const [a, b] = await two(world);
     const stop = new AbortController();
@@ -381,7 +381,7 @@ describe('a round', () => {
     world.engine.noSpace = true;
     expect(await world.run(b.wait())).toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
     stop.abort('enough');
-    expect(await first).toBe('enough');
+    expect(await world.run(first)).toBe('enough');
     world.engine.noSpace = false;
     await world.advance(5_000);
     await expectClean(world, [a, b]);

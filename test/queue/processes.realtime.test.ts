@@ -318,8 +318,8 @@ describe('a handler process is replaced', () => {
     const marker = join(folder, 'exited');
     const onExit = `const fs = await import('node:fs'); process.on('exit', () => fs.writeFileSync(${JSON.stringify(marker)}, ''))`;
     await queue.enqueueAll(ids.map((id) => ({ id, value: `${onExit}; ${pid}` })));
-    const pids = (await Promise.all(ids.map((id) => queue.waitFor(id)))).map(
-      ({ result }) => result as number,
+    const pids = (await Promise.all(ids.map((id) => queue.waitFor(id)))).map((end) =>
+      end.state === 'completed' ? (end.result as number) : NaN,
     );
     expect(pids.map((each) => pids.indexOf(each))).toEqual([0, 0, 2, 2, 4]);
     expect(pids.map(isRunning)).toEqual([false, false, false, false, true]);
