@@ -5,7 +5,7 @@ import { readTogether } from '../../store/read/read-together.js';
 import type { GetResult, KeyValue } from '../../store/model/results.js';
 import { WakeTimer } from './wake-timer.js';
 import type { QueueLayout } from '../model/keys.js';
-import { delayIn } from '../model/moves.js';
+import { delayIn } from '../model/location.js';
 import type { QueueContext } from '../model/context.js';
 
 const everyMs = 60_000;

@@ -2,10 +2,11 @@ import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { decodeName } from '../../base/keys.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
-import { type HeldRecord, heldIn } from '../model/held.js';
-import type { IfFailed } from '../model/records.js';
+import { decode, type HeldRecord as Dependent, type IfFailed, type NextRunRecord } from '../model/records.js';
 import { idIn } from '../model/lane.js';
 import type { QueueLayout } from '../model/keys.js';
+
+type HeldRecord = Dependent | (NextRunRecord & { readonly index?: number });
 
 /** A job that waits for others, as it was read. */
 export interface HeldJob {
@@ -121,7 +122,8 @@ export class HeldJobs {
     const id = idIn(toText(kv.key));
     let record: HeldRecord | undefined;
     try {
-      record = heldIn(kv);
+      const content = decode(kv);
+      record = content && ('after' in content || 'next' in content) ? (content as HeldRecord) : undefined;
     } catch (error) {
       if (!isConclaveError(error, 'CONFLICT')) throw error;
       return;

@@ -1,13 +1,14 @@
 import { isConclaveError } from '../../base/errors.js';
 import { toBytes, toText } from '../../base/bytes.js';
-import { compare, get, type Op, prefix, put } from '../../store/model/operations.js';
+import { compare, get, type Op, prefix, put, txn } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { isStillEmpty } from './is-still-empty.js';
 import { repeatWithTimer, type WakeTimer } from './wake-timer.js';
 import { type Calendar, calendarOf } from '../schedule/calendar.js';
-import { encode, freshRecord, type JobBody } from '../model/records.js';
-import { aboveFloors, floorReads, laneKeyFor, lanesOfAll, putJobUnlessKnown } from '../model/put-job.js';
+import { transition } from '../model/transition.js';
+import { encode, type NewBody } from '../model/records.js';
+import { floorReads, floorsIn, lanesOf } from '../model/floors.js';
 import {
   dueOccurrences,
   firedId,
@@ -153,7 +154,7 @@ async function fire(
   const due = dueOccurrences(record, calendar, now);
   if (!due) return undefined;
   const { group } = record.job;
-  const lanes = lanesOfAll(layout, [record.job]);
+  const lanes = lanesOf(layout, [record.job]);
   const lastJob = layout.job(firedId(name, record.last ?? 0));
   const { revision, results } = await readTogether(
     store,
@@ -167,11 +168,13 @@ async function fire(
   const last = instants.at(-1);
   const upTo = last !== undefined && instants.length < due.occurrences.length ? last : due.upTo;
   const updated: ScheduleRecord = { ...record, upTo, ...(last !== undefined && { last }) };
-  const floors = aboveFloors(lanes, floorsRead, revision);
-  const body: Omit<JobBody, 'place'> = { ...record.job, enqueuedAt: now, isNamed: true };
+  const floors = floorsIn(lanes, floorsRead, revision);
+  const body: NewBody = { ...record.job, enqueuedAt: now, isNamed: true };
   const puts = instants.map((instant, i): Op => {
-    const job = { id: firedId(name, instant), body };
-    return putJobUnlessKnown(layout, job, laneKeyFor(layout, job, revision, i), freshRecord);
+    const from = { id: firedId(name, instant), state: 'absent' } as const;
+    return txn(
+      transition(layout, { cause: 'enqueue', from, body, to: { kind: 'lane', position: floors.at(i) } }),
+    );
   });
   runtime.probe('queue.fire');
   const value = toBytes(encode(updated));

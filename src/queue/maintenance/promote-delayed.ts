@@ -1,14 +1,14 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
-import { compare, get, put, prefix, range, remove, txn, type TxnOp } from '../../store/model/operations.js';
+import { get, prefix, range, txn, type TxnOp } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { WakeTimer } from './wake-timer.js';
-import { bodyIn, encode, recordIn } from '../model/records.js';
+import { transition } from '../model/transition.js';
 import { idIn } from '../model/lane.js';
 import type { QueueLayout } from '../model/keys.js';
-import { delayedRecord, delayIn, toGroup, toReady, withoutDelay } from '../model/moves.js';
+import { delayIn, waitingAt, withBody } from '../model/location.js';
 import type { QueueContext } from '../model/context.js';
 
 /** How far ahead to look for the next job that becomes due, at first; while there is none, eight times as far each time. */
@@ -157,16 +157,19 @@ class DelayedPromotion {
     ]);
     const groups = new Set<string>();
     const moveOf = (kv: KeyValue, i: number): TxnOp => {
-      const id = idIn(toText(kv.key));
-      const stands = compare.modRevision(kv.key, '=', kv.modRevision);
-      const body = bodyIn(results[i]?.kvs[0]);
-      if (!body) return txn({ if: [stands], then: [remove(kv.key)] }); // the job's body was deleted by another program
-      const job = { id, body, record: withoutDelay(recordIn(kv)) };
-      const { group } = body;
-      if (group !== undefined) groups.add(group);
-      const move =
-        group === undefined ? toReady(layout, job, revision, i) : toGroup(layout, job, group, revision, i);
-      return txn({ if: [stands, ...move.if], then: [remove(kv.key), ...move.then] });
+      const found = waitingAt(layout, toText(kv.key), kv);
+      if (!found) return txn({});
+      const from = withBody(found, results[i]?.kvs[0]);
+      if (!from.body)
+        return txn(transition(layout, { cause: 'discard', from, to: { kind: 'absent', keepsBody: true } }));
+      if (from.body.group !== undefined) groups.add(from.body.group);
+      return txn(
+        transition(layout, {
+          cause: 'becomeDue',
+          from,
+          to: { kind: 'lane', position: { revision, index: i } },
+        }),
+      );
     };
     const moves = due.flatMap((kv, i): TxnOp[] => {
       try {
@@ -213,16 +216,12 @@ class DelayedPromotion {
       const some = [...this.#misdated].slice(0, perTransaction);
       const moves = some.map(([id, { kv, due }]) => {
         this.#misdated.delete(id);
-        const key = layout.delayedAt(due, id);
-        // Without `ms`: it is not moved again, however late the watch reports it.
-        const record = delayedRecord(layout, recordIn(kv), key, {
-          ms: undefined,
-          group: delayIn(layout, kv)?.group,
-        });
-        return txn({
-          if: [compare.modRevision(kv.key, '=', kv.modRevision)],
-          then: [remove(kv.key), put(key, encode(record)), put(layout.placeOf(id), key)],
-        });
+        const from = waitingAt(layout, toText(kv.key), kv);
+        return txn(
+          from
+            ? transition(layout, { cause: 'correctDueTime', from, to: { kind: 'delayed', runAt: due } })
+            : {},
+        );
       });
       // Whoever begins anew cannot tell by how much the clocks differ. A second copy finds each job where it was put.
       const signal = this.#signal;

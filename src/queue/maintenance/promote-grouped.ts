@@ -1,8 +1,9 @@
 import { toText } from '../../base/bytes.js';
-import { compare, get, prefix, put, remove, txn } from '../../store/model/operations.js';
+import { get, prefix, txn } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { encode, runIn } from '../model/records.js';
-import type { Move } from '../model/moves.js';
+import { transition } from '../model/transition.js';
+import { runningAt } from '../model/location.js';
+import { atomically, type Move } from '../model/batch.js';
 import { Search, type WaitingJob } from '../model/search.js';
 import type { QueueContext } from '../model/context.js';
 
@@ -102,30 +103,17 @@ async function tryToPromote(
     return { promoted: undefined, holders: jobs.length === 0 ? [] : taken.map(({ value }) => toText(value)) };
   }
   const session = await connection.session();
-  const promote = (job: WaitingJob, i: number): Move => {
-    const lane = layout.ready.lane(job.lane.priority);
-    const slot = free[i] ?? 0;
-    const key = lane.keyOf(revision, i, job.id);
-    return {
-      if: [
-        compare.modRevision(job.key, '=', job.modRevision),
-        compare.createRevision(layout.slot(group, slot), '=', 0n),
-        lane.isAbove(revision),
-      ],
-      then: [
-        remove(job.key),
-        put(layout.slot(group, slot), job.id),
-        put(key, encode({ ...job.record, slot })),
-        put(layout.placeOf(job.id), key),
-      ],
-    };
-  };
+  const promote = ({ lane, ...job }: WaitingJob, index: number): Move =>
+    transition(layout, {
+      cause: 'takeSlot',
+      from: { ...job, state: 'grouped', routing: { priority: lane.priority, group } },
+      to: { kind: 'lane', position: { revision, index }, slot: free[index] ?? 0 },
+    });
   const moves = promoted.map(promote);
   // All or none: otherwise a job could overtake an earlier one whose slot is taken meanwhile.
-  const { succeeded } = await session.store.commit(
-    txn({ if: moves.flatMap((move) => move.if), then: moves.flatMap((move) => move.then) }),
-    { timeoutMs: session.requestTimeoutMs },
-  );
+  const { succeeded } = await session.store.commit(txn(atomically(moves)), {
+    timeoutMs: session.requestTimeoutMs,
+  });
   void search.moveFloors();
   return { promoted: succeeded ? promoted.length : 0, holders: [] };
 }
@@ -138,5 +126,8 @@ async function slotsOfWorkers(
 ): Promise<number> {
   const reads = ids.slice(0, maxPromoted).map((id) => get(layout.activeOf(id)));
   const { results } = await readTogether(connection.store, reads, { signal });
-  return Math.max(0, ...results.flatMap(({ kvs }) => kvs.map((kv) => runIn(kv).groupConcurrency ?? 0)));
+  return Math.max(
+    0,
+    ...results.flatMap(({ kvs }) => kvs.map((kv) => runningAt(kv, undefined).record.groupConcurrency ?? 0)),
+  );
 }

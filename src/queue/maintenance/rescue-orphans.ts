@@ -1,14 +1,14 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
-import { compare, get, prefix, remove } from '../../store/model/operations.js';
+import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { isStillEmpty } from './is-still-empty.js';
 import { repeatWithTimer, type WakeTimer } from './wake-timer.js';
-import { withFailure } from '../model/attempts.js';
-import { bodyIn, recordIn, runIn } from '../model/records.js';
+import { transition } from '../model/transition.js';
+import { runningAt, withBody } from '../model/location.js';
 import { idIn } from '../model/lane.js';
-import { type KnownJob, type Move, toDead, toReady } from '../model/moves.js';
+import type { Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 
 /** How often to read all running jobs, and how often while there are none: some etcd versions lose events. */
@@ -156,40 +156,25 @@ async function rescue(
     { signal },
   );
   const [jobs, cancels] = results;
-  const cancelledAt = cancels.kvs[0]?.createRevision ?? 0n;
-  const body = bodyIn(jobs.kvs[0]);
-  const now = runtime.wallNow();
-  const { maxCrashes = options.maxCrashes, holder } = runIn(orphan);
-  const move = async (job: KnownJob): Promise<Move> => {
-    if (cancelledAt > 0n) return retention.moveToEnd(layout, job, { state: 'cancelled', at: now });
-    if (job.record.crashes >= maxCrashes) return toDead(layout, job, 'crashed', now);
-    return toReady(layout, job, revision);
+  const cancelRevision = cancels.kvs[0]?.createRevision ?? 0n;
+  const from = { ...withBody(runningAt(orphan, undefined), jobs.kvs[0]), cancelRevision };
+  const { body } = from;
+  const at = runtime.wallNow();
+  const { maxCrashes = options.maxCrashes, holder, crashes } = from.record;
+  const move = async (): Promise<Move> => {
+    if (!body) return transition(layout, { cause: 'discard', from, to: { kind: 'absent', keepsBody: true } });
+    if (cancelRevision > 0n) {
+      const lease = await retention.leaseIfRetained();
+      return transition(layout, { cause: 'stop', from, to: { kind: 'cancelled', at, lease } });
+    }
+    const failure = { at, error: `its worker ${holder ? `${holder.name} ` : ''}was lost` };
+    const to =
+      crashes + 1 >= maxCrashes
+        ? ({ kind: 'dead', reason: 'crashed', at } as const)
+        : ({ kind: 'lane', position: { revision } } as const);
+    return transition(layout, { cause: 'crash', from, to, failure });
   };
-  const before = recordIn(orphan);
-  const { failures, crashes, slot } = before;
-  const worker = holder ? `its worker ${holder.name}` : 'its worker';
-  const record = {
-    failures,
-    crashes: crashes + 1,
-    because: 'crashed' as const,
-    errors: withFailure(before, { at: now, error: `${worker} was lost` }),
-    ...(slot !== undefined && { slot }),
-  };
-  // If another program has deleted the body, there is nothing to move: only the mark of the running job is removed.
-  const there: Move = body ? await move({ id, body, record }) : { if: [], then: [] };
-  const reclaimed = store.txn(
-    {
-      if: [
-        compare.createRevision(prefix(layout.claimsOf(id)), '=', 0n),
-        compare.modRevision(orphan.key, '=', orphan.modRevision),
-        // The job was not cancelled since it was read.
-        compare.createRevision(layout.cancelOf(id), '=', cancelledAt),
-        ...there.if,
-      ],
-      then: [remove(orphan.key), ...there.then],
-    },
-    { signal },
-  );
+  const reclaimed = store.txn(await move(), { signal });
   const { succeeded } = await reclaimed.catch((error: unknown) => {
     if (isConclaveError(error, 'NOT_FOUND')) retention.forget(); // the only lease that this transaction uses
     throw error;

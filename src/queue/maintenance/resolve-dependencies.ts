@@ -4,12 +4,21 @@ import { sleep } from '../../base/runtime.js';
 import { compare, get, prefix, put, remove, txn, type TxnOp } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
-import { bodyIn, encode, freshRecord, type JobBody } from '../model/records.js';
-import { delayedRecord, type Move, toDead } from '../model/moves.js';
-import { splitForTransactions } from '../model/prepare-job.js';
-import { aboveFloors, floorReads, laneKeyFor, lanesOfAll, putJobUnlessKnown } from '../model/put-job.js';
+import { transition } from '../model/transition.js';
+import { bodyIn, type JobBody } from '../model/records.js';
+import { type Move, splitForTransactions } from '../model/batch.js';
+import { lanesOf, type Position, readFloors } from '../model/floors.js';
 import type { QueueContext } from '../model/context.js';
-import { endAt, endIn, endWithin, findAll, type Found, type JobEnd } from '../read/wait-for.js';
+import { finishedAt, finishedWithin } from '../model/history.js';
+import { locateFinished } from '../model/locate.js';
+import {
+  type AbsentLocation,
+  type FinishedLocation,
+  nextRunIn,
+  waitingAt,
+  withBody,
+} from '../model/location.js';
+import { whenDue } from '../model/target.js';
 import { type HeldJob, HeldJobs } from './dependency-graph.js';
 import { isStillEmpty } from './is-still-empty.js';
 import { repeatWithTimer, type WakeTimer } from './wake-timer.js';
@@ -150,36 +159,39 @@ class Release {
   async #check(ids: readonly string[], { failed, ended }: Verdicts): Promise<void> {
     const awaited = ids.filter((id) => this.#jobs.dependentsOf(id).length > 0);
     if (awaited.length === 0) return;
-    const found = await findAll(this.#context, awaited, this.#signal);
+    const found = await locateFinished(this.#context, awaited, this.#signal);
     for (const [i, id] of awaited.entries()) {
-      const state = found[i];
-      if (!state || state.job) continue;
+      const state = found.jobs[i];
+      if (!state || state.body) continue;
       const dependents = this.#jobs.dependentsOf(id);
       const mustBeDone = dependents.filter(({ after }) => after.get(id) !== 'run');
-      const end = mustBeDone.length > 0 ? await this.#endOf(id, state, mustBeDone) : undefined;
+      const end =
+        mustBeDone.length > 0 ? await this.#endOf(state.location, found.revision, mustBeDone) : undefined;
       if (end?.state === 'unreadable') continue; // left to a newer version of this library
       for (const job of dependents) {
         const ifFailed = job.after.get(id);
         if (ifFailed === 'run' || end?.state === 'completed') ended.push({ job, id });
-        else if (!state.dead || ifFailed === 'fail') failed.set(job, reason(id, state, end));
+        else if (state.location().state !== 'dead' || ifFailed === 'fail')
+          failed.set(job, reason(id, state.location().state === 'dead', end));
       }
     }
   }
 
   /** @returns undefined if nothing tells */
   async #endOf(
-    id: string,
-    found: Found,
+    location: () => FinishedLocation | AbsentLocation,
+    revision: bigint,
     dependents: readonly HeldJob[],
-  ): Promise<JobEnd | { readonly state: 'unreadable' } | undefined> {
+  ): Promise<FinishedLocation | { readonly state: 'unreadable' } | undefined> {
     try {
-      const end = endIn(found);
-      if (end) return end;
+      const end = location();
+      if (end.state !== 'absent') return end;
+      const { id } = end;
       const going = this.#jobs.goingOf(id);
-      if (going && !going.wasDead) return await endAt(this.#context, id, going.revision, this.#signal);
-      const from = going?.revision ?? dependents[0]?.kv.createRevision ?? found.revision;
-      const endThen = await endWithin(this.#context, id, { from, to: found.revision }, this.#signal);
-      return endThen ?? (going && { state: 'dead', reason: 'failed', error: undefined });
+      if (going && !going.wasDead) return await finishedAt(this.#context, id, going.revision, this.#signal);
+      const from = going?.revision ?? dependents[0]?.kv.createRevision ?? revision;
+      const endThen = await finishedWithin(this.#context, id, { from, to: revision }, this.#signal);
+      return endThen ?? (going && { id, state: 'dead', modRevision: 0n, letter: undefined });
     } catch (error) {
       if (isConclaveError(error, 'CONFLICT')) return { state: 'unreadable' };
       throw error;
@@ -240,23 +252,20 @@ class Release {
     return areDone;
   }
 
-  #toDead({ id, kv, record }: HeldJob, body: KeyValue | undefined, error: string | undefined): TxnOp {
+  #toDead({ kv }: HeldJob, body: KeyValue | undefined, error: string | undefined): TxnOp {
     const { layout, connection } = this.#context;
-    const stored = bodyIn(body);
-    const after = record?.after;
-    const job = stored && {
-      id,
-      body: stored,
-      record: { ...freshRecord, ...(after && { after }), ...(error !== undefined && { error }) },
-    };
-    const move = job ? toDead(layout, job, 'failed', connection.runtime.wallNow()) : { then: [] };
-    return txn({
-      if: [
-        compare.modRevision(kv.key, '=', kv.modRevision),
-        compare.modRevision(layout.job(id), '=', body?.modRevision ?? 0n),
-      ],
-      then: [remove(kv.key), remove(prefix(layout.endedFor(id))), ...move.then],
-    });
+    const found = waitingAt(layout, Buffer.from(kv.key).toString(), kv);
+    if (!found) return txn({});
+    const from = withBody(found, body);
+    const to = { kind: 'dead', reason: 'failed', at: connection.runtime.wallNow() } as const;
+    return txn(
+      transition(
+        layout,
+        from.body
+          ? { cause: 'failDependent', from, to, error }
+          : { cause: 'discard', from, to: { kind: 'absent', keepsBody: true } },
+      ),
+    );
   }
 
   /** Puts jobs into their lanes. @returns false if something has changed meanwhile */
@@ -266,45 +275,29 @@ class Release {
     const sized = jobs.map((job) => ({ id: job.id, bytes: job.kv.value.length, job }));
     for (const part of splitForTransactions(sized, bytesPerTransaction)) {
       const fields = part.map(({ job }) => laneFieldsOf(job));
-      const lanes = lanesOfAll(layout, fields);
-      const { revision, results } = await readTogether(connection.store, floorReads(lanes), {
-        signal: this.#signal,
-      });
-      const floors = aboveFloors(lanes, results, revision);
-      const moves = part.map(({ job }, i) => this.#toLane(job, revision, i));
+      const floors = await readFloors(connection.store, lanesOf(layout, fields), { signal: this.#signal });
+      const moves = part.map(({ job }, i) => this.#toLane(job, floors.at(i)));
       areDone = (await this.#move(part, moves, floors)) && areDone;
       for (const { group } of fields) if (group !== undefined) this.#onGroup(group);
     }
     return areDone;
   }
 
-  #toLane(job: HeldJob, revision: bigint, index: number): TxnOp {
+  #toLane({ id, kv, record }: HeldJob, position: Position): TxnOp {
     const { layout, connection } = this.#context;
-    const { id, kv, record } = job;
-    const fields = laneFieldsOf(job);
-    const { runAt = 0 } = record ?? {};
-    const isLater = runAt > connection.runtime.wallNow();
-    const place = isLater
-      ? layout.delayedAt(runAt, id)
-      : laneKeyFor(layout, { id, body: fields }, revision, index);
-    const waiting = isLater
-      ? delayedRecord(layout, freshRecord, place, { ms: undefined, group: fields.group })
-      : freshRecord;
-    const stands = compare.modRevision(kv.key, '=', kv.modRevision);
-    if (record && 'next' in record) {
-      const next = { id, body: record.next, reusesId: true };
-      const op = putJobUnlessKnown(layout, next, place, waiting);
-      return txn({ if: [stands, ...op.if], then: [remove(kv.key), ...op.then] });
-    }
-    return txn({
-      if: [stands],
-      then: [
-        remove(kv.key),
-        remove(prefix(layout.endedFor(id))),
-        put(place, encode(waiting)),
-        put(layout.placeOf(id), place),
-      ],
-    });
+    const to = whenDue({ runAt: record?.runAt }, connection.runtime.wallNow(), position);
+    const nextRun = nextRunIn(kv);
+    if (nextRun)
+      return txn(
+        transition(layout, {
+          cause: 'startNextRun',
+          from: { id, state: 'absent', nextRun },
+          to,
+          body: nextRun.body,
+        }),
+      );
+    const from = waitingAt(layout, layout.heldOf(id), kv);
+    return txn(from ? transition(layout, { cause: 'unblock', from, to }) : {});
   }
 
   /** @param moves one for each of the jobs @returns false if some of them were refused */
@@ -339,12 +332,12 @@ interface Verdicts {
 }
 
 /** Why a job never runs that was to run after this one. */
-function reason(id: string, { dead }: Found, end: JobEnd | undefined): string {
+function reason(id: string, dead: boolean, end: FinishedLocation | undefined): string {
   const other = `the job depends on ${JSON.stringify(id)}, which`;
   if (end?.state === 'cancelled') return `${other} was canceled`;
   if (end?.state === 'dead')
     return dead
-      ? `${other} failed permanently: ${end.error ?? end.reason}`
+      ? `${other} failed permanently: ${end.letter?.record.error ?? end.letter?.reason ?? 'unreadable'}`
       : `${other} failed permanently and was dropped`;
   return `${other} finished, but its outcome was not retained. Increase the queue's keepMs.`;
 }

@@ -169,3 +169,12 @@ export function nextRunIn(kv: KeyValue | undefined): NextRun | undefined {
 function routingOf({ priority = 0, group }: Partial<Routing>): Routing {
   return group === undefined ? { priority } : { priority, group };
 }
+
+/** Returns the details of a delayed job, or undefined if an older or newer release stored the job. */
+export function delayIn(layout: QueueLayout, kv: KeyValue): Delay | undefined {
+  try {
+    return waitingAt(layout, toText(kv.key), kv)?.record.delay;
+  } catch {
+    return undefined;
+  }
+}
