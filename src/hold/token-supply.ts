@@ -54,15 +54,33 @@ interface Block extends LeasedTicket {
   readonly startedAt: Timestamp;
   /** How long the tokens may be issued. */
   readonly useMs: number;
+  /** How long a reserved token may be spent, so that the lease lasts for `perMs` afterward. */
+  readonly validMs: number;
   left: number;
+  /** The number of tokens that are reserved, and neither spent nor refunded. */
+  reserved: number;
   used: number;
   usedAt: number;
+  /** True once the removal of the ticket is scheduled. */
+  isRetired: boolean;
+}
+
+/** A token that is set aside. It expires after at least a fifth of the window, normally a second more. */
+export interface Reservation {
+  /** Checks whether the token can still be spent. */
+  isValid(): boolean;
+  /** Uses the token, whose window starts now. Call it only if `isValid()` has just returned true. */
+  spend(): void;
+  /** Returns the token, unless it was spent. Idempotent. */
+  refund(): void;
 }
 
 interface Waiter {
   readonly count: number;
   readonly wait: Wait;
-  readonly serve: () => void;
+  /** Resolves the call if the current block has enough tokens, and returns whether it did. */
+  readonly tryServe: () => boolean;
+  readonly onRetry: ((error: unknown) => void) | undefined;
   readonly reject: (error: unknown) => void;
 }
 
@@ -127,6 +145,29 @@ export class TokenSupply {
   async take(count: number, wait: Wait): Promise<void> {
     wait.ended.throwIfAborted();
     if (this.#waiters.isEmpty && this.#use(count)) return;
+    await this.#enqueue({ count, wait, onRetry: undefined }, () => this.#use(count));
+  }
+
+  /**
+   * Waits for one token like `take`, but leaves it to the caller to spend or refund it.
+   *
+   * @param onRetry called with each transient error
+   */
+  async reserve(wait: Wait, onRetry: (error: unknown) => void): Promise<Reservation> {
+    wait.ended.throwIfAborted();
+    return this.tryReserve() ?? this.#enqueue({ count: 1, wait, onRetry }, () => this.#reserve());
+  }
+
+  /** Reserves one token if that needs no request and no other call is waiting. */
+  tryReserve(): Reservation | undefined {
+    return this.#waiters.isEmpty ? this.#reserve() : undefined;
+  }
+
+  /** Queues a call until `attempt` returns a truthy value. */
+  #enqueue<T>(
+    { count, wait, onRetry }: Pick<Waiter, 'count' | 'wait' | 'onRetry'>,
+    attempt: () => T | undefined,
+  ): Promise<T> {
     return new Promise((resolve, reject) => {
       const leave = (): void => {
         forget();
@@ -135,9 +176,13 @@ export class TokenSupply {
       const link = this.#waiters.add({
         count,
         wait,
-        serve: () => {
+        onRetry,
+        tryServe: () => {
+          const result = attempt();
+          if (!result) return false;
           leave();
-          resolve();
+          resolve(result);
+          return true;
         },
         reject: (error) => {
           leave();
@@ -184,10 +229,7 @@ export class TokenSupply {
     this.#isSupplying = true;
     let failures = 0;
     for (let next = this.#waiters.first; next; next = this.#waiters.first) {
-      if (this.#use(next.count)) {
-        next.serve();
-        continue;
-      }
+      if (next.tryServe()) continue;
       if (this.#unwanted.aborted) this.#unwanted = new Cancellation();
       try {
         await this.#takeBlock(next.count, this.#unwanted);
@@ -205,7 +247,10 @@ export class TokenSupply {
       this.#waiters.forEach(({ reject }) => reject(error));
       return;
     }
-    this.#waiters.forEach(({ wait }) => (wait.waitReason = `; ${String(error)}`));
+    this.#waiters.forEach(({ wait, onRetry }) => {
+      wait.waitReason = `; ${String(error)}`;
+      onRetry?.(error);
+    });
     const retryDelayMs = backoffMs(runtime, failures, defaultBackoff);
     await sleep(runtime, retryDelayMs, { signal: this.#unwanted }).catch(() => {});
   }
@@ -260,32 +305,87 @@ export class TokenSupply {
     this.#endBlock();
     const { runtime } = this.#connection;
     const { perMs } = this.#rate;
-    const useMs = Math.min(perMs / parts, lease.ttlMs - ageMs(runtime, lease.requestedAt) - perMs);
+    const validMs = lease.ttlMs - ageMs(runtime, lease.requestedAt) - perMs;
+    const useMs = Math.min(perMs / parts, validMs);
     const startedAt = timestampOf(runtime);
-    const block: Block = { ticket, lease, startedAt, useMs, left: count, used: 0, usedAt: startedAt.now };
+    const block: Block = {
+      ticket,
+      lease,
+      startedAt,
+      useMs,
+      validMs,
+      left: count,
+      reserved: 0,
+      used: 0,
+      usedAt: startedAt.now,
+      isRetired: false,
+    };
     this.#block = block;
     this.#later(useMs, () => this.#endBlock(block));
   }
 
-  #use(count: number): boolean {
+  /** Returns the current block if it can issue `count` tokens. */
+  #blockWith(count: number): Block | undefined {
     const block = this.#block;
-    const { runtime } = this.#connection;
-    if (!block || block.left < count || ageMs(runtime, block.startedAt) > block.useMs) return false;
+    return block && block.left >= count && this.#ageOf(block) <= block.useMs ? block : undefined;
+  }
+
+  #use(count: number): boolean {
+    const block = this.#blockWith(count);
+    if (!block) return false;
     block.left -= count;
     block.used += count;
-    block.usedAt = runtime.now();
+    block.usedAt = this.#connection.runtime.now();
     if (block.left === 0) this.#endBlock();
     return true;
   }
 
-  /** Stops issuing tokens from this block. Its ticket is removed `perMs` after the last token was used. */
+  #reserve(): Reservation | undefined {
+    const block = this.#blockWith(1);
+    if (!block) return undefined;
+    block.left--;
+    block.reserved++;
+    if (block.left === 0) this.#endBlock();
+    let isOpen = true;
+    const close = (isSpent: boolean): void => {
+      if (!isOpen) return;
+      isOpen = false;
+      if (isSpent) {
+        block.used++;
+        block.usedAt = this.#connection.runtime.now();
+      } else block.left++;
+      if (--block.reserved > 0) return;
+      if (block !== this.#block) this.#retire(block);
+      else if (block.used === 0) this.#endBlock(); // other processes may need the whole block
+    };
+    return {
+      isValid: () => isOpen && !block.isRetired && this.#ageOf(block) <= block.validMs,
+      spend: () => close(true),
+      refund: () => close(false),
+    };
+  }
+
+  /** Stops issuing tokens from this block. Tokens that are already reserved stay valid. */
   #endBlock(block: Block | undefined = this.#block): void {
     if (!block || block !== this.#block) return;
     this.#block = undefined;
-    this.#expected = block.left === 0 ? 2 * block.used : block.used;
+    const issued = block.used + block.reserved;
+    this.#expected = block.left === 0 ? 2 * issued : issued;
+    if (block.reserved === 0) this.#retire(block);
+    else this.#later(block.validMs - this.#ageOf(block), () => this.#retire(block));
+  }
+
+  /** Removes the block's ticket `perMs` after its last token was used. */
+  #retire(block: Block): void {
+    if (block.isRetired) return;
+    block.isRetired = true;
     const { used, usedAt } = block;
     const leftMs = used === 0 ? 0 : usedAt + this.#rate.perMs - this.#connection.runtime.now();
     this.#later(leftMs, () => this.#leave(block));
+  }
+
+  #ageOf({ startedAt }: Block): number {
+    return ageMs(this.#connection.runtime, startedAt);
   }
 
   #leave({ ticket, lease }: LeasedTicket): void {

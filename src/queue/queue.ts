@@ -10,7 +10,6 @@ import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { encodeTicket } from '../line/ticket-value.js';
 import { compare, put } from '../store/model/operations.js';
 import { beginSending, withTrace } from './enqueue/tracing.js';
-import { atRate } from './worker/at-rate.js';
 import type { Timing } from './schedule/calendar.js';
 import { cancel } from './manage/cancel.js';
 import { changeJob, type JobChange } from './manage/change.js';
@@ -28,6 +27,7 @@ import { inspect, type QueueState } from './read/inspect.js';
 import { QueueLayout } from './model/keys.js';
 import { NextJob } from './enqueue/next-job.js';
 import { Permits } from './worker/permits.js';
+import type { WorkerSlot } from './worker/receive-call.js';
 import { prepareJob, type PreparedJob, splitForTransactions } from './model/prepare-job.js';
 import type { ProcessWorkOptions } from './worker/processes/process-handler.js';
 import { workInProcesses } from './worker/processes/work-in-processes.js';
@@ -112,8 +112,8 @@ export class Queue<T = unknown> {
     const onGroup = (group: string | undefined): void => this.#groups.promote(group);
     const search = new Search(connection.store, layout.ready);
     const permits = new Permits(this.#context, this.#options.maxRunning);
-    const onLook = (left: JobsLeft): void => permits.adaptTo(left);
-    this.#consumer = new Consumer(this.#context, this.#options, search, { onGroup, onLook });
+    const onJobsLeft = (left: JobsLeft): void => permits.adaptTo(left);
+    this.#consumer = new Consumer(this.#context, this.#options, search, { onGroup, onJobsLeft });
     this.#permits = permits;
     this.deadLetters = new DeadLetters(this.#context, onGroup);
     this.#schedules = new Schedules(this.#context, this.#options);
@@ -203,13 +203,12 @@ export class Queue<T = unknown> {
    * @throws AuthError
    */
   async receive(options: WaitOptions = {}): Promise<Delivery<OutputOf<T>>> {
-    const delivery = await this.#receive(options, () => {});
+    const delivery = await this.#receive(options, undefined);
     delivery.begin();
     return delivery;
   }
 
-  /** @param onRefused called with what the schema has against a job that was taken meanwhile */
-  async #receive(options: WaitOptions, onRefused: (error: unknown) => void): Promise<Delivery<OutputOf<T>>> {
+  async #receive(options: WaitOptions, worker: WorkerSlot | undefined): Promise<Delivery<OutputOf<T>>> {
     const { layout } = this.#context;
     const wait = Wait.start(this.#connection.runtime, options, `${layout.title}: receive`);
     wait.abortOn(this.#connection.closing);
@@ -220,8 +219,9 @@ export class Queue<T = unknown> {
       wait.signal.throwIfAborted();
       this.#groups.isWorker = true;
       endUse = this.#maintenance.use();
-      const take = (permit?: Hold): Promise<Delivery> => this.#consumer.receive(wait, permit, onRefused);
-      return (await this.#permits.with(wait, take)) as Delivery<OutputOf<T>>;
+      const call = { wait, worker };
+      const receive = (permit?: Hold): Promise<Delivery> => this.#consumer.receive(call, permit);
+      return (await this.#permits.with(call, receive)) as Delivery<OutputOf<T>>;
     } finally {
       endUse();
       limit?.cancel();
@@ -271,12 +271,9 @@ export class Queue<T = unknown> {
     handler: URL | ((delivery: Delivery<OutputOf<T>>) => unknown),
     options: WorkOptions,
   ): Promise<void> {
-    const { title } = this.#context.layout;
-    const receive: Receive<OutputOf<T>> = (wait, onRefused) => this.#receive(wait, onRefused);
-    const { rate } = options;
-    const paced = rate === undefined ? receive : atRate(this.#context, rate, receive);
-    if (!(handler instanceof URL)) return work(this.#connection, title, paced, handler, options);
-    return workInProcesses(this.#connection, title, paced, handler, options);
+    const receive: Receive<OutputOf<T>> = (wait, slot) => this.#receive(wait, slot);
+    if (!(handler instanceof URL)) return work(this.#context, receive, handler, options);
+    return workInProcesses(this.#context, receive, handler, options);
   }
 
   /**

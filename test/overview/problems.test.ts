@@ -134,7 +134,7 @@ describe('a queue', () => {
     await scene.wait(scene.worker.queue('mails').work(() => {}, { rate: { max: 1, perMs: 60_000 } }));
     expect(await problemsAfter(1)).toEqual([]);
     expect(await problemsAfter(20)).toEqual([]);
-    expect(await scene.queues()).toMatchObject([{ jobs: { ready: 3, running: 1 }, claims: 1 }]);
+    expect(await scene.queues()).toMatchObject([{ jobs: { ready: 4, running: 0 }, workers: 1 }]);
   });
 
   it('is a warning if its workers fall behind', async () => {

@@ -8,7 +8,7 @@ import { floorIn, hex16, idIn, type Lane, revisionIn } from './lane.js';
 import { type Lanes, priorities } from './keys.js';
 import { type JobRecord, recordIn } from './records.js';
 
-/** A job that waits in a lane. */
+/** A job that is waiting in a lane. */
 export interface WaitingJob {
   readonly id: string;
   readonly lane: Lane;
@@ -20,47 +20,47 @@ export interface WaitingJob {
 /** The first jobs of all lanes, at one revision. */
 export interface SearchResult {
   readonly revision: bigint;
-  /** In the order in which they are to be taken. */
+  /** The jobs in claim order. */
   readonly jobs: readonly WaitingJob[];
-  /** The answers to the reads in `also`. */
+  /** The results of the reads in `also`. */
   readonly others: readonly GetResult[];
 }
 
-export interface BegunSearch {
+export interface PreparedSearch {
   readonly reads: readonly GetOp[];
-  /** @param reading the answers to `reads`. It may have to read more. @throws as `Search.first` */
-  readonly end: (reading: Reading, signal: AbortSignal) => Promise<SearchResult>;
+  /** Completes the search from the results of `reads`, reading more if necessary. Throws like `first`. */
+  readonly finish: (reading: Reading, signal: AbortSignal) => Promise<SearchResult>;
 }
 
-/** Where to begin the search in a lane, and how wide to make its steps. */
+/** Where the search of a lane starts, and how wide its steps are. */
 interface LaneCursor {
   readonly lane: Lane;
   floor: bigint;
   floorModRevision: bigint;
-  /** The revision in the key of the first job; or, if there was no job, the one up to which was searched. */
+  /** The revision in the key of the first job, or the revision of the latest search if it found none. */
   head: bigint;
-  /** How far beyond `head` the first step goes, in revisions. */
+  /** How far the first step reaches beyond `head`, in revisions. */
   span: bigint;
 }
 
 const firstSpan = 64n;
-/** How far the floor may lie behind the first job before it is moved, in revisions. */
+/** How far the floor may lag behind the first job before it is moved, in revisions. */
 const maxFloorLag = 4n;
 
 /**
- * Finds the first jobs of a queue or a group, at a cost that does not grow with the number of waiting jobs.
+ * Finds the first jobs of a queue or group, at a cost that does not grow with the number of waiting jobs.
  *
- * The server walks over a whole range even if a limit cuts the answer, and also over deleted keys that are not compacted
- * yet. So a search begins at the lane's floor and goes on in bounded steps. They are made so wide that the first step
- * usually holds about twice as many jobs as are wanted. The floor follows the jobs that are taken.
+ * etcd visits a whole range even if the request has a limit, including deleted keys that are not yet
+ * compacted. A search therefore starts at the lane's floor, which follows the claimed jobs, and advances in
+ * bounded steps. The first step is sized to contain about twice as many jobs as are needed.
  */
 export class Search {
   readonly #store: Store;
   readonly #lanes: Lanes;
   readonly #cursorOf = new Map<number, LaneCursor>();
-  /** The priorities of lanes of which watches have told. */
-  readonly #toldOf = new Set<number>();
-  /** The latest revision at which the floors were read: each lane has one from its first job on. */
+  /** The priorities of the lanes in which a watch has reported a job. */
+  readonly #watched = new Set<number>();
+  /** The latest revision at which the floors were read. A lane has a floor from its first job on. */
   #lanesKnownAt = 0n;
   #generation: number;
 
@@ -71,18 +71,19 @@ export class Search {
   }
 
   /**
-   * Usually one round trip. Linearizable: every job that was put before this call is found, unless it was taken.
+   * Returns the first jobs, usually in one round trip. The read is linearizable: it finds every job that was
+   * enqueued before this call and is still waiting.
    *
-   * @param also read in the same transaction
-   * @throws CompactedError if the search took so long that its revision was compacted: call again
+   * @param also further reads for the same transaction
+   * @throws CompactedError if the search took so long that its revision was compacted. Call it again.
    */
   async first(limit: number, signal: AbortSignal, also: readonly GetOp[] = []): Promise<SearchResult> {
-    const { reads, end } = this.begin(limit, also);
-    return end(await readTogether(this.#store, reads, { signal }), signal);
+    const { reads, finish } = this.prepare(limit, also);
+    return finish(await readTogether(this.#store, reads, { signal }), signal);
   }
 
-  /** The same if its reads are part of another transaction. */
-  begin(limit: number, also: readonly GetOp[]): BegunSearch {
+  /** Prepares a search whose first reads are part of another transaction. */
+  prepare(limit: number, also: readonly GetOp[]): PreparedSearch {
     if (this.#generation !== this.#store.generation) {
       this.#cursorOf.clear();
       this.#lanesKnownAt = 0n;
@@ -92,11 +93,11 @@ export class Search {
     const reads = [get(prefix(this.#lanes.floors)), ...also, ...known.map((lane) => lane.next())];
     return {
       reads,
-      end: (reading, signal) => this.#end(known, { limit, reading, also: also.length }, signal),
+      finish: (reading, signal) => this.#finish(known, { limit, reading, also: also.length }, signal),
     };
   }
 
-  async #end(
+  async #finish(
     known: readonly LaneSearch[],
     { limit, reading, also }: { readonly limit: number; readonly reading: Reading; readonly also: number },
     signal: AbortSignal,
@@ -110,26 +111,26 @@ export class Search {
       (cursor) => known.find((lane) => lane.cursor === cursor) ?? new LaneSearch(cursor, limit),
     );
     for (let open = unfinished(lanes, limit, revision); open.length > 0;) {
-      // Every key begins with a revision that was read before it was put: so there are none beyond this revision.
+      // A key starts with a revision that was read before the key was written, so none lies beyond this one.
       const steps = open.map((lane) => ({ ...lane.next(), revision }));
-      const answer = await readTogether(this.#store, steps, { signal });
-      open.forEach((lane, i) => lane.add(answer.results[i]));
+      const response = await readTogether(this.#store, steps, { signal });
+      open.forEach((lane, i) => lane.add(response.results[i]));
       open = unfinished(lanes, limit, revision);
     }
     const jobs: WaitingJob[] = [];
     for (const lane of lanes) {
       if (jobs.length === limit) break;
-      jobs.push(...lane.end(revision, limit - jobs.length));
+      jobs.push(...lane.finish(revision, limit - jobs.length));
     }
     return { revision, jobs, others: rest.slice(0, also) };
   }
 
   /**
-   * Moves floors that lie far behind up to the first job, and leaves a place before that for one that is given back. Never
-   * rejects: the next call tries again.
+   * Moves lagging floors up to the first job, leaving room before it for a job that is returned to the queue.
+   * Never rejects, because the next call retries.
    *
-   * A late copy of the request does no harm: the transaction compares the old floor, and that no job is left between the old
-   * and the new one.
+   * A duplicate request is harmless: the transaction requires that the floor is unchanged, and that no job
+   * lies between the old and the new floor.
    */
   async moveFloors(): Promise<void> {
     for (const { lane, floor, floorModRevision, head } of this.#cursors()) {
@@ -143,38 +144,40 @@ export class Search {
     }
   }
 
-  /** What shows whether there is any job, at next to no cost. @returns for `showsAny` */
-  readsOfAny(): readonly GetOp[] {
+  /** Returns cheap reads for `mayHaveJobs`. */
+  probeReads(): readonly GetOp[] {
     const lanes = this.#cursors().map(({ lane, floor }) => lane.readAny(floor));
     return [get(prefix(this.#lanes.floors)), ...lanes];
   }
 
-  /** Whether a job waits, or may wait in a lane of which nothing was known here. */
-  showsAny([floors, ...lanes]: readonly GetResult[]): boolean {
+  /** Checks whether a job is waiting, or may be waiting in a lane that was unknown until now. */
+  mayHaveJobs([floors, ...lanes]: readonly GetResult[]): boolean {
     const { kvs: found = [] } = floors ?? {};
-    const isNews = found.some((kv) => {
+    const hasNewLane = found.some((kv) => {
       const priority = this.#priorityOf(kv);
-      return !this.#cursorOf.has(priority) && !this.#toldOf.has(priority);
+      return !this.#cursorOf.has(priority) && !this.#watched.has(priority);
     });
     this.#updateFloors(found);
-    return isNews || lanes.some(({ kvs }) => kvs.length > 0);
+    return hasNewLane || lanes.some(({ kvs }) => kvs.length > 0);
   }
 
-  /** A watch has told of a job in this lane: that there is such a lane does not mean that it has left one out. */
-  wasToldOf({ priority }: Lane): void {
-    this.#toldOf.add(priority);
+  /** Decodes a job that a watch reported, and records that its lane is known. */
+  observe(kv: KeyValue): WaitingJob {
+    const priority = Number.parseInt(toText(kv.key).slice(this.#lanes.prefix.length), 10);
+    this.#watched.add(priority);
+    return waitingJob(this.#lanes.lane(priority), kv);
   }
 
   /**
-   * Compares that no other job comes before this one: in its lane, and in those that are emptied earlier.
+   * Returns conditions that no job precedes this one, in its own lane or in a lane of higher priority.
    *
-   * @param knownAt up to this revision all lanes are known here: by the latest read, or by a watch
+   * @param knownAt the revision up to which all lanes are known, from the latest read or from a watch
    */
   isFirst({ lane, key }: WaitingJob, knownAt: bigint = this.#lanesKnownAt): readonly Compare[] {
     const areAllKnown = compare.createRevision(prefix(this.#lanes.floors), '<', knownAt + 1n);
     const floorOf = (priority: number): bigint => this.#cursorOf.get(priority)?.floor ?? 0n;
     const earlier = priorities.filter(
-      (each) => each > lane.priority && (this.#cursorOf.has(each) || this.#toldOf.has(each)),
+      (each) => each > lane.priority && (this.#cursorOf.has(each) || this.#watched.has(each)),
     );
     return [
       areAllKnown,
@@ -183,12 +186,12 @@ export class Search {
     ];
   }
 
-  /** In the order in which the lanes are emptied. */
+  /** Returns the cursors by descending priority. */
   #cursors(): readonly LaneCursor[] {
     return priorities.flatMap((priority) => this.#cursorOf.get(priority) ?? []);
   }
 
-  /** @param floor of a lane */
+  /** Returns the priority that a floor key belongs to. */
   #priorityOf({ key }: KeyValue): number {
     return Number(toText(key).slice(this.#lanes.floors.length));
   }
@@ -216,13 +219,13 @@ export class Search {
   }
 }
 
-/** A search in one lane, step by step. */
+/** A stepwise search of one lane. */
 class LaneSearch {
   readonly cursor: LaneCursor;
   readonly #limit: number;
   readonly #jobs: WaitingJob[] = [];
-  #walked = 0;
-  /** Up to here it was searched. */
+  #visited = 0;
+  /** The revision up to which the lane has been searched. */
   #searched: bigint;
   #step: bigint;
   #nextStep: bigint;
@@ -233,7 +236,7 @@ class LaneSearch {
     this.#limit = limit;
     this.#searched = from;
     this.#step = width;
-    // The first step also covers the distance from the floor to the head. The later ones need not be that wide.
+    // Only the first step has to cover the distance from the floor to the head.
     this.#nextStep = 8n * cursor.span;
   }
 
@@ -241,7 +244,7 @@ class LaneSearch {
     return this.#jobs.length;
   }
 
-  isOver(revision: bigint): boolean {
+  isExhausted(revision: bigint): boolean {
     return this.#searched > revision;
   }
 
@@ -249,46 +252,46 @@ class LaneSearch {
     return this.cursor.lane.read(this.#searched, this.#searched + this.#step, this.#limit - this.found);
   }
 
-  /** @param result of `next` */
+  /** Adds the result of the read that `next` returned. */
   add(result: GetResult | undefined): void {
     const { kvs = [], count = 0 } = result ?? {};
     const { lane } = this.cursor;
     this.#jobs.push(...kvs.slice(0, this.#limit - this.found).map((kv) => waitingJob(lane, kv)));
-    this.#walked += count;
+    this.#visited += count;
     this.#searched += this.#step;
     [this.#step, this.#nextStep] = [this.#nextStep, 8n * this.#nextStep];
   }
 
-  /** Remembers where the next search begins, and how wide its first step is. @returns as many jobs as are wanted */
-  end(revision: bigint, wanted: number): readonly WaitingJob[] {
+  /** Records the start and width of the next search, and returns at most `wanted` jobs. */
+  finish(revision: bigint, wanted: number): readonly WaitingJob[] {
     const { cursor } = this;
     const [head] = this.#jobs;
     cursor.head = head ? revisionIn(cursor.lane, head.key) : revision;
-    cursor.span = nextSpan(this.#searched - cursor.head, this.#walked, wanted);
+    cursor.span = nextSpan(this.#searched - cursor.head, this.#visited, wanted);
     return this.#jobs.slice(0, wanted);
   }
 }
 
-/** The lanes that have to be searched further, until those before them have so many jobs. */
+/** Returns the lanes that need another step before the first `limit` jobs are known. */
 function unfinished(lanes: readonly LaneSearch[], limit: number, revision: bigint): readonly LaneSearch[] {
   let wanted = limit;
   return lanes.filter((lane) => {
-    const isOpen = wanted > 0 && lane.found < wanted && !lane.isOver(revision);
+    const isOpen = wanted > 0 && lane.found < wanted && !lane.isExhausted(revision);
     wanted -= lane.found;
     return isOpen;
   });
 }
 
-/** From the floor on, although the latest search found no job before `head`: one may have been put there since. */
+/** Starts at the floor, because a job may have been inserted before `head` since the latest search. */
 function firstStep({ floor, head, span }: LaneCursor): { readonly from: bigint; readonly width: bigint } {
   return { from: floor, width: (head > floor ? head - floor : 0n) + span };
 }
 
-/** The width that holds about twice as many keys as are wanted, judging by how many were walked over. */
-function nextSpan(searched: bigint, walked: number, wanted: number): bigint {
-  if (walked < wanted) return searched > firstSpan ? searched : firstSpan; // the lane has no more jobs
-  if (walked <= 2 * wanted) return searched;
-  const span = (searched * BigInt(2 * wanted)) / BigInt(walked);
+/** Estimates the width that contains twice as many keys as are wanted, from the number of keys visited. */
+function nextSpan(searched: bigint, visited: number, wanted: number): bigint {
+  if (visited < wanted) return searched > firstSpan ? searched : firstSpan; // the lane has no more jobs
+  if (visited <= 2 * wanted) return searched;
+  const span = (searched * BigInt(2 * wanted)) / BigInt(visited);
   return span > 1n ? span : 1n;
 }
 

@@ -1,30 +1,95 @@
-import { checkRate, type Rate, TokenSupply } from '../../hold/token-supply.js';
-import { withWait } from '../../hold/with-wait.js';
-import type { QueueContext } from '../model/context.js';
-import type { Receive } from './work.js';
+import type { Signal } from '../../base/cancellation.js';
+import { Wait } from '../../base/wait.js';
+import type { ClientContext } from '../../hold/client-context.js';
+import type { Reservation, TokenSupply } from '../../hold/token-supply.js';
 
 /**
- * Has each job wait for a token before its handler begins. It is with its worker by then: if that has to stop, it is given back. If
- * the job is cancelled or lost meanwhile, the next one has its turn.
- *
- * @throws TypeError, RangeError for a bad rate
+ * The rate limit token for the next job of one worker slot. It is reserved once a job is ready, before the job
+ * is claimed, and spent when the handler starts. A throttled job therefore stays in the queue, and an idle
+ * worker holds no token.
  */
-export function atRate<T>({ connection, layout }: QueueContext, rate: Rate, receive: Receive<T>): Receive<T> {
-  const title = `${layout.title}: rate`;
-  const tokens = new TokenSupply(connection, checkRate(rate, title), { prefix: layout.rate, title });
-  return async (options, onRefused) => {
-    while (true) {
-      const delivery = await receive(options, onRefused);
-      try {
-        await withWait(connection, options, title, (wait) => {
-          wait.abortOn(delivery.signal);
-          return tokens.take(1, wait);
-        });
-        return delivery;
-      } catch (error) {
-        await delivery[Symbol.asyncDispose]();
-        if (options.signal.aborted || !delivery.signal.aborted) throw error;
-      }
+export class StartToken {
+  readonly supply: TokenSupply;
+  readonly #connection: ClientContext;
+  #reservation: Reservation | undefined;
+  /** The wait for a reservation, while there is one. */
+  #wait: Wait | undefined;
+  /** The number of consecutive reservations that expired between the claim and the start of the handler. */
+  #expiries = 0;
+
+  constructor(connection: ClientContext, supply: TokenSupply) {
+    this.#connection = connection;
+    this.supply = supply;
+  }
+
+  /** Checks whether a token is reserved, and reserves one if that needs no request. */
+  tryReserve(): boolean {
+    if (this.#reservation?.isValid()) return true;
+    this.#reservation?.refund();
+    this.#reservation = this.supply.tryReserve();
+    return this.#reservation !== undefined;
+  }
+
+  /**
+   * Waits for a token, unless a wait is already in progress. `refund` cancels the wait.
+   *
+   * @returns true if this call has reserved a token
+   * @throws AuthError, ClosedError
+   */
+  async reserve(onRetry: (error: unknown) => void): Promise<boolean> {
+    if (this.#wait) return false;
+    const wait = (this.#wait = Wait.start(this.#connection.runtime, {}, 'rate'));
+    wait.abortOn(this.#connection.closing);
+    try {
+      const reservation = await this.supply.reserve(wait, onRetry);
+      if (wait.ended.aborted) reservation.refund();
+      else this.#reservation = reservation;
+      return !wait.ended.aborted;
+    } catch (error) {
+      if (error !== refunded) throw error;
+      return false;
+    } finally {
+      wait.end();
+      if (this.#wait === wait) this.#wait = undefined;
     }
-  };
+  }
+
+  /** Returns an unspent token, so that other processes can use it. */
+  refund(): void {
+    this.#wait?.ended.abort(refunded);
+    this.#wait = undefined;
+    this.#reservation?.refund();
+    this.#reservation = undefined;
+  }
+
+  /** Spends the token. Returns false if it has expired since the claim, in which case no handler may start. */
+  spend(): boolean {
+    const isReserved = this.tryReserve();
+    this.#reservation?.spend();
+    this.#expiries = isReserved ? 0 : this.#expiries + 1;
+    return isReserved;
+  }
+
+  /**
+   * Tries to replace an expired token. After a single expiry this fails, so that the job returns to the queue.
+   * If tokens keep expiring, for example because validation is slow, it waits for a new token with the job
+   * claimed, because no job would ever start otherwise.
+   *
+   * @returns true if a token was spent
+   */
+  async spendLate(...signals: readonly Signal[]): Promise<boolean> {
+    if (this.#expiries < 2) return false;
+    const wait = Wait.start(this.#connection.runtime, {}, 'rate');
+    for (const signal of signals) wait.abortOn(signal);
+    try {
+      await this.supply.take(1, wait);
+      return true;
+    } catch {
+      return false; // a permanent error recurs in the next reservation
+    } finally {
+      wait.end();
+    }
+  }
 }
+
+const refunded = new Error('the token is no longer needed');

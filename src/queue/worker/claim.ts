@@ -1,4 +1,5 @@
 import { toBytes, toText } from '../../base/bytes.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, retry } from '../../store/request/retry.js';
 import type { ClientContext } from '../../hold/client-context.js';
 import { ticketSpec } from '../../line/ticket-spec.js';
@@ -55,6 +56,8 @@ export interface ClaimRequest {
   readonly ahead: readonly GetOp[];
   /** Called with that, unless it is not known. */
   readonly onAhead: (reading: Reading) => void;
+  /** Called if etcd is over quota. The claim then waits for space, because only a write can show its outcome. */
+  readonly onOverQuota: (error: unknown) => void;
 }
 
 /**
@@ -130,8 +133,9 @@ async function claimOnce(
       return takenIn(responses, groups, revision);
     },
     refused: ({ responses }) => claims.flatMap((each, i) => takenBefore(responses[i], each)),
-    settle: () => {
+    settle: (error) => {
       session.assertAlive();
+      if (isSpaceExceeded(error)) request.onOverQuota(error);
       return readClaims(session, layout, claims);
     },
   });

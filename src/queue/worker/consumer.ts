@@ -1,80 +1,75 @@
+import { Cancellation } from '../../base/cancellation.js';
 import { isConclaveError } from '../../base/errors.js';
-import { raceSignal, type Wait } from '../../base/wait.js';
-import { whenAborted } from '../../base/when-aborted.js';
 import { sleep } from '../../base/runtime.js';
+import { raceSignal } from '../../base/wait.js';
+import { whenAborted } from '../../base/when-aborted.js';
 import type { Hold } from '../../hold/hold.js';
 import { isTransient } from '../../hold/is-transient.js';
 import type { Session } from '../../session/session.js';
 import { compare, get, type GetOp, prefix } from '../../store/model/operations.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
+import type { QueueContext } from '../model/context.js';
+import type { CheckedQueueOptions } from '../model/options.js';
+import type { Search } from '../model/search.js';
 import { claim, type ClaimedJob, type ClaimRequest } from './claim.js';
 import { Delivery } from './delivery.js';
-import type { CheckedQueueOptions } from '../model/options.js';
+import { FairShare } from './fair-share.js';
+import { type Candidates, IdleWorker } from './idle-worker.js';
+import { Quarantine } from './quarantine.js';
 import { type ReadJob, readJob } from './read-job.js';
-import type { Search } from '../model/search.js';
-import type { QueueContext } from '../model/context.js';
-import { type Candidates, WaitingWorker } from './idle-worker.js';
+import { noteRetry, type ReceiveCall } from './receive-call.js';
 
-/** The most jobs that one transaction can claim. */
+/** The maximum number of jobs that one transaction claims. */
 const maxClaims = 16;
-/** How many jobs a claim tries for each that is wanted, and how many at least, if others have just taken some first. */
-const triedIfCrowded = 3;
-const minTriedIfCrowded = 8;
-const crowdedMs = 1_000;
-/** For how long a process takes no notice of others that wait, once these have let a job lie: they may be stuck. */
-const hurryMs = 15_000;
-/** For how long processes count as idle that were. */
-const companyMs = 1_000;
-/** A process that takes jobs one after the other, so soon, also reads which it can have next. */
-const busyMs = 100;
-/** Lane floors are moved after one in so many claims: by chance, so the rate holds for all processes together. */
-const claimsPerFloor = 128;
+/** Floors are moved once per this many claims. The choice is random, so the rate holds across all processes. */
+const claimsPerFloorMove = 128;
+/** How often a process that the quarantine blocks searches again, because another one may claim the suspect. */
+const quarantinePollMs = 1_000;
 
-/** A call of `receive` that has no job yet. */
-interface PendingReceive {
-  readonly wait: Wait;
-  /** The permit to run a job, if the queue has a limit (`maxRunning`). */
+/** A call that has no job yet. */
+interface PendingReceive extends ReceiveCall {
+  /** The permit to run a job, if the queue has `maxRunning`. */
   readonly permit: Hold | undefined;
-  /** Called if the schema refuses a job that was taken for this call, which goes on waiting. */
-  readonly onRefused: (error: unknown) => void;
   readonly resolve: (delivery: Delivery) => void;
   readonly reject: (error: unknown) => void;
 }
 
+/** Whether jobs remain that this process could claim. */
+export type JobsLeft = 'none' | 'some';
+
+export interface ConsumerListener {
+  /** Called with each group that may have a free slot. */
+  readonly onGroup: (group: string | undefined) => void;
+  readonly onJobsLeft: (left: JobsLeft) => void;
+}
+
 /**
- * Fetches jobs for all pending `receive` calls of this process, with one search and one transaction for all of them. While
- * the queue is empty, it stands in line with the other processes.
+ * Fetches jobs for all pending calls of one `Queue`, with one search and one transaction for all of them.
+ * While the queue is empty, it waits in the wait queue of idle workers.
  */
 export class Consumer {
   readonly #context: QueueContext;
   readonly #options: CheckedQueueOptions;
   readonly #search: Search;
   readonly #listener: ConsumerListener;
+  readonly #fairShare: FairShare;
+  readonly #quarantine: Quarantine;
   #pending: PendingReceive[] = [];
   #isRunning = false;
-  /** The latest search or claim has failed: `waitReason` names the error. */
-  #hasFailed = false;
-  /** This process has taken jobs since it last stood in line: those who stand there come first. */
-  #isServed = false;
-  /** Until then it does not stand behind others if there are jobs: they have let one lie. */
-  #hurriesUntil = -Infinity;
-  /** The latest look has shown no job, and none has come since. */
+  /** The transient error of the latest search or claim, if it failed. */
+  #failure: unknown;
+  /** True if the latest search found no job, and none has arrived since. */
   #isEmpty = false;
-  /** Until then it is expected that others take jobs first: they have just done so. */
-  #crowdedUntil = -Infinity;
-  #claimedAt = -Infinity;
-  /** More calls had come when the latest claim was done, or it came soon after the one before. */
-  #isBusy = false;
-  /** The jobs that the latest claim has seen behind its own. */
-  #seenAhead: ((signal: AbortSignal) => Promise<Candidates | undefined>) | undefined;
-  /** Settles when all jobs of the latest claim have been delivered or given back. */
+  /** Returns the jobs that the latest claim read ahead. */
+  #prefetched: ((signal: AbortSignal) => Promise<Candidates | undefined>) | undefined;
+  /** Resolves when all jobs of the latest claim are delivered or returned to the queue. */
   #delivering: Promise<void> = Promise.resolve();
-  /** The place of this process in the line of those that wait for a job. */
-  #worker: WaitingWorker | undefined;
-  /** The most processes that were idle at a time, a moment ago: they may be about to take their jobs. */
-  #company = { workers: 1, at: -Infinity };
-  /** Aborts when no `receive` is pending. */
-  #idle = new AbortController();
+  /** This process's entry in the wait queue of idle workers. */
+  #idleWorker: IdleWorker | undefined;
+  /** Aborts when no call is pending. */
+  #unneeded = new AbortController();
+  /** Aborts when a call, a token or the end of a job may allow a claim that the current fetch could not make. */
+  #changed = new Cancellation();
 
   constructor(
     context: QueueContext,
@@ -86,200 +81,212 @@ export class Consumer {
     this.#options = options;
     this.#search = search;
     this.#listener = listener;
+    this.#fairShare = new FairShare(() => context.connection.runtime.now());
+    this.#quarantine = new Quarantine(context, options.maxCrashes);
   }
 
   /**
-   * The next job. Rejects as soon as the wait ends; a job that arrives after that is given back.
+   * Returns the next job. Rejects as soon as the wait is aborted; a job that arrives later returns to the queue.
    *
-   * @param permit released when the job has ended, or when it is certain that no job was taken under it
-   * @param onRefused called with what the schema has against a job that was taken and given up
+   * @param permit released when the job has finished, or when it is certain that no job was claimed with it
    */
-  receive(wait: Wait, permit: Hold | undefined, onRefused: (error: unknown) => void): Promise<Delivery> {
-    const received = this.#receive(wait, permit, onRefused);
+  receive(call: ReceiveCall, permit: Hold | undefined): Promise<Delivery> {
+    const received = new Promise<Delivery>((resolve, reject) => {
+      const { signal } = call.wait;
+      const receive: PendingReceive = { ...call, permit, resolve, reject };
+      whenAborted(signal, () => this.#abort(receive, signal.reason));
+      if (!signal.aborted) this.#add(receive);
+    });
     const releasePermit = (): void => void permit?.release().catch(() => {});
     received.catch(() => void this.#delivering.then(releasePermit));
     return received;
   }
 
-  #receive(wait: Wait, permit: Hold | undefined, onRefused: (error: unknown) => void): Promise<Delivery> {
-    return new Promise((resolve, reject) => {
-      if (wait.signal.aborted) return reject(wait.signal.reason as Error);
-      const receive: PendingReceive = { wait, permit, onRefused, resolve, reject };
-      whenAborted(wait.signal, () => {
-        this.#remove(receive);
-        reject(wait.signal.reason as Error);
-      });
-      this.#add(receive);
-    });
-  }
-
   #add(receive: PendingReceive): void {
     this.#pending.push(receive);
-    if (receive.wait.immediate) this.#worker?.wake();
-    else if (this.#isEmpty) this.#rejectWithSparePermit();
-    if (!this.#isRunning) void this.#run();
+    if (this.#failure) noteRetry(receive, this.#context.layout.title, this.#failure);
+    if (receive.wait.immediate) this.#idleWorker?.wake();
+    else if (this.#isEmpty) this.#rejectSparePermits();
+    this.#wake();
   }
 
-  #remove(receive: PendingReceive): void {
-    this.#pending = this.#pending.filter((each) => each !== receive);
-    if (this.#pending.length === 0) this.#idle.abort(nothingPending);
-  }
-
-  #takeFirst(): PendingReceive | undefined {
-    const [first] = this.#pending;
-    if (first) this.#remove(first);
-    return first;
+  #wake(): void {
+    this.#changed.abort(undefined);
+    if (!this.#isRunning && this.#pending.length > 0) void this.#run();
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    /** Fetches in a row that failed or got no job. */
+    /** The number of consecutive fetches that failed or lost their jobs to other processes. */
     let failures = 0;
     while (this.#pending.length > 0) {
-      if (this.#idle.signal.aborted) this.#idle = new AbortController();
-      const { signal } = this.#idle;
+      if (this.#unneeded.signal.aborted) this.#unneeded = new AbortController();
+      const { signal } = this.#unneeded;
       try {
         failures = (await this.#fetch(signal)) ? 0 : failures + 1;
-        // Other processes keep taking the jobs first. A short pause only: a long one would let them win every time.
-        if (failures > 3) await this.#pause(1, signal);
+        // Back off only briefly, or the other processes would win every time.
+        if (failures > 3) await this.#backOff(1, signal);
       } catch (error) {
         if (error !== nothingPending) await this.#onError(error, ++failures, signal);
       }
     }
-    this.#leaveLine();
+    this.#leaveWaitQueue();
+    this.#failure = undefined;
     this.#isRunning = false;
   }
 
   /**
-   * Searches once and claims what there is. If there is nothing, stands in line until there is, and claims that.
+   * Searches once and claims the jobs it finds. If there are none, waits for this process's turn at a job.
    *
-   * @returns false if others took the jobs first
+   * @returns false if other processes claimed the jobs first
    */
   async #fetch(signal: AbortSignal): Promise<boolean> {
-    const { connection, layout } = this.#context;
-    const session = await raceSignal(connection.session(), signal);
-    if (this.#worker?.session !== session) this.#leaveLine();
-    // Others may get their permits only once this has shown that there are jobs for them.
+    const session = await raceSignal(this.#context.connection.session(), signal);
+    if (this.#idleWorker?.session !== session) this.#leaveWaitQueue();
+    this.#changed = new Cancellation();
+    // With `maxRunning`, further calls acquire permits only after a search has found jobs for them.
     const isLimited = this.#pending.some(({ permit }) => permit);
-    const wanted = isLimited ? maxClaims : this.#triedFor(Math.min(this.#pending.length, maxClaims));
+    const wanted = Math.min(this.#pending.length, maxClaims);
+    const limit = isLimited ? maxClaims : this.#fairShare.candidatesFor(wanted);
     const immediate = this.#immediate();
-    const seenAhead = this.#seenAhead;
-    this.#seenAhead = undefined;
-    const known = seenAhead && immediate.length === 0 && (await seenAhead(signal));
-    if (known) return this.#claimForPending(session, known);
-    const { jobs, others } = await this.#search.first(wanted, signal, this.#readsOfOthers());
-    if (this.#hasFailed) for (const { wait } of this.#pending) wait.waitReason = ''; // the error has passed
-    this.#hasFailed = false;
+    const prefetched = this.#prefetched;
+    this.#prefetched = undefined;
+    const known = prefetched && immediate.length === 0 && (await prefetched(signal));
+    if (known) return this.#serve(session, known, signal);
+    const { jobs, others } = await this.#search.first(limit, signal, this.#statusReads());
+    this.#setFailure(undefined);
     const isPaused = (others[0]?.kvs.length ?? 0) > 0;
-    const idleOthers = (others[1]?.count ?? 0) - (this.#worker ? 1 : 0);
-    const yields = this.#isServed && idleOthers > 0 && immediate.length === 0 && !this.#isInHurry();
-    if (jobs.length > 0 && !isPaused && !yields) {
-      return this.#claimForPending(session, { jobs, workers: idleOthers + 1, isLate: false, if: [] });
-    }
-    // Only those that were pending before the search began: it says nothing about later ones.
+    const idlePeers = (others[1]?.count ?? 0) - (this.#idleWorker ? 1 : 0);
+    // Rate-limited workers already take turns in the wait queue for tokens.
+    const mayYield = immediate.length === 0 && !this.#pending.some(({ worker }) => worker?.token);
+    if (jobs.length > 0 && !isPaused && !(mayYield && this.#fairShare.shouldYield(idlePeers)))
+      return this.#serve(session, { jobs, workers: idlePeers + 1, isLate: false, if: [] }, signal);
+    // Calls that were made after the search started need a search of their own.
     this.#timeOut(immediate);
     this.#isEmpty = jobs.length === 0;
-    if (this.#isEmpty) {
-      this.#listener.onLook('none');
-      this.#rejectWithSparePermit();
-    }
-    if (this.#pending.length === 0) return true;
-    this.#worker ??= await WaitingWorker.join(connection, layout, this.#search, session, signal);
-    this.#isServed = false;
-    if (this.#immediate().length > 0) return true;
-    const candidates = await this.#worker.nextCandidates(signal);
-    this.#isEmpty = false;
-    if (candidates?.isLate) this.#hurriesUntil = connection.runtime.now() + hurryMs;
-    return candidates ? this.#claimForPending(session, candidates) : true;
+    if (this.#isEmpty) this.#keepOnePermit();
+    const candidates = await this.#waitForTurn(session, signal);
+    return candidates ? this.#serve(session, candidates, signal) : true;
   }
 
-  /** @returns false if others took the jobs first */
-  async #claimForPending(session: Session, candidates: Candidates): Promise<boolean> {
-    this.#rejectWithoutPermit();
-    const receives = this.#pending.splice(0, Math.min(maxClaims, this.#shareOf(candidates)));
-    try {
-      if (receives.length === 0) return true;
-      const claiming = this.#claim(session, candidates, receives);
-      // `close` waits until each claimed job has been delivered or given back.
-      this.#delivering = claiming.then(
-        ({ delivered }) => delivered,
-        () => {},
-      );
-      session.runInBackground(this.#delivering);
-      const wanted = Math.min(receives.length, candidates.jobs.length);
-      const { count } = await claiming;
-      const now = this.#context.connection.runtime.now();
-      if (count < wanted) this.#crowdedUntil = now + crowdedMs;
-      this.#isBusy = this.#pending.length > 0 || now - this.#claimedAt < busyMs;
-      this.#claimedAt = now;
-      if (count === 0) return false;
-      this.#onClaimed(count);
-      if (candidates.jobs.length > count) this.#listener.onLook('some');
-      return true;
-    } finally {
-      this.#pending.unshift(...receives.filter(({ wait }) => !wait.signal.aborted));
-    }
-  }
-
-  /** Whether the queue is paused, and how many processes wait. */
-  #readsOfOthers(): readonly GetOp[] {
+  /** Returns the reads that show whether the queue is paused and how many processes are idle. */
+  #statusReads(): readonly GetOp[] {
     const { layout } = this.#context;
     return [get(layout.paused, { keysOnly: true }), get(prefix(layout.waiting), { countOnly: true })];
   }
 
+  /** Waits among the idle workers. Returns undefined if no call is pending, or one needs a search now. */
+  async #waitForTurn(session: Session, signal: AbortSignal): Promise<Candidates | undefined> {
+    if (this.#pending.length === 0) return undefined;
+    this.#idleWorker ??= await IdleWorker.join(this.#context, this.#search, session, signal);
+    this.#refundTokens();
+    this.#fairShare.queued();
+    if (this.#immediate().length > 0) return undefined;
+    const candidates = await this.#idleWorker.nextCandidates(signal);
+    this.#isEmpty = false;
+    if (candidates?.isLate) this.#fairShare.peersStalled();
+    return candidates;
+  }
+
   /**
-   * While calls keep coming, a claim also reads what they can have next.
+   * Claims jobs for the calls that may start one now. If there is no such call, waits until there may be.
    *
-   * Only jobs of one priority, and only if the first of them is still the first: others may have come since.
+   * @returns false if other processes claimed the jobs first
    */
-  #lookAhead(wanted: number): Pick<ClaimRequest, 'ahead' | 'onAhead'> {
-    // Processes that were idle get their share first.
-    if (!this.#isBusy || this.#hasCompany()) return { ahead: [], onAhead: () => {} };
-    const { reads, end } = this.#search.begin(this.#triedFor(wanted), this.#readsOfOthers());
-    return {
-      ahead: reads,
-      onAhead: (reading) => {
-        this.#seenAhead = async (signal) => {
-          const { jobs, others } = await end(reading, signal);
-          const [first] = jobs;
-          if (!first || (others[1]?.count ?? 0) > 0) return undefined;
-          const ofLane = jobs.filter(({ lane }) => lane.priority === first.lane.priority);
-          return { jobs: ofLane, workers: 1, isLate: false, if: this.#search.isFirst(first) };
-        };
-      },
-    };
+  async #serve(session: Session, candidates: Candidates, signal: AbortSignal): Promise<boolean> {
+    for (const receive of this.#pending.filter(({ permit }) => permit && !permit.isHeld()))
+      this.#reject(receive, permitLost);
+    // The quarantine never delays `Queue.receive`, whose caller decides what runs concurrently.
+    const hasWorkers = this.#pending.some(({ worker }) => worker);
+    const admitted = hasWorkers ? this.#quarantine.admit(candidates.jobs) : candidates.jobs;
+    const isBlocked = admitted.length === 0;
+    const jobs = isBlocked ? candidates.jobs : admitted;
+    const share = this.#fairShare.shareOf(candidates.jobs.length, candidates.workers);
+    const count = Math.min(maxClaims, jobs.length, Math.max(share, this.#immediate().length));
+    const receives: PendingReceive[] = [];
+    for (const receive of this.#pending) {
+      if (receives.length === count) break;
+      const { worker } = receive;
+      if (!worker || (!isBlocked && (worker.token?.tryReserve() ?? true))) receives.push(receive);
+    }
+    if (receives.length > 0) return this.#claimFor(receives, session, { ...candidates, jobs });
+    if (isBlocked) await this.#waitForQuarantine();
+    else if (this.#pending.length > 0) await this.#waitForTokens(count, session, signal);
+    return true;
   }
 
-  #triedFor(wanted: number): number {
-    const isCrowded = this.#context.connection.runtime.now() < this.#crowdedUntil;
-    return isCrowded ? Math.max(minTriedIfCrowded, triedIfCrowded * wanted) : wanted;
+  /** Waits without a position among the idle workers, spare permits or tokens, so that others can proceed. */
+  async #waitForQuarantine(): Promise<void> {
+    this.#leaveWaitQueue();
+    this.#keepOnePermit();
+    this.#refundTokens();
+    const { runtime } = this.#context.connection;
+    await sleep(runtime, quarantinePollMs, { signal: this.#changed }).catch(() => {});
   }
 
-  #isInHurry(): boolean {
-    return this.#context.connection.runtime.now() < this.#hurriesUntil;
+  /**
+   * Requests at most `count` tokens for each rate, and waits for the first. The process stays among the idle
+   * workers, so that its peers do not all request a token for the same job and the queue shows a worker.
+   */
+  async #waitForTokens(count: number, session: Session, signal: AbortSignal): Promise<void> {
+    const requested = new Map<unknown, number>();
+    for (const receive of this.#pending) {
+      const token = receive.worker?.token;
+      const before = requested.get(token?.supply) ?? 0;
+      if (!token || before === count) continue;
+      requested.set(token.supply, before + 1);
+      token
+        .reserve((error) => noteRetry(receive, this.#context.layout.title, error))
+        .then(
+          (isReserved) => isReserved && this.#wake(),
+          (error: unknown) => this.#abort(receive, error),
+        );
+    }
+    this.#idleWorker ??= await IdleWorker.join(this.#context, this.#search, session, signal);
+    await raceSignal(new Promise<void>((resolve) => whenAborted(this.#changed, resolve)), session.signal);
   }
 
-  /** Other processes were idle a moment ago. */
-  #hasCompany(): boolean {
-    const { workers, at } = this.#company;
-    return workers > 1 && this.#context.connection.runtime.now() - at <= companyMs;
+  /** @returns false if other processes claimed the jobs first */
+  async #claimFor(receives: PendingReceive[], session: Session, candidates: Candidates): Promise<boolean> {
+    const wanted = receives.length;
+    this.#pending = this.#pending.filter((each) => !receives.includes(each));
+    const untrack = this.#quarantine.track(candidates.jobs.slice(0, 1));
+    try {
+      const claiming = this.#claim(receives, session, candidates).then((claimed) =>
+        claimed.map((job) => this.#deliver(job, receives.shift())),
+      );
+      // `close` waits until each claimed job is delivered or returned to the queue.
+      this.#delivering = claiming.then(
+        async (deliveries) => void (await Promise.all(deliveries)),
+        () => {},
+      );
+      session.runInBackground(this.#delivering);
+      const { length: count } = await claiming;
+      this.#setFailure(undefined, receives);
+      this.#fairShare.claimed(count, wanted, this.#pending.length > 0);
+      if (count === 0) return false;
+      this.#idleWorker?.hasLeft();
+      this.#idleWorker = undefined;
+      const { runtime } = this.#context.connection;
+      if (runtime.random() < count / claimsPerFloorMove) void this.#search.moveFloors();
+      if (candidates.jobs.length > count) this.#listener.onJobsLeft('some');
+      return true;
+    } finally {
+      untrack();
+      this.#pending.unshift(...receives.filter(({ wait }) => !wait.signal.aborted));
+    }
   }
 
-  /** How many of the jobs this process may take, so that those that are idle as well get theirs. */
-  #shareOf({ jobs, workers }: Candidates): number {
-    if (this.#isInHurry()) return jobs.length;
-    if (workers >= this.#company.workers || !this.#hasCompany())
-      this.#company = { workers, at: this.#context.connection.runtime.now() };
-    return Math.max(this.#immediate().length, Math.ceil(jobs.length / this.#company.workers));
-  }
-
-  /** @param receives each that gets a job is removed from this array */
-  async #claim(session: Session, candidates: Candidates, receives: PendingReceive[]): Promise<ClaimOutcome> {
+  #claim(
+    receives: readonly PendingReceive[],
+    session: Session,
+    candidates: Candidates,
+  ): Promise<readonly ClaimedJob[]> {
     const { connection, layout } = this.#context;
-    const claimed = await claim(connection, {
+    return claim(connection, {
       session,
       layout,
-      jobs: candidates.jobs.slice(0, this.#triedFor(receives.length)),
+      jobs: candidates.jobs.slice(0, this.#fairShare.candidatesFor(receives.length)),
       count: receives.length,
       options: this.#options,
       if: [
@@ -287,70 +294,90 @@ export class Consumer {
         ...candidates.if,
         ...receives.flatMap(({ permit }) => permit?.guard() ?? []),
       ],
-      opsToLeave: this.#worker?.opsToLeave() ?? [],
-      ...this.#lookAhead(Math.min(maxClaims, receives.length + this.#pending.length)),
+      opsToLeave: this.#idleWorker?.opsToLeave() ?? [],
+      onOverQuota: (error) => this.#setFailure(error, receives),
+      ...this.#prefetch(Math.min(maxClaims, receives.length + this.#pending.length)),
     });
-    const deliveries = claimed.map((each) => this.#deliver(each, receives.shift()));
-    return { count: claimed.length, delivered: Promise.all(deliveries).then(() => {}) };
   }
 
-  #onClaimed(count: number): void {
-    this.#worker?.hasLeft();
-    this.#worker = undefined;
-    this.#isServed = true;
-    if (this.#context.connection.runtime.random() < count / claimsPerFloor) void this.#search.moveFloors();
+  /**
+   * Lets the claim of a busy process also read the next jobs. Only jobs of one priority are used, and only if
+   * no job was inserted ahead of them.
+   */
+  #prefetch(wanted: number): Pick<ClaimRequest, 'ahead' | 'onAhead'> {
+    if (!this.#fairShare.shouldPrefetch) return { ahead: [], onAhead: () => {} };
+    const { reads, finish } = this.#search.prepare(
+      this.#fairShare.candidatesFor(wanted),
+      this.#statusReads(),
+    );
+    return {
+      ahead: reads,
+      onAhead: (reading) => {
+        this.#prefetched = async (signal) => {
+          const { jobs, others } = await finish(reading, signal);
+          const [first] = jobs;
+          if (!first || (others[1]?.count ?? 0) > 0) return undefined;
+          const inLane = jobs.filter(({ lane }) => lane.priority === first.lane.priority);
+          return { jobs: inLane, workers: 1, isLate: false, if: this.#search.isFirst(first) };
+        };
+      },
+    };
   }
 
-  /** Never rejects. @param receive the call that gets the job; the next pending one does if its wait has ended meanwhile */
+  /** Delivers the job to `receive`, or to the next pending call if that one was aborted. Never rejects. */
   async #deliver(claimed: ClaimedJob, receive: PendingReceive | undefined): Promise<void> {
+    const { session } = claimed.ticket;
+    const untrack = this.#quarantine.track([claimed]);
+    const onEnd = (): void => {
+      untrack();
+      this.#wake();
+    };
     let receiver = receive;
     try {
       const job = await readJob(this.#context, this.#options.schema, claimed, {
         ended: this.#listener.onGroup,
-        refused: (error) => receive?.onRefused(error),
+        refused: (error) => receive?.worker?.onError(error),
       });
       if (job) {
-        const { session } = claimed.ticket;
         await session.untilValid(session.signal); // nothing is granted while the session is in doubt
-        if (receive?.wait.signal.aborted) receiver = this.#takeFirst();
-        await this.#handOver(job, receiver);
+        if (receive?.wait.signal.aborted) receiver = this.#shift();
+        await this.#handOver(job, receiver, onEnd);
         return;
       }
     } catch (error) {
       if (isConclaveError(error, 'CONFLICT')) {
         receiver?.reject(error);
-        return;
-      }
-      // The session is over, and the claim with it: another worker gets the job.
+        receiver = undefined;
+      } else if (session.isAlive()) receiver?.worker?.onError(error);
+      // Otherwise the claim was lost with the session, and another worker gets the job.
     }
-    if (receiver) this.#addAgain(receiver);
+    if (receiver && !receiver.wait.signal.aborted) this.#pending.unshift(receiver); // it has waited longest
+    if (receiver?.worker?.token) this.#idleWorker?.wake(); // the next fetch uses or refunds the token
+    onEnd();
   }
 
-  /** Without a receiver the job is given back. */
-  async #handOver({ job, value }: ReadJob, receiver: PendingReceive | undefined): Promise<void> {
-    const onEnd = (): void => {
-      void receiver?.permit?.release().catch(() => {});
-      this.#listener.onGroup(job.body.group);
-    };
-    // Whoever has put the job may have been told of fewer slots.
+  /** Creates the delivery. Without a receiver, returns the job to the queue. */
+  async #handOver(
+    { job, value }: ReadJob,
+    receiver: PendingReceive | undefined,
+    onEnd: () => void,
+  ): Promise<void> {
+    // The producer may have been configured with fewer slots.
     if (this.#options.groupConcurrency > 1) this.#listener.onGroup(job.body.group);
     const delivery = Delivery.of(this.#context, job, value, {
       waitedMs: receiver?.wait.waitedMs() ?? 0,
       timeoutMs: job.body.timeoutMs ?? this.#options.timeoutMs,
-      onEnd,
+      onEnd: () => {
+        void receiver?.permit?.release().catch(() => {});
+        this.#listener.onGroup(job.body.group);
+        onEnd();
+      },
     });
     if (receiver) receiver.resolve(delivery);
     else await delivery[Symbol.asyncDispose]();
   }
 
-  /** At the front: it has waited the longest. */
-  #addAgain(receive: PendingReceive): void {
-    if (receive.wait.signal.aborted) return;
-    this.#pending.unshift(receive);
-    if (!this.#isRunning) void this.#run();
-  }
-
-  /** The pending calls with `timeoutMs: 0`. */
+  /** Returns the pending calls with `timeoutMs: 0`. */
   #immediate(): readonly PendingReceive[] {
     return this.#pending.filter(({ wait }) => wait.immediate);
   }
@@ -359,70 +386,83 @@ export class Consumer {
     for (const receive of receives) this.#reject(receive, receive.wait.timeout());
   }
 
-  #rejectWithoutPermit(): void {
-    for (const receive of this.#pending.filter(({ permit }) => permit && !permit.isHeld())) {
-      this.#reject(receive, permitLost);
-    }
+  #refundTokens(): void {
+    for (const { worker } of this.#pending) worker?.token?.refund();
   }
 
-  /** One is enough to wait with: others may need theirs. */
-  #rejectWithSparePermit(): void {
+  /** Releases all permits but one, which is enough to wait with. */
+  #keepOnePermit(): void {
+    this.#listener.onJobsLeft('none');
+    this.#rejectSparePermits();
+  }
+
+  #rejectSparePermits(): void {
     const [, ...spare] = this.#pending.filter(({ permit }) => permit);
     for (const receive of spare) this.#reject(receive, permitSpare);
   }
 
   #reject(receive: PendingReceive, error: unknown): void {
     this.#pending = this.#pending.filter((each) => each !== receive);
+    receive.worker?.token?.refund();
     receive.reject(error);
   }
 
-  #leaveLine(): void {
-    const worker = this.#worker;
-    this.#worker = undefined;
+  /** Rejects a call from outside the fetch loop, which stops if no other call is pending. */
+  #abort(receive: PendingReceive, error: unknown): void {
+    this.#reject(receive, error);
+    this.#stopIfUnneeded();
+  }
+
+  #shift(): PendingReceive | undefined {
+    const first = this.#pending.shift();
+    this.#stopIfUnneeded();
+    return first;
+  }
+
+  #stopIfUnneeded(): void {
+    if (this.#pending.length === 0) this.#unneeded.abort(nothingPending);
+    this.#changed.abort(undefined); // the remaining calls may have no token requested yet
+  }
+
+  #leaveWaitQueue(): void {
+    const worker = this.#idleWorker;
+    this.#idleWorker = undefined;
     if (worker) worker.session.runInBackground(worker.leave());
   }
 
-  /** Pauses after an error that may pass; any other error rejects all pending calls. Never rejects. */
-  async #onError(error: unknown, failures: number, signal: AbortSignal): Promise<void> {
-    this.#leaveLine();
-    this.#seenAhead = undefined; // the next session may be that of another store
-    if (!isTransient(this.#context.connection, error, 'COMPACTED')) {
-      for (const receive of [...this.#pending]) this.#reject(receive, error);
-      return;
+  /** Records a transient error, or its absence, in the pending calls and in those of a claim in flight. */
+  #setFailure(error: unknown, claiming: readonly PendingReceive[] = []): void {
+    if (!error && !this.#failure) return;
+    this.#failure = error;
+    for (const receive of [...claiming, ...this.#pending]) {
+      if (error) noteRetry(receive, this.#context.layout.title, error);
+      else receive.wait.waitReason = '';
     }
-    this.#hasFailed = true;
-    for (const { wait } of this.#pending) wait.waitReason = `; ${String(error)}`;
-    if (!isConclaveError(error, 'SESSION_LOST')) this.#timeOut(this.#immediate());
-    await this.#pause(failures, signal);
   }
 
-  /** Never rejects. */
-  async #pause(failures: number, signal: AbortSignal): Promise<void> {
+  /** Backs off after a transient error. Any other error rejects all pending calls. Never rejects. */
+  async #onError(error: unknown, failures: number, signal: AbortSignal): Promise<void> {
+    this.#leaveWaitQueue();
+    this.#prefetched = undefined; // the next session may belong to another cluster
+    if (!isTransient(this.#context.connection, error, 'COMPACTED')) {
+      for (const receive of this.#pending) this.#reject(receive, error);
+      return;
+    }
+    this.#setFailure(error);
+    if (!isConclaveError(error, 'SESSION_LOST')) this.#timeOut(this.#immediate());
+    await this.#backOff(failures, signal);
+  }
+
+  async #backOff(failures: number, signal: AbortSignal): Promise<void> {
     const { runtime } = this.#context.connection;
     await sleep(runtime, backoffMs(runtime, failures, defaultBackoff), { signal }).catch(() => {});
   }
 }
 
-/** Whether there are jobs besides those that this process has taken. */
-export type JobsLeft = 'none' | 'some';
-
-export interface ConsumerListener {
-  /** Called with each group that may have a free slot. */
-  readonly onGroup: (group: string | undefined) => void;
-  readonly onLook: (left: JobsLeft) => void;
-}
-
-interface ClaimOutcome {
-  /** How many jobs were claimed. */
-  readonly count: number;
-  /** Settles when each of them has been delivered or given back. */
-  readonly delivered: Promise<void>;
-}
-
-/** Rejects a `receive` whose permit was lost before it got a job. */
+/** Rejects a call whose permit was lost before it got a job. */
 export const permitLost: Error = new Error('the permit to run a job was lost before a job was available');
 
-/** Rejects a `receive` that would wait with a permit although another one does. */
+/** Rejects a call that would wait with a permit although another call already does. */
 export const permitSpare: Error = new Error('another call in this process is already waiting with a permit');
 
 const nothingPending = new Error('no receive is pending');

@@ -20,7 +20,7 @@ export class FailJob extends Error {
   }
 }
 
-/** True also for one of another copy of this library. */
+/** Checks for a `FailJob`, including one from another copy of this library. */
 export function isFailJob(error: Error): boolean {
   return brand in error;
 }

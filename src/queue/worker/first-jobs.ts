@@ -1,42 +1,41 @@
 import type { WaitingJob } from '../model/search.js';
 
-/** How many jobs are remembered: a worker further back in the line reads again when its turn comes closer. */
+/**
+ * The maximum number of jobs to keep. A worker further back in the wait queue reloads as its turn approaches.
+ */
 export const maxFirstJobs = 256;
 
-/**
- * The first jobs of a queue, without a gap: the first one here is the first one of the queue. There may be more jobs behind
- * the last one that are not known here (`isTruncated`).
- */
+/** A gapless prefix of the ready jobs: its first job is the first job of the queue. */
 export class FirstJobs {
-  /** In the order in which they are to be taken. */
+  /** The jobs in claim order. */
   #jobs: readonly WaitingJob[] = [];
-  #isCut = true;
+  #isTruncated = true;
 
   get all(): readonly WaitingJob[] {
     return this.#jobs;
   }
 
-  /** There may be more behind the last one. */
+  /** True if unknown jobs may follow the last one. */
   get isTruncated(): boolean {
-    return this.#isCut;
+    return this.#isTruncated;
   }
 
-  /** Replaces all jobs by those that a search has found. @param limit how many it was asked for */
+  /** Replaces all jobs with the result of a search for `limit` jobs. */
   reset(jobs: readonly WaitingJob[], limit: number): void {
     this.#jobs = jobs;
-    this.#isCut = jobs.length >= limit;
+    this.#isTruncated = jobs.length >= limit;
   }
 
   put(job: WaitingJob): void {
     const others = this.#jobs.filter(({ key }) => key !== job.key);
     const after = others.findIndex((each) => compareJobs(job, each) < 0);
-    // There may be unknown jobs before it.
-    if (after < 0 && this.#isCut) return;
-    const place = after < 0 ? others.length : after;
-    this.#jobs = [...others.slice(0, place), job, ...others.slice(place)];
+    // Unknown jobs may precede it.
+    if (after < 0 && this.#isTruncated) return;
+    const index = after < 0 ? others.length : after;
+    this.#jobs = [...others.slice(0, index), job, ...others.slice(index)];
     if (this.#jobs.length <= maxFirstJobs) return;
     this.#jobs = this.#jobs.slice(0, maxFirstJobs);
-    this.#isCut = true;
+    this.#isTruncated = true;
   }
 
   remove(key: string): void {
@@ -44,7 +43,7 @@ export class FirstJobs {
   }
 }
 
-/** By priority, the highest number first, then by key. */
+/** Orders by descending priority, then by key. */
 function compareJobs(a: WaitingJob, b: WaitingJob): number {
   if (a.lane.prefix === b.lane.prefix) return a.key < b.key ? -1 : 1;
   return b.lane.priority - a.lane.priority;

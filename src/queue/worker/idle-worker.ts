@@ -14,31 +14,33 @@ import type { Ticket } from '../../line/ticket.js';
 import { type Compare, prefix, remove, type RemoveOp } from '../../store/model/operations.js';
 import type { StoreEvent } from '../../store/model/results.js';
 import type { Watch } from '../../store/watch/watch.js';
-import { idIn } from '../model/lane.js';
+import type { QueueContext } from '../model/context.js';
 import { FirstJobs, maxFirstJobs } from './first-jobs.js';
 import type { QueueLayout } from '../model/keys.js';
-import { recordIn } from '../model/records.js';
 import type { Search, WaitingJob } from '../model/search.js';
 
-/** How long a job may be the first before any worker may take it: the one whose turn it is may be stuck. */
+/**
+ * How long a job may stay first before any worker may claim it. The worker whose turn it is may be stalled.
+ */
 const headTimeoutMs = 250;
 
-/** The jobs that a worker may try to claim, in order, and what has to hold for that. */
+/** The jobs that a worker may try to claim, in order, and the conditions for the claim. */
 export interface Candidates {
   readonly jobs: readonly WaitingJob[];
-  /** How many processes wait for them, this one included. */
+  /** The number of idle processes, including this one. */
   readonly workers: number;
-  /** The first one lay there for so long that those whose turn it was may be stuck. */
+  /** True if the first job stayed unclaimed for so long that the workers ahead may be stalled. */
   readonly isLate: boolean;
   readonly if: readonly Compare[];
 }
 
 /**
- * A worker that waits for a job. All waiting workers stand in a line, and the i-th worker reacts to the i-th job, so they do
- * not all try to claim the same one. A worker that is not the first claims its job only if all jobs before it are taken: a
- * stuck worker delays the others for a moment, but the order is kept.
+ * A process that is waiting for a job. Idle workers form a wait queue, and the worker at position i reacts to
+ * the job at position i, so they do not all compete for the same job. A worker that is not first claims its
+ * job only if all earlier jobs are claimed, so a stalled worker delays the others briefly but cannot change
+ * the order.
  */
-export class WaitingWorker implements Resyncable {
+export class IdleWorker implements Resyncable {
   readonly session: Session;
   readonly #connection: ClientContext;
   readonly #layout: QueueLayout;
@@ -46,27 +48,26 @@ export class WaitingWorker implements Resyncable {
   readonly #ticket: Ticket;
   readonly #line: Line;
   readonly #jobs = new FirstJobs();
-  /** The line of workers, as last seen. */
+  /** The latest known state of the wait queue. */
   #workers: LineState | undefined;
   #buffered: (readonly [revision: bigint, events: readonly StoreEvent[]])[] = [];
-  /** `#jobs` contains all changes up to this revision; undefined while the jobs are being read. */
+  /** The revision up to which `#jobs` is current, or undefined while the jobs are being read. */
   #syncedTo: bigint | undefined;
   #watch: Watch | undefined;
   #link: Link<Resyncable> | undefined;
-  /** Aborts when it has left the line. */
+  /** Aborts when this worker leaves the wait queue. */
   readonly #closed = new AbortController();
   #onChange: () => void = () => {};
   #onWoken: () => void = () => {};
   #onFailure: (error: unknown) => void = () => {};
 
-  /** Takes a place in the line. One round trip. */
+  /** Joins the wait queue. Costs one round trip. */
   static async join(
-    connection: ClientContext,
-    layout: QueueLayout,
+    { connection, layout }: QueueContext,
     search: Search,
     session: Session,
     signal: AbortSignal,
-  ): Promise<WaitingWorker> {
+  ): Promise<IdleWorker> {
     const line = new Line({
       prefix: layout.workers,
       ticketPrefix: layout.waiting,
@@ -80,7 +81,7 @@ export class WaitingWorker implements Resyncable {
       views: connection.idleViews,
     };
     const ticket = await takeTicket(request, { signal });
-    return new WaitingWorker(connection, layout, search, line, ticket);
+    return new IdleWorker(connection, layout, search, line, ticket);
   }
 
   private constructor(
@@ -98,18 +99,18 @@ export class WaitingWorker implements Resyncable {
     this.#ticket = ticket;
   }
 
-  /** Leaves the line when a job is claimed: part of the same transaction. */
+  /** Returns the operations with which a successful claim leaves the wait queue. */
   opsToLeave(): readonly RemoveOp[] {
     return [remove(this.#ticket.key)];
   }
 
-  /** To be called when that transaction is done, and the ticket with it gone. */
+  /** Cleans up after a claim has removed the ticket. */
   hasLeft(): void {
     this.session.messages.end(this.#ticket.key);
     this.#close();
   }
 
-  /** Leaves the line without a job. Never rejects. */
+  /** Leaves the wait queue without a job. Never rejects. */
   async leave(): Promise<void> {
     this.#close();
     await leaveLine(this.#ticket);
@@ -121,18 +122,18 @@ export class WaitingWorker implements Resyncable {
   }
 
   /**
-   * Resolves when it is this worker's turn to claim a job, with the jobs to try; with undefined after `wake`. While nothing
-   * happens, nothing is sent but a look now and then, which all who wait share.
+   * Resolves with the jobs to try when it is this worker's turn, or with undefined after `wake`. While
+   * nothing happens, the only request is the periodic resync that all idle workers share.
    *
-   * @throws the signal's reason; SessionLostError; ConflictError if somebody removed its ticket
+   * @throws the signal's reason; SessionLostError; ConflictError if another client removed the ticket
    */
   async nextCandidates(signal: AbortSignal): Promise<Candidates | undefined> {
     const { idleViews } = this.#connection;
-    const [spot] = this.#ticket.entries;
-    if (!spot) throw new TypeError('the worker has no position in the wait queue');
+    const [entry] = this.#ticket.entries;
+    if (!entry) throw new TypeError('the worker has no position in the wait queue');
     const headTimer = new HeadTimer(this.#connection.runtime);
     try {
-      return await withOwnSignal(signal, async (over) => {
+      return await withOwnSignal(signal, async (ended) => {
         const decided = new Promise<Candidates | undefined>((resolve, reject) => {
           const decide = (isLate: boolean): void => {
             const turn = this.#candidates(isLate);
@@ -145,74 +146,75 @@ export class WaitingWorker implements Resyncable {
           this.#onFailure = reject;
         });
         this.#watch ??= this.#openWatch();
-        const follow = idleViews.view(this.#line).until(
-          spot.taken,
+        const removed = idleViews.view(this.#line).until(
+          entry.taken,
           (state) => {
             this.#workers = state;
             this.#onChange();
-            return !this.#isInLine(state);
+            return !this.#isQueued(state);
           },
-          over,
+          ended,
         );
-        const gone = follow.then(() => this.#ticket.explainGone(over));
-        return raceSignal(raceSignal(Promise.race([decided, gone]), over), this.session.signal);
+        const gone = removed.then(() => this.#ticket.explainGone(ended));
+        return raceSignal(raceSignal(Promise.race([decided, gone]), ended), this.session.signal);
       });
     } finally {
-      headTimer.end();
+      headTimer.cancel();
       this.#onChange = this.#onWoken = this.#onFailure = () => {};
     }
   }
 
-  /** Some etcd versions lose events (3.4.23 around compactions). */
+  /** Checks for a missed job, because some etcd versions drop watch events (3.4.23 during compaction). */
   resyncRead(): ResyncRead {
     const watch = this.#watch;
-    const reads = this.#search.readsOfAny();
+    const reads = this.#search.probeReads();
     return {
       reads,
       keyCount: reads.length,
       onResult: (_revision, results) => {
-        const isMissed = this.#jobs.all.length === 0 && this.#search.showsAny(results);
+        const isMissed = this.#jobs.all.length === 0 && this.#search.mayHaveJobs(results);
         if (isMissed && watch && watch === this.#watch) void this.#reload(watch);
       },
     };
   }
 
-  #isInLine({ revision, tickets }: LineState): boolean {
+  #isQueued({ revision, tickets }: LineState): boolean {
     const { key, createRevision } = this.#ticket;
     return revision < createRevision || positionOf(tickets, key, createRevision) >= 0;
   }
 
-  /** The jobs that may be taken, as far as they are known: none while the queue is paused. */
+  /** The known jobs that can be claimed. There are none while the queue is paused. */
   get #available(): readonly WaitingJob[] {
     if (this.#syncedTo === undefined || !this.#workers) return [];
     return isPaused(this.#workers.settings, this.#layout) ? [] : this.#jobs.all;
   }
 
-  get #place(): number {
+  get #position(): number {
     const { key, createRevision } = this.#ticket;
     return Math.max(0, positionOf(this.#workers?.tickets ?? [], key, createRevision));
   }
 
   #candidates(isLate: boolean): Candidates | undefined {
     const jobs = this.#available;
-    const place = isLate ? 0 : this.#place;
-    const mine = jobs[place];
+    const position = isLate ? 0 : this.#position;
+    const mine = jobs[position];
     if (!mine) return undefined;
     const workers = this.#workers?.tickets.length ?? 1;
-    return place === 0
+    return position === 0
       ? { jobs, workers, isLate, if: [] }
       : { jobs: [mine], workers, isLate, if: this.#search.isFirst(mine, this.#syncedTo) };
   }
 
-  /** Others have taken so many of the known jobs that the one of this worker may be beyond them: reads again. */
+  /** Reloads if so many known jobs were claimed that this worker's job may lie beyond the remaining ones. */
   #reloadIfShort(): void {
     if (this.#syncedTo === undefined || !this.#watch || !this.#jobs.isTruncated) return;
-    if (this.#jobs.all.length < Math.min(this.#place + 1, maxFirstJobs / 2)) void this.#reload(this.#watch);
+    if (this.#jobs.all.length < Math.min(this.#position + 1, maxFirstJobs / 2))
+      void this.#reload(this.#watch);
   }
 
   /**
-   * Watches from now on: etcd serves a watch late that begins at the current revision or before. The jobs that are there
-   * already are read as soon as the watch has begun.
+   * Watches from the next revision, because etcd is slow to serve a watch that starts earlier. Existing jobs
+   * are read once the watch is established.
    */
   #openWatch(): Watch {
     this.#syncedTo = undefined;
@@ -226,18 +228,18 @@ export class WaitingWorker implements Resyncable {
           this.#buffered.push([revision, events]);
           this.#apply(watch);
         },
-        // Compacted, for example: the next watch begins from now on again.
+        // After a compaction, for example, the next watch starts at the current revision again.
         ended: (error) => this.#failed(watch, error),
       },
     );
     return watch;
   }
 
-  /** Reads the first jobs; events up to the revision of the read are skipped. Never rejects. */
+  /** Reads the first jobs, and skips the events up to the revision of that read. Never rejects. */
   async #reload(watch: Watch): Promise<void> {
     this.#syncedTo = undefined;
     try {
-      const limit = Math.min(maxFirstJobs, this.#place + 16);
+      const limit = Math.min(maxFirstJobs, this.#position + 16);
       const { revision, jobs } = await this.#search.first(limit, this.#closed.signal);
       if (this.#watch !== watch) return;
       this.#jobs.reset(jobs, limit);
@@ -260,17 +262,13 @@ export class WaitingWorker implements Resyncable {
       }
       this.#onChange();
     } catch (error) {
-      this.#failed(watch, error); // a newer version of this library has put a job
+      this.#failed(watch, error); // a newer version of Conclave enqueued a job
     }
   }
 
   #applyEvent({ type, kv }: StoreEvent): void {
-    const key = toText(kv.key);
-    if (type === 'delete') return this.#jobs.remove(key);
-    const { ready } = this.#layout;
-    const lane = ready.lane(Number(key.slice(ready.prefix.length, ready.prefix.length + 1)));
-    this.#search.wasToldOf(lane);
-    this.#jobs.put({ id: idIn(key), lane, key, modRevision: kv.modRevision, record: recordIn(kv) });
+    if (type === 'delete') this.#jobs.remove(toText(kv.key));
+    else this.#jobs.put(this.#search.observe(kv));
   }
 
   #failed(watch: Watch, error: unknown): void {
@@ -292,7 +290,7 @@ export class WaitingWorker implements Resyncable {
   }
 }
 
-/** Fires when the same job has been the first for too long. */
+/** Fires when the same job has been first for too long. */
 class HeadTimer {
   readonly #runtime: Runtime;
   #head: string | undefined;
@@ -302,23 +300,23 @@ class HeadTimer {
     this.#runtime = runtime;
   }
 
-  /** @param key of the first job; undefined: there is none */
+  /** Tracks the key of the first job, which is undefined if there is none. */
   track(key: string | undefined, onTimeout: () => void): void {
     if (key === this.#head) return;
-    this.end();
+    this.cancel();
     this.#head = key;
     if (key !== undefined) this.#timer = this.#runtime.setTimer(headTimeoutMs, onTimeout);
   }
 
-  end(): void {
+  cancel(): void {
     this.#timer?.cancel();
   }
 }
 
-/** @param settings the keys beside the tickets of the workers */
+/** Checks the keys next to the workers' tickets for the pause marker. */
 function isPaused(settings: LineState['settings'], { paused }: QueueLayout): boolean {
   return settings.some(({ key }) => toText(key) === paused);
 }
 
-/** A ticket for a place in the line, without conditions on the others. */
+/** The ticket only marks a position, and is never admitted. */
 const workerSpec = ticketSpec(noOlderTicket);

@@ -12,24 +12,25 @@ import { isTransient } from '../../hold/is-transient.js';
 import { type JobsLeft, permitLost, permitSpare } from './consumer.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
+import { noteRetry, type ReceiveCall } from './receive-call.js';
 
 /**
- * Limits how many jobs of a queue run at a time, in all processes together: a `receive` has to get a permit first.
+ * Limits the number of running jobs across all processes: each call needs a permit before it claims a job.
  *
- * While there are no jobs, one call of each process waits with a permit, so that a burst is spread over all that are idle. Each time
- * that leaves jobs over, twice as many calls get theirs beforehand.
+ * While the queue is empty, only one call per process waits with a permit, so that a burst is spread across
+ * the idle processes. Each claim that leaves jobs behind doubles the number of permits acquired in advance.
  */
 export class Permits {
   readonly #maxRunning: number;
   readonly #context: QueueContext;
   readonly #acquirer: Acquirer;
-  /** Calls without a job that have a permit, or wait for one in the store. */
+  /** The number of calls without a job that hold a permit or are waiting for one in etcd. */
   #ahead = 0;
   #maxAhead = 1;
-  /** Lets in the calls that wait here. */
+  /** Resumes the calls that are waiting locally. */
   readonly #waiting = new LinkedList<() => void>();
 
-  /** @param maxRunning Infinity: no permits are needed */
+  /** With a `maxRunning` of Infinity, no permits are needed. */
   constructor(context: QueueContext, maxRunning: number) {
     const { connection, layout } = context;
     const title = `permit of ${layout.title}`;
@@ -40,31 +41,33 @@ export class Permits {
     this.#acquirer = new Acquirer(connection, { lines: [line], title, queuesLocally: 'until granted' });
   }
 
-  /** @param take takes a job under the permit. It releases the permit when the job has ended, or if it got no job */
-  async with<T>(wait: Wait, take: (permit?: Hold) => Promise<T>): Promise<T> {
-    if (this.#maxRunning === Infinity) return take();
+  /**
+   * Acquires a permit and calls `receive`, which must release it when the job finishes or no job is claimed.
+   */
+  async with<T>(call: ReceiveCall, receive: (permit?: Hold) => Promise<T>): Promise<T> {
+    if (this.#maxRunning === Infinity) return receive();
     while (true) {
-      await this.#enter(wait);
+      await this.#enter(call.wait);
       try {
-        return await take(await this.#acquireWithRetries(wait));
+        return await receive(await this.#acquireWithRetries(call));
       } catch (error) {
-        // The permit is lost with its session: the next session can get another one.
+        // The permit was lost with its session, and the next session can acquire another.
         const isLost = error === permitLost && !this.#context.connection.isForOneSession;
         if (!isLost && error !== permitSpare) throw error;
       } finally {
         this.#ahead--;
-        this.#letIn();
+        this.#admit();
       }
     }
   }
 
-  /** To be called when this process has looked for jobs, or taken some. */
+  /** Adjusts the number of permits acquired in advance. Call it after a search or a claim. */
   adaptTo(left: JobsLeft): void {
     this.#maxAhead = left === 'none' ? 1 : 2 * this.#maxAhead;
-    this.#letIn();
+    this.#admit();
   }
 
-  async #enter({ ended: over, immediate }: Wait): Promise<void> {
+  async #enter({ ended, immediate }: Wait): Promise<void> {
     if (immediate || this.#ahead < this.#maxAhead) {
       this.#ahead++;
       return;
@@ -74,22 +77,23 @@ export class Permits {
         this.#ahead++;
         resolve();
       });
-      whenAborted(over, () => {
+      whenAborted(ended, () => {
         this.#waiting.remove(link);
-        reject(over.reason);
+        reject(ended.reason);
       });
     });
   }
 
-  #letIn(): void {
+  #admit(): void {
     while (this.#ahead < this.#maxAhead && !this.#waiting.isEmpty) this.#waiting.shift()?.();
   }
 
   /**
-   * Tries again after errors that may pass, until the wait ends. With `timeoutMs: 0` only a lost session is no reason to
-   * give up.
+   * Retries after transient errors until the wait is aborted. With `timeoutMs: 0`, retries only after a lost
+   * session.
    */
-  async #acquireWithRetries(wait: Wait): Promise<Hold> {
+  async #acquireWithRetries(call: ReceiveCall): Promise<Hold> {
+    const { wait } = call;
     const { runtime } = this.#context.connection;
     for (let failures = 0; ; failures++) {
       try {
@@ -97,7 +101,7 @@ export class Permits {
       } catch (error) {
         wait.signal.throwIfAborted();
         if (!isTransient(this.#context.connection, error, 'COMPACTED')) throw error;
-        wait.waitReason = `; ${String(error)}`;
+        noteRetry(call, this.#context.layout.title, error);
         if (wait.immediate && !isConclaveError(error, 'SESSION_LOST')) throw wait.timeout();
         await sleep(runtime, backoffMs(runtime, failures, defaultBackoff), { signal: wait.signal });
       }

@@ -6,7 +6,7 @@ import type { QueueContext } from '../model/context.js';
 
 export type Processing = Activity<Activities['delivery']>;
 
-/** What becomes of a job, and what its attempt has failed with, if it has. */
+/** The disposition of a job, and the error of its attempt if that failed. */
 export type Verdict = Disposition & { readonly failure?: { readonly error: unknown } };
 
 export function beginProcessing(context: QueueContext, job: HeldJob, hold?: object): Processing | undefined {
@@ -18,11 +18,15 @@ export function beginProcessing(context: QueueContext, job: HeldJob, hold?: obje
     id,
     attempt: attemptOf(record),
     isRepeated: attemptOf(record) > 1 || record.because !== undefined,
-    trace: textsOf(body.trace),
+    trace: stringsOf(body.trace),
   }));
 }
 
-/** Reports how a delivery is settled, unless it was lost before. @param settled what `settle` has returned */
+/**
+ * Reports the settlement of a delivery, unless the delivery was already lost.
+ *
+ * @param settled the result of `settle`
+ */
 export function reportSettling(
   processing: Processing,
   { job: { ticket }, verdict }: { readonly job: HeldJob; readonly verdict: Verdict },
@@ -45,8 +49,8 @@ function howOf({ kind, failure }: Verdict): Activities['settle']['how'] {
   return ({ completed: 'ack', dead: 'fail', returned: 'release', cancelled: 'cancel' } as const)[kind];
 }
 
-/** Another program may have stored anything there. */
-function textsOf(stored: unknown): Record<string, string> {
+/** Keeps only the string values, because another application may have stored anything. */
+function stringsOf(stored: unknown): Record<string, string> {
   if (typeof stored !== 'object' || stored === null) return {};
   return Object.fromEntries(Object.entries(stored).filter(([, value]) => typeof value === 'string'));
 }

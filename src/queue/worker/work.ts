@@ -1,14 +1,19 @@
+import { AsyncResource } from 'node:async_hooks';
 import { report } from '../../base/diagnostics.js';
 import { isConclaveError } from '../../base/errors.js';
-import { keepProcessAlive, sleep } from '../../base/runtime.js';
-import { isTransient } from '../../hold/is-transient.js';
-import { outsideCallbacks } from '../../base/outside-callbacks.js';
-import { abortWith, checkOptions, checkTimeout, raceSignal, settledWithin, Wait } from '../../base/wait.js';
-import type { ClientContext } from '../../hold/client-context.js';
-import type { Rate } from '../../hold/token-supply.js';
-import { backoffMs, restartBackoff } from '../../store/request/retry.js';
-import type { Delivery } from './delivery.js';
+import { inOwnContext } from '../../base/in-own-context.js';
 import { checkIntegerRange } from '../../base/numbers.js';
+import { outsideCallbacks } from '../../base/outside-callbacks.js';
+import { keepProcessAlive, sleep } from '../../base/runtime.js';
+import { abortWith, checkOptions, checkTimeout, raceSignal, settledWithin, Wait } from '../../base/wait.js';
+import { isTransient } from '../../hold/is-transient.js';
+import { checkRate, type Rate, TokenSupply } from '../../hold/token-supply.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
+import { backoffMs, restartBackoff } from '../../store/request/retry.js';
+import type { QueueContext } from '../model/context.js';
+import { StartToken } from './at-rate.js';
+import type { Delivery } from './delivery.js';
+import type { WorkerSlot } from './receive-call.js';
 
 export interface WorkOptions {
   /** The maximum number of jobs that this call runs concurrently. @default 1 */
@@ -25,8 +30,9 @@ export interface WorkOptions {
    */
   readonly drainTimeoutMs?: number;
   /**
-   * Called with the errors that handlers throw, and with other errors that do not stop the worker. It is also
-   * called if a job completes but its result cannot be stored.
+   * Called with the errors that handlers throw, and with other errors that do not stop the worker. These
+   * include a job that cannot be settled, a result that cannot be stored, and etcd being over quota. If
+   * `onError` throws, `work` stops and rejects with that error.
    */
   readonly onError?: (error: unknown, delivery?: Delivery) => void;
 }
@@ -40,22 +46,26 @@ export const knownOptions: readonly (keyof WorkOptions)[] = [
 ];
 export const defaultDrainTimeoutMs = 10_000;
 
-/** Takes the next job. @param onRefused called with what the schema has against a job that was taken meanwhile */
+/** The minimum interval between reports that etcd is over quota, unless a job was claimed in between. */
+const quotaReportMs = 60_000;
+
+/** Claims the next job for a slot. */
 export type Receive<T> = (
   options: { readonly signal: AbortSignal },
-  onRefused: (error: unknown) => void,
+  slot: WorkerSlot,
 ) => Promise<Delivery<T>>;
 
-/** See `Queue.work`. */
+type Handler<T> = (delivery: Delivery<T>) => unknown;
+
+/** Implements `Queue.work`. */
 export async function work<T>(
-  connection: ClientContext,
-  /** For messages: `queue "emails"`. */
-  queue: string,
+  context: QueueContext,
   receive: Receive<T>,
-  handler: (delivery: Delivery<T>) => unknown,
+  handler: Handler<T>,
   options: WorkOptions,
 ): Promise<void> {
-  const title = `${queue}: work`;
+  const { connection, layout } = context;
+  const title = `${layout.title}: work`;
   checkOptions(options, knownOptions, title);
   const { concurrency = 1, signal, drainTimeoutMs = defaultDrainTimeoutMs, onError } = options;
   checkIntegerRange(concurrency, 'concurrency');
@@ -66,87 +76,138 @@ export async function work<T>(
     );
   if (onError !== undefined && typeof onError !== 'function')
     throw new TypeError('onError must be a function');
+  const worker = new Worker(context, receive, handler, options);
   connection.closing.throwIfAborted();
   if (signal?.aborted) return;
 
   const { runtime } = connection;
-  const life = Wait.start(runtime, { signal }, title);
-  const keeper = keepProcessAlive(runtime);
-  life.abortOn(connection.closing);
-  /** Aborts with `signal`, and also when one of the workers fails for good: the others stop then. */
-  const over = new AbortController();
-  abortWith(over, life.signal);
-  const isOver = (): boolean => over.signal.aborted;
-  const tell = (error: unknown, delivery?: Delivery<T>): void => onError?.(error, delivery);
-  /** What `onError` throws ends the work. */
-  const tellOrEnd = (error: unknown, delivery?: Delivery<T>): void => {
-    try {
-      tell(error, delivery);
-    } catch (why) {
-      over.abort(why);
-    }
-  };
-  const receiveNext = (): Promise<Delivery<T>> =>
-    receive({ signal: over.signal }, (error) => outsideCallbacks(() => tellOrEnd(error)));
-  /** Works on one job after the other until `over` aborts. */
-  const workInTurn = async (): Promise<void> => {
-    let failures = 0;
-    /** Taken while the job before is settled: one request does both. */
+  const lifetime = Wait.start(runtime, { signal }, title);
+  const keepAlive = keepProcessAlive(runtime);
+  lifetime.abortOn(connection.closing);
+  abortWith(worker.stop, lifetime.signal);
+  const slots = Array.from({ length: concurrency }, () => worker.runSlot());
+  try {
+    await raceSignal(Promise.all(slots), worker.stop.signal);
+  } catch (error) {
+    // A handler that outlasts this wait still settles its job. `close` may cut the wait short.
+    const drained = raceSignal(Promise.allSettled(slots), connection.closed);
+    await settledWithin(runtime, drained, drainTimeoutMs);
+    if (!signal?.aborted || error !== signal.reason) throw error;
+  } finally {
+    keepAlive.cancel();
+    lifetime.end();
+  }
+}
+
+/** The state that the slots of one `work` call share. */
+class Worker<T> {
+  /** Aborts with the caller's signal, on close, or with an error that stops all slots. */
+  readonly stop = new AbortController();
+  readonly #context: QueueContext;
+  readonly #receive: Receive<T>;
+  readonly #handler: Handler<T>;
+  readonly #options: WorkOptions;
+  readonly #tokens: TokenSupply | undefined;
+  #quotaReportedAt = -Infinity;
+
+  /** @throws TypeError, RangeError for an invalid rate */
+  constructor(context: QueueContext, receive: Receive<T>, handler: Handler<T>, options: WorkOptions) {
+    const { connection, layout } = context;
+    this.#context = context;
+    this.#receive = receive;
+    this.#handler = (delivery) => inOwnContext(() => handler(delivery));
+    this.#options = options;
+    const title = `${layout.title}: rate`;
+    if (options.rate !== undefined)
+      this.#tokens = new TokenSupply(connection, checkRate(options.rate, title), {
+        prefix: layout.rate,
+        title,
+      });
+  }
+
+  /** Runs jobs sequentially until `stop` aborts. Never rejects. */
+  async runSlot(): Promise<void> {
+    const { connection } = this.#context;
+    const { signal } = this.stop;
+    const isStopped = (): boolean => signal.aborted;
+    const token = this.#tokens && new StartToken(connection, this.#tokens);
+    // The consumer is shared, so it runs in the async context of whichever call started it.
+    const onError = AsyncResource.bind((error: unknown) => this.#reportWhileWaiting(error));
+    const receive = (): Promise<Delivery<T>> => this.#receive({ signal }, { token, onError });
+    /** The next job, requested while the previous one is being settled, so that one request does both. */
     let next: Promise<Delivery<T>> | undefined;
     const onHandled = (): void => {
-      if (isOver()) return;
-      outsideCallbacks(() => void (next = receiveNext()));
-      next?.catch(() => {}); // until its turn comes
+      if (isStopped()) return;
+      outsideCallbacks(() => void (next = receive()));
+      next?.catch(() => {}); // handled in the next iteration
     };
     const takeNext = (): Promise<Delivery<T>> => {
-      const taken = next;
+      const requested = next;
       next = undefined;
-      return taken ?? receiveNext();
+      return requested ?? receive();
     };
-    const handling = { ending: over.signal, graceMs: drainTimeoutMs, onHandled };
-    while (!isOver()) {
+    let failures = 0;
+    while (!isStopped()) {
       let delivery: Delivery<T> | undefined;
       try {
-        const taken = (delivery = await takeNext());
+        delivery = await takeNext();
         failures = 0;
-        const trouble = await connection.runCallback(() => taken.handle(handler, handling));
-        if (trouble) {
-          const { error, hasFailed } = trouble;
-          const { id, attempt } = taken;
-          if (hasFailed) report('conclave:job-failed', () => ({ queue, id, attempt, error }));
-          tell(error, taken);
-        }
+        this.#quotaReportedAt = -Infinity;
+        // Nothing may be awaited between spending the token and starting the handler.
+        if (!token || token.spend() || (await token.spendLate(signal, delivery.signal)))
+          await this.#handle(delivery, onHandled);
+        else await delivery[Symbol.asyncDispose]();
       } catch (error) {
-        if (isOver()) break;
-        if (!isTransient(connection, error, 'HOLD_LOST', 'CONFLICT')) {
-          over.abort(error);
-          break;
-        }
-        tellOrEnd(error, delivery);
-        if (isOver()) break;
-        failures++;
-        // A lost delivery is no reason to wait before the next one, which may be here already.
+        if (isStopped()) break;
+        if (this.#isFatal(error, delivery)) this.stop.abort(error);
+        else this.#report(error, delivery);
+        // Do not back off after a lost delivery, or if the next job may already be claimed.
         if (next || isConclaveError(error, 'HOLD_LOST')) continue;
-        const delayMs = backoffMs(runtime, failures - 1, restartBackoff);
-        await sleep(runtime, delayMs, { signal: over.signal }).catch(() => {});
+        token?.refund();
+        const delayMs = backoffMs(connection.runtime, failures++, restartBackoff);
+        await sleep(connection.runtime, delayMs, { signal }).catch(() => {});
       }
     }
+    token?.refund();
     await next?.then(
       (unwanted) => unwanted[Symbol.asyncDispose](),
       () => {},
     );
-  };
+  }
 
-  const workers = Array.from({ length: concurrency }, workInTurn);
-  try {
-    await raceSignal(Promise.all(workers), over.signal);
-  } catch (error) {
-    // Stopped. A handler that runs longer than this still settles its job when it ends. `close` may end this wait earlier.
-    const drained = raceSignal(Promise.allSettled(workers), connection.closed);
-    await settledWithin(runtime, drained, drainTimeoutMs);
-    if (!signal?.aborted || error !== signal.reason) throw error;
-  } finally {
-    keeper.cancel();
-    life.end();
+  async #handle(delivery: Delivery<T>, onHandled: () => void): Promise<void> {
+    const { connection, layout } = this.#context;
+    const { drainTimeoutMs: graceMs = defaultDrainTimeoutMs } = this.#options;
+    const handling = { ending: this.stop.signal, graceMs, onHandled };
+    const trouble = await connection.runCallback(() => delivery.handle(this.#handler, handling));
+    if (!trouble) return;
+    const { error, hasFailed } = trouble;
+    const { id, attempt } = delivery;
+    if (hasFailed) report('conclave:job-failed', () => ({ queue: layout.title, id, attempt, error }));
+    this.#report(error, delivery);
+  }
+
+  /** Checks whether an error stops the worker. An error that concerns only one delivery never does. */
+  #isFatal(error: unknown, delivery: Delivery<T> | undefined): boolean {
+    if (delivery && !isConclaveError(error, 'AUTH', 'CLOSED', 'SESSION_LOST')) return false;
+    return !isTransient(this.#context.connection, error, 'HOLD_LOST', 'CONFLICT');
+  }
+
+  #reportWhileWaiting(error: unknown): void {
+    if (isSpaceExceeded(error)) {
+      const now = this.#context.connection.runtime.now();
+      if (now - this.#quotaReportedAt < quotaReportMs) return;
+      this.#quotaReportedAt = now;
+    }
+    outsideCallbacks(() => this.#report(error));
+  }
+
+  #report(error: unknown, delivery?: Delivery<T>): void {
+    const { onError } = this.#options;
+    try {
+      inOwnContext(() => onError?.(error, delivery));
+    } catch (thrown) {
+      this.stop.abort(thrown);
+    }
   }
 }

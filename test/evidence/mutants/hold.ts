@@ -525,6 +525,13 @@ export const holdMutants: readonly Mutant[] = [
     test: 'election-8',
   },
   {
+    name: 'an async context leaks into the next lead callback',
+    file: 'src/hold/whenever-held.ts',
+    find: 'inOwnContext(() => onError(outcome.error));',
+    replace: 'onError(outcome.error);',
+    test: 'lead-context',
+  },
+  {
     name: 'lead does not stop on close',
     file: 'src/hold/whenever-held.ts',
     find: 'lifetime.abortOn(connection.closing);',

@@ -1,7 +1,7 @@
 import { checkIntegerRange } from '../../../base/numbers.js';
 import { checkOptions, settledWithin } from '../../../base/wait.js';
 import { whenAborted } from '../../../base/when-aborted.js';
-import type { ClientContext } from '../../../hold/client-context.js';
+import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
 import { defaultDrainTimeoutMs, knownOptions, type Receive, work } from '../work.js';
 import { type HandlerProcess, handlerVariable } from './handler-process.js';
@@ -16,20 +16,19 @@ const releaseTimeoutMs = 1_000;
 
 /** Runs `work` with the default export of a module as the handler, in child processes. See `Queue.work`. */
 export async function workInProcesses<T>(
-  connection: ClientContext,
-  queue: string,
+  context: QueueContext,
   receive: Receive<T>,
   module: URL,
   options: ProcessWorkOptions,
 ): Promise<void> {
-  const title = `${queue}: work`;
+  const title = `${context.layout.title}: work`;
   checkOptions(options, [...knownOptions, 'execArgv', 'maxJobsPerProcess'], title);
   const { execArgv = [], maxJobsPerProcess: maxJobs = Infinity, ...workOptions } = options;
   checkModule(module, title);
   checkExecArgv(execArgv, title);
   if (maxJobs !== Infinity) checkIntegerRange(maxJobs, `${title}: maxJobsPerProcess`);
 
-  const { runtime } = connection;
+  const { runtime } = context.connection;
   const graceMs = options.drainTimeoutMs ?? defaultDrainTimeoutMs;
   const pool = new Pool(title, { runtime, url: module.href, execArgv, graceMs, maxJobs });
   /** The processes assigned to jobs whose handlers have not started yet. */
@@ -49,10 +48,10 @@ export async function workInProcesses<T>(
   };
 
   /** Acquires a process before claiming, so that loading uses up neither an attempt nor `timeoutMs`. */
-  const receiveWithProcess: Receive<T> = async (wait, onError) => {
+  const receiveWithProcess: Receive<T> = async (wait, slot) => {
     for (;;) {
-      const child = await pool.acquire(wait.signal, onError);
-      const delivery = await receive(wait, onError).catch((error: unknown) => {
+      const child = await pool.acquire(wait.signal, slot.onError);
+      const delivery = await receive(wait, slot).catch((error: unknown) => {
         pool.release(child);
         throw error;
       });
@@ -76,7 +75,7 @@ export async function workInProcesses<T>(
   };
 
   try {
-    await work(connection, queue, receiveWithProcess, handler, workOptions);
+    await work(context, receiveWithProcess, handler, workOptions);
   } finally {
     const interrupted = [...unsettled];
     await pool.close();

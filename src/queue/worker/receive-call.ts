@@ -1,0 +1,36 @@
+import { ResourceExhaustedError } from '../../base/errors.js';
+import type { Wait } from '../../base/wait.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
+import type { StartToken } from './at-rate.js';
+
+/** A request for one job. */
+export interface ReceiveCall {
+  readonly wait: Wait;
+  /** Undefined for a call of `Queue.receive`. */
+  readonly worker: WorkerSlot | undefined;
+}
+
+/** One of the `concurrency` loops of a `work` call. */
+export interface WorkerSlot {
+  /** Undefined if the worker has no `rate`. */
+  readonly token: StartToken | undefined;
+  /** Called with errors after which the call keeps waiting. */
+  readonly onError: (error: unknown) => void;
+}
+
+/**
+ * Records a transient error for the call's timeout message. A worker is also notified if etcd is over quota,
+ * because that lasts until an operator intervenes.
+ */
+export function noteRetry({ wait, worker }: ReceiveCall, queue: string, cause: unknown): void {
+  if (!isSpaceExceeded(cause)) {
+    wait.waitReason = `; ${String(cause)}`;
+    return;
+  }
+  const text =
+    'no job can be claimed while etcd is over quota (NOSPACE). Raise the quota, or compact and defragment ' +
+    'etcd (clear() and deadLetters.dropAll() still free space), then run "etcdctl alarm disarm". ' +
+    'See "etcd is over quota" in docs/operations/runbooks.md.';
+  wait.waitReason = `; ${text}`;
+  worker?.onError(new ResourceExhaustedError(`${queue}: ${text}`, { cause }));
+}
