@@ -4,9 +4,9 @@ import type { ClientContext } from '../../hold/client-context.js';
 import type { Reservation, TokenSupply } from '../../hold/token-supply.js';
 
 /**
- * The rate limit token for the next job of one worker slot. It is reserved once a job is ready, before the job
- * is claimed, and spent when the handler starts. A throttled job therefore stays in the queue, and an idle
- * worker holds no token.
+ * The rate limit token for the next job of one worker slot. It is reserved once a job is ready, before the
+ * job is claimed, and spent when the handler starts. A throttled job therefore stays in the queue, and an
+ * idle worker holds no token.
  */
 export class StartToken {
   readonly supply: TokenSupply;
@@ -62,7 +62,7 @@ export class StartToken {
     this.#reservation = undefined;
   }
 
-  /** Spends the token. Returns false if it has expired since the claim, in which case no handler may start. */
+  /** Spends the token. Returns false if it has expired, in which case no handler may start. */
   spend(): boolean {
     const isReserved = this.tryReserve();
     this.#reservation?.spend();
@@ -71,9 +71,9 @@ export class StartToken {
   }
 
   /**
-   * Tries to replace an expired token. After a single expiry this fails, so that the job returns to the queue.
-   * If tokens keep expiring, for example because validation is slow, it waits for a new token with the job
-   * claimed, because no job would ever start otherwise.
+   * Tries to replace an expired token. After a single expiry this fails, so that the job returns to the
+   * queue. If tokens keep expiring, for example because validation is slow, it waits for a new token with the
+   * job claimed, because no job would ever start otherwise.
    *
    * @returns true if a token was spent
    */

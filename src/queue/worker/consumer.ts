@@ -21,9 +21,9 @@ import { noteRetry, type ReceiveCall } from './receive-call.js';
 
 /** The maximum number of jobs that one transaction claims. */
 const maxClaims = 16;
-/** Floors are moved once per this many claims. The choice is random, so the rate holds across all processes. */
+/** Floors move once per this many claims, at random, so that the rate holds across all processes. */
 const claimsPerFloorMove = 128;
-/** How often a process that the quarantine blocks searches again, because another one may claim the suspect. */
+/** How often to search again while the quarantine blocks, because another process may claim the suspect. */
 const quarantinePollMs = 1_000;
 
 /** A call that has no job yet. */
@@ -68,7 +68,7 @@ export class Consumer {
   #idleWorker: IdleWorker | undefined;
   /** Aborts when no call is pending. */
   #unneeded = new AbortController();
-  /** Aborts when a call, a token or the end of a job may allow a claim that the current fetch could not make. */
+  /** Aborts when a new call, a token or a finished job may unblock the current fetch. */
   #changed = new Cancellation();
 
   constructor(
@@ -86,7 +86,7 @@ export class Consumer {
   }
 
   /**
-   * Returns the next job. Rejects as soon as the wait is aborted; a job that arrives later returns to the queue.
+   * Returns the next job. Rejects as soon as the wait is aborted, and releases a job that arrives later.
    *
    * @param permit released when the job has finished, or when it is certain that no job was claimed with it
    */
