@@ -2,8 +2,8 @@ import { toText } from '../base/bytes.js';
 import { CompactedError } from '../base/errors.js';
 import { checkOptions } from '../base/wait.js';
 import { decodeName, folderPrefix } from '../base/keys.js';
-import { get, range, type GetOp, prefixEnd } from '../store/model/operations.js';
-import { toBytes } from '../base/bytes.js';
+import { prefix } from '../store/model/operations.js';
+import { type ScanPage, scanPage, type ScanPosition } from '../store/read/scan.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { ClientContext } from './client-context.js';
@@ -83,19 +83,17 @@ async function* byFolder(
  * the meantime, the remaining pages are read at the current revision.
  */
 async function* keysBelow(store: Store, start: string): AsyncGenerator<KeyValue, void, undefined> {
-  const end = prefixEnd(toBytes(start));
-  let from = toBytes(start);
+  const keys = prefix(start);
   let revision = 0n;
-  while (true) {
-    const page: GetOp = get(range(from, end), { limit: pageSize, revision });
-    const { header, kvs, more } = await store.do(page).catch((error: unknown) => {
-      if (!(error instanceof CompactedError)) throw error;
-      return store.do({ ...page, revision: 0n });
-    });
-    yield* kvs;
-    const last = kvs.at(-1);
-    if (!more || !last) return;
-    if (revision === 0n) revision = header.revision;
-    from = new Uint8Array([...last.key, 0]);
+  for (let next: ScanPosition | undefined = { from: keys.key }; next;) {
+    const position = next;
+    const page: ScanPage = await scanPage(store, keys, position, { pageSize, revision }).catch(
+      (error: unknown) => {
+        if (!(error instanceof CompactedError)) throw error;
+        return scanPage(store, keys, position, { pageSize });
+      },
+    );
+    yield* page.kvs;
+    ({ revision, next } = page);
   }
 }

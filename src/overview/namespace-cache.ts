@@ -3,6 +3,7 @@ import { isConclaveError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
 import { keyText, type KeyText } from '../store/model/key-text.js';
 import { mirrorChanges, type RangeChange, type RangeState } from '../store/read/mirror.js';
+import { scanPage } from '../store/read/scan.js';
 import { prefix } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
@@ -136,14 +137,12 @@ export class NamespaceCopy {
 /** All at the revision of the first page. @throws as `Store.get` */
 async function readByPages(store: Store, start: string, signal: AbortSignal): Promise<RangeState> {
   const all = prefix(start);
-  let page = await store.get(all, { limit: keysPerRead, signal });
-  const { revision } = page.header;
+  const options = { pageSize: keysPerRead, signal };
+  let page = await scanPage(store, all, { from: all.key }, options);
+  const { revision } = page;
   const kvs = [...page.kvs];
-  for (let last = kvs.at(-1); page.more && last; last = kvs.at(-1)) {
-    page = await store.get(
-      { ...all, key: new Uint8Array([...last.key, 0]) },
-      { limit: keysPerRead, revision, signal },
-    );
+  while (page.next) {
+    page = await scanPage(store, all, page.next, { ...options, revision });
     kvs.push(...page.kvs);
   }
   return { revision, kvs };

@@ -1,7 +1,9 @@
 import { toText } from '../base/bytes.js';
 import type { Runtime } from '../base/runtime.js';
 import { bodyIn } from '../queue/model/records.js';
-import { priorities, QueueLayout } from '../queue/model/keys.js';
+import { QueueLayout } from '../queue/model/keys.js';
+import { idIn } from '../queue/model/lane.js';
+import { countReads, countsIn } from '../queue/read/counts.js';
 import { get, type GetOp, prefix } from '../store/model/operations.js';
 import type { GetResult, KeyValue } from '../store/model/results.js';
 import { BacklogAges } from './backlog-ages.js';
@@ -63,24 +65,17 @@ export class CountedQueue {
     this.#name = name;
   }
 
-  /** Each lane tells with its first key how many there are. */
   reads(): readonly GetOp[] {
     const { layout } = this;
     const count = (start: string): GetOp => get(prefix(start), { countOnly: true });
-    const first = (start: string): GetOp => get(prefix(start), { limit: 1, keysOnly: true });
     return [
       count(layout.jobs),
-      first(layout.delayed),
-      count(`${layout.prefix}group/`),
-      count(layout.held),
-      count(layout.dead),
       get(prefix(layout.active), { limit: mostRunningKeys, keysOnly: true }),
-      count(layout.waiting),
       count(layout.maintenance),
-      count(`${layout.prefix}upkeep/`),
+      count(layout.legacyMaintenance),
       count(layout.schedules),
       get(layout.paused),
-      ...priorities.map((priority) => first(layout.ready.lane(priority).prefix)),
+      ...countReads(layout),
     ];
   }
 
@@ -89,39 +84,32 @@ export class CountedQueue {
     const key = this.#oldestIn(results);
     if (key === undefined || key === this.#oldest?.key) return undefined;
     // At the revision of the results: in a busy queue it has ended since.
-    return get(this.layout.jobs + key.slice(key.lastIndexOf('/') + 1), { revision });
+    return get(this.layout.job(idIn(key)), { revision });
   }
 
   /** @param results of `reads` @param body what `readOfOldest` has found */
   take(results: readonly GetResult[], revision: bigint, body: KeyValue | undefined): void {
-    const [all, delayed, grouped, held, dead, active, workers, ...rest] = results;
-    const [keepers, upkeep, schedules, paused, ...lanes] = rest;
+    const [all, active, keepers, upkeep, schedules, paused, ...counted] = results;
+    const { jobs: queued, workers, due } = countsIn(this.layout, counted);
     const now = this.#runtime.now();
     const numberOf = (result: GetResult | undefined): number => result?.count ?? 0;
-    const jobs = {
-      ready: lanes.reduce((sum, { count }) => sum + count, 0),
-      grouped: numberOf(grouped),
-      delayed: numberOf(delayed),
-      held: numberOf(held),
-      running: this.#runningIn(active),
-      dead: numberOf(dead),
-    };
+    const { ready, grouped, delayed, held, dead } = queued;
+    const jobs = { ready, grouped, delayed, held, running: this.#runningIn(active), dead };
     const pause = paused?.kvs[0];
     const claims = numberOf(active) - jobs.running;
-    const isIdle = jobs.ready > 0 && claims + numberOf(workers) === 0 && !pause;
+    const isIdle = jobs.ready > 0 && claims + workers === 0 && !pause;
     this.#idleSince = isIdle ? (this.#idleSince ?? now) : undefined;
     const key = this.#oldestIn(results);
-    const seenAt = this.#ages.see(key && this.#placeIn(key), revision, this.#runtime.wallNow());
+    const seenAt = this.#ages.see(key && this.layout.arrivalIn(key), revision, this.#runtime.wallNow());
     if (key !== this.#oldest?.key) this.#oldest = key === undefined ? undefined : oldestOf(key, body, seenAt);
-    const [next] = delayed?.kvs ?? [];
     this.counts = {
       ...{ namespace: this.#namespace, name: this.#name, jobs, claims, paused: pause },
-      workers: numberOf(workers),
+      workers,
       keepers: numberOf(keepers) + numberOf(upkeep),
       schedules: numberOf(schedules),
       oldestSince: this.#oldest?.since,
       oldestEnqueuedAt: this.#oldest?.enqueuedAt,
-      due: next && this.layout.dueIn(toText(next.key)),
+      due,
       perMinute: this.rates?.sample(now, numberOf(all)),
       idleMs: this.#idleSince === undefined ? 0 : now - this.#idleSince,
     };
@@ -129,19 +117,14 @@ export class CountedQueue {
 
   #runningIn(active: GetResult | undefined): number {
     if (!active) return 0;
-    const isJob = ({ key }: KeyValue): boolean => !toText(key).slice(this.layout.active.length).includes('/');
+    const isJob = ({ key }: KeyValue): boolean => this.layout.parse(toText(key))?.role === 'running';
     return active.more ? Math.ceil(active.count / 2) : active.kvs.filter(isJob).length;
   }
 
-  /** Keys of jobs begin with the revision at which they came. */
   #oldestIn(results: readonly GetResult[]): string | undefined {
-    const lanes = results.slice(-priorities.length);
-    const firsts = lanes.flatMap(({ kvs }) => kvs.map(({ key }) => toText(key)));
-    return firsts.sort((a, b) => (this.#placeIn(a) < this.#placeIn(b) ? -1 : 1))[0];
-  }
-
-  #placeIn(key: string): string {
-    return key.slice(this.layout.ready.prefix.length + 2);
+    const { layout } = this;
+    const { firstReady } = countsIn(layout, results.slice(-countReads(layout).length));
+    return [...firstReady].sort((a, b) => (layout.arrivalIn(a) < layout.arrivalIn(b) ? -1 : 1))[0];
   }
 }
 

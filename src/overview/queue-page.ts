@@ -1,16 +1,15 @@
-import { toBytes, toText } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
 import { exactDurationText } from '../base/format.js';
 import type { Conclave } from '../conclave.js';
-import { type DeadLetter, letterIn } from '../queue/read/dead-letter.js';
+import type { DeadLetter } from '../queue/read/dead-letter.js';
 import type { FailedAttempt } from '../queue/model/attempts.js';
-import type { JobInfo } from '../queue/read/jobs.js';
+import { detailsOf } from '../queue/read/error-details.js';
+import type { JobInfo } from '../queue/read/job-info.js';
+import { type ListedJob, listJobs, type ValueReader } from '../queue/read/jobs.js';
 import { QueueLayout } from '../queue/model/keys.js';
 import type { Schedule } from '../queue/schedule/schedule.js';
-import { prefixEnd, range } from '../store/model/operations.js';
 import type { JobView, Page, Problem, ScheduleView } from './views.js';
 
-/** Values may be large. */
 const jobsPerPage = 20;
 const longestValue = 2_000;
 
@@ -26,19 +25,16 @@ export async function readQueuePage(
   conclave: Conclave,
   name: string,
   { state, after }: { readonly state: JobView['state']; readonly after: string | undefined },
+  read: ValueReader,
 ): Promise<QueuePage> {
   const queue = conclave.queue(name);
+  const layout = new QueueLayout(conclave.namespace, name);
   const [schedules, jobs] = await Promise.all([
     queue.schedules().catch(nothingOfNewerVersions),
-    state === 'dead'
-      ? deadLetters(conclave, name, after)
-      : queue.jobs({ state, after, limit: jobsPerPage }).then(
-          ({ jobs: rows, next }) => ({
-            rows: rows.map(jobView),
-            ...(next !== undefined && { next }),
-          }),
-          nothingOfNewerVersions,
-        ),
+    listJobs(conclave.store, layout, { state, after, limit: jobsPerPage }, read).then(
+      ({ jobs: rows, next }) => ({ rows: rows.flatMap(rowsOf), ...(next !== undefined && { next }) }),
+      nothingOfNewerVersions,
+    ),
   ]);
   const page = { schedules: schedules?.map(scheduleView) ?? [], jobs: jobs ?? { rows: [] } };
   if (schedules && jobs) return page;
@@ -54,29 +50,21 @@ function nothingOfNewerVersions(error: unknown): undefined {
   throw error;
 }
 
-async function deadLetters(
-  { store, namespace }: Conclave,
-  name: string,
-  after: string | undefined,
-): Promise<QueuePage['jobs']> {
-  const { dead } = new QueueLayout(namespace, name);
-  if (after !== undefined && !after.startsWith(dead))
-    throw new RangeError('after must be the `next` value of a previous page');
-  const from = after === undefined ? dead : `${after}\0`;
-  const { kvs, more } = await store.get(range(from, prefixEnd(toBytes(dead))), { limit: jobsPerPage });
-  const last = kvs.at(-1);
-  return { rows: kvs.map(letterIn).map(deadView), ...(more && last && { next: toText(last.key) }) };
+function rowsOf(job: ListedJob): readonly JobView[] {
+  if (job.state === 'completed' || job.state === 'cancelled') return [];
+  return [job.state === 'dead' ? deadView(job) : jobView(job)];
 }
 
 function jobView(job: JobInfo): JobView {
   const { id, state, value, priority, group, enqueuedAt, runAt, after, running } = job;
-  const { attempts, failures, crashes, errors } = job;
+  const { attempts, failures, crashes, errors, nextRun } = job;
   return {
     ...{ id, state, value: textOf(value), priority, attempts, failures, crashes },
     ...(group !== undefined && { group }),
     ...timeOf('enqueuedAt', enqueuedAt),
     ...timeOf('runAt', runAt),
     ...(after && { after }),
+    ...(nextRun && { nextValue: textOf(nextRun.value) }),
     errors: errors.map(errorView),
     ...(running?.holder && { worker: running.holder }),
     ...(running?.since !== undefined && { runningSince: running.since }),
@@ -94,12 +82,10 @@ function deadView({ id, value, reason, error, errors, attempts, enqueuedAt, died
   };
 }
 
-function errorView({
-  attempt,
-  failedAt,
-  error = 'no reason given',
-}: FailedAttempt): JobView['errors'][number] {
-  return { attempt, ...timeOf('at', failedAt), error };
+function errorView(failure: FailedAttempt): JobView['errors'][number] {
+  const { attempt, failedAt, error = 'no reason given' } = failure;
+  const details = detailsOf(failure).join('\n');
+  return { attempt, ...timeOf('at', failedAt), error, ...(details !== '' && { details }) };
 }
 
 /** 1970 stands for what cannot be read; a time that is none is left out. */

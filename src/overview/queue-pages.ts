@@ -1,6 +1,7 @@
 import { isConclaveError } from '../base/errors.js';
 import { settledWithin } from '../base/wait.js';
 import type { Conclave } from '../conclave.js';
+import { JobValueCache } from './job-value-cache.js';
 import { type QueuePage, readQueuePage } from './queue-page.js';
 import type { ViewRequest } from './views.js';
 
@@ -11,11 +12,14 @@ const freshMs = 900;
 /** So long a newer page is waited for: the store may be away, and that is not known yet. */
 const patienceMs = 1_000;
 const mostKept = 100;
+/** Only this many of the most recently viewed pages keep the stored values of their jobs. */
+const maxCachedPages = 10;
 
 export const emptyPage: QueuePage = { schedules: [], jobs: { rows: [] } };
 
 interface Kept {
   page?: QueuePage;
+  values?: JobValueCache | undefined;
   /** The latest read, and when it has ended: Infinity while it is under way. */
   reading?: Promise<void>;
   readAt: number;
@@ -52,6 +56,8 @@ export class QueuePages {
     this.#kept.set(id, kept);
     const [oldest = id] = this.#kept.keys();
     if (this.#kept.size > mostKept) this.#kept.delete(oldest);
+    const stale = [...this.#kept.values()].at(-1 - maxCachedPages);
+    if (stale) stale.values = undefined;
     return kept;
   }
 
@@ -59,7 +65,8 @@ export class QueuePages {
     kept.readAt = Infinity;
     try {
       await using there = this.#conclave.inNamespace(thing.namespace);
-      kept.page = await readQueuePage(there, thing.name, { state, after });
+      const values = (kept.values ??= new JobValueCache());
+      kept.page = await readQueuePage(there, thing.name, { state, after }, (...args) => values.read(...args));
     } catch (error) {
       if (!isConclaveError(error, 'UNAVAILABLE')) throw error;
     } finally {

@@ -95,7 +95,15 @@ export interface JobView {
   readonly attempts: number;
   readonly failures: number;
   readonly crashes: number;
-  readonly errors: readonly { readonly attempt: number; readonly at?: string; readonly error: string }[];
+  readonly errors: readonly {
+    readonly attempt: number;
+    readonly at?: string;
+    readonly error: string;
+    /** The error's code, causes and stack frames, one per line. */
+    readonly details?: string;
+  }[];
+  /** The value of the pending next run, in the same form as `value`. */
+  readonly nextValue?: string;
   /** Of one that runs. */
   readonly worker?: Holder;
   readonly runningSince?: string;

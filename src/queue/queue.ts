@@ -20,7 +20,8 @@ import type { Delivery } from './worker/delivery.js';
 import { type Enqueued, Enqueuer } from './enqueue/enqueuer.js';
 import { type QueueEvent, queueEvents } from './read/events.js';
 import { type FlowOptions, prepareFlow } from './enqueue/flow.js';
-import { getJob, type JobInfo, type JobPage, type JobsOptions, listJobs } from './read/jobs.js';
+import { getJob, type JobEnd, type JobInfo } from './read/job-info.js';
+import { type JobPage, type JobsByState, type JobsOptions, listJobs } from './read/jobs.js';
 import { forceRelease } from './manage/force-release.js';
 import { GroupPromotion } from './maintenance/promote-grouped.js';
 import { inspect, type QueueState } from './read/inspect.js';
@@ -43,7 +44,7 @@ import type { Schedule } from './schedule/schedule.js';
 import { type NewSchedule, type ScheduleOptions, Schedules } from './schedule/schedules.js';
 import { Search } from './model/search.js';
 import type { QueueContext } from './model/context.js';
-import { type JobEnd, waitFor } from './read/wait-for.js';
+import { waitFor } from './read/wait-for.js';
 import { Maintenance } from './maintenance/maintenance.js';
 import { type Receive, work, type WorkOptions } from './worker/work.js';
 
@@ -387,6 +388,7 @@ export class Queue<T = unknown> {
 
   /**
    * Returns the current state of a job, or its outcome if it has finished and the outcome is still retained.
+   * If the job has finished and its pending next run is not enqueued yet, returns that run as a `held` job.
    *
    * @returns undefined if there is no such job, or nothing about it is retained
    * @throws ConflictError if a newer version of Conclave wrote the job
@@ -397,13 +399,20 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Lists unfinished jobs one page at a time, in queue order. For dead-letter jobs, use `deadLetters.list()`.
+   * Lists the jobs in one state, one page at a time. Each page is a snapshot at one revision. Waiting jobs are
+   * listed in queue order, and other jobs by id.
    *
    * @throws TypeError or RangeError for invalid options, before any I/O
    * @throws the same errors as `get`
    */
-  async jobs(options: JobsOptions = {}): Promise<JobPage> {
-    return listJobs(this.#context, options);
+  async jobs<State extends keyof JobsByState>(
+    options: JobsOptions<State> & { readonly state: State },
+  ): Promise<JobPage<JobsByState[State]>>;
+  /** Lists unfinished jobs one page at a time, in queue order. The default state is `ready`. */
+  async jobs(options?: JobsOptions<JobInfo['state'] | 'waiting'>): Promise<JobPage>;
+  async jobs(options: JobsOptions<keyof JobsByState> = {}): Promise<JobPage<unknown>> {
+    this.#connection.closing.throwIfAborted();
+    return listJobs(this.#connection.store, this.#context.layout, options);
   }
 
   /**
@@ -461,6 +470,9 @@ export class Queue<T = unknown> {
    * Waits for a job to finish and returns its outcome. Resolves immediately if the job has already finished.
    * A dead-letter job counts as finished until it is retried. Costs one read and one single-key watch,
    * however long the job takes, and keeps waiting while etcd is unreachable.
+   *
+   * If the job has a pending next run (`replace`), waits for that run, and reports `cancelled` if it is
+   * dropped. It does not wait for runs that are requested after that one has been enqueued.
    *
    * If the job was enqueued without an `id`, its completion is retained only if it has a result. If nothing
    * is retained, because `keepMs` is 0 or etcd was over quota, a job that was canceled but still acknowledged

@@ -15,18 +15,40 @@ export interface FailedAttempt {
   readonly failedAt: Date;
   /** The error message, or `undefined` if the worker gave no reason. */
   readonly error: string | undefined;
+  /** The error's `code`, such as `ECONNREFUSED`, if it has one. */
+  readonly code?: string;
+  /**
+   * The errors behind this one, outermost first: the `cause` chain, and the first of the `errors` of an
+   * AggregateError. It has at most four entries of 200 characters.
+   */
+  readonly causes?: readonly { readonly error: string; readonly code?: string }[];
+  /** The first 1,200 characters of the stack frames, without the message. Only the latest attempt has them. */
+  readonly stack?: string;
 }
 
 /** A failure of the current attempt, in the form in which it is stored. */
 export type StoredFailure = Omit<StoredError, 'attempt'>;
 
-/** The limits on a job's stored errors, which every search for jobs reads. */
+/**
+ * The limits on a job's stored errors, which every search for jobs reads. Even if every character needs six
+ * bytes in JSON, they keep a record under 40 kB.
+ */
 const maxErrors = 10;
 const maxErrorBytes = 4_000;
+const maxCauses = 4;
+const maxLength = { error: 1_000, cause: 200, code: 40, stack: 1_200 };
 
 /** Captures what a handler threw. Never throws. @param error undefined if the worker gave no reason */
 export function storedFailure(runtime: Runtime, error: unknown): StoredFailure {
-  return { at: runtime.wallNow(), ...(error !== undefined && { error: errorText(error) }) };
+  const at = runtime.wallNow();
+  if (error === undefined) return { at };
+  const causes = causesOf(error);
+  const stack = framesOf(error);
+  return {
+    ...{ at, error: errorText(error), ...codeOf(error) },
+    ...(causes.length > 0 && { causes }),
+    ...(stack !== '' && { stack }),
+  };
 }
 
 /**
@@ -34,15 +56,66 @@ export function storedFailure(runtime: Runtime, error: unknown): StoredFailure {
  * are dropped: the first errors show the cause, and the last ones show the current situation.
  */
 export function withFailure(record: JobRecord, failure: StoredFailure): readonly StoredError[] {
-  const errors = [...(record.errors ?? []), { attempt: attemptOf(record), ...failure }];
+  const attempt = attemptOf(record);
+  const errors = [...(record.errors ?? []), { attempt, ...failure }].map(withoutStack);
   const isTooMuch = (): boolean =>
     errors.length > maxErrors || Buffer.byteLength(JSON.stringify(errors)) > maxErrorBytes;
   while (errors.length > 2 && isTooMuch()) errors.splice(Math.floor(errors.length / 2), 1);
-  return errors;
+  return [...errors.slice(0, -1), { attempt, ...failure }];
 }
 
 export function failedAttemptsIn({ errors = [] }: JobRecord): readonly FailedAttempt[] {
-  return errors.map(({ attempt, at, error }) => ({ attempt, failedAt: toDate(at), error }));
+  return errors.map(({ attempt, at, error, ...details }) => ({
+    attempt,
+    failedAt: toDate(at),
+    error,
+    ...details,
+  }));
+}
+
+function withoutStack(error: StoredError): StoredError {
+  const copy = { ...error };
+  delete copy.stack;
+  return copy;
+}
+
+/** Omits a cause that adds nothing to the text of the error that wraps it, such as the reason of a FailJob. */
+function causesOf(error: unknown): NonNullable<StoredError['causes']> {
+  const chain = new Set([error]); // the loop also visits what it adds, and a cycle adds nothing
+  for (const link of chain) {
+    for (const cause of [fieldOf(link, 'cause'), fieldOf(fieldOf(link, 'errors'), '0')])
+      if (cause !== undefined && cause !== null && chain.size <= maxCauses) chain.add(cause);
+  }
+  const links = [...chain].map((link) => ({ error: errorText(link), ...codeOf(link) }));
+  return links
+    .slice(1)
+    .filter((link, i) => link.code !== undefined || !links[i]?.error.endsWith(link.error))
+    .map((link) => ({ ...link, error: truncate(link.error, maxLength.cause) }));
+}
+
+function codeOf(error: unknown): { readonly code?: string } {
+  const code = fieldOf(error, 'code');
+  const isCode = typeof code === 'string' || typeof code === 'number';
+  return isCode ? { code: truncate(String(code), maxLength.code) } : {};
+}
+
+function framesOf(error: unknown): string {
+  const stack = fieldOf(error, 'stack');
+  const start = typeof stack === 'string' ? stack.indexOf('\n    at ') : -1;
+  return start < 0 ? '' : truncate(String(stack).slice(start + 1), maxLength.stack);
+}
+
+/** Reads a property of a thrown value, whose getters may throw. */
+function fieldOf(value: unknown, name: string): unknown {
+  try {
+    return typeof value === 'object' && value !== null ? Reflect.get(value, name) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function truncate(text: string, length: number): string {
+  return text.length > length ? `${text.slice(0, length)}...` : text;
 }
 
 /** Describes any thrown value in about 1,000 characters at most, since it may contain a whole response. */
@@ -53,7 +126,7 @@ export function errorText(error: unknown): string {
   } catch {
     text = `the thrown value cannot be converted to a string: ${typeof error}`;
   }
-  return text.length > 1_000 ? `${text.slice(0, 1_000)}...` : text;
+  return truncate(text, maxLength.error);
 }
 
 /** Formats an object that is not an error as JSON, or with `inspect` if it is not JSON-serializable. */

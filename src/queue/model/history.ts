@@ -14,7 +14,7 @@ export interface Span {
 
 /**
  * Finds the revision at which a key was deleted by binary search, in about 20 reads per million revisions. A
- * compacted revision counts as earlier than the deletion.
+ * compacted revision counts as earlier than the deletion, and a key that was created again counts as deleted.
  */
 export async function deletionOf(
   context: QueueContext,
@@ -22,11 +22,15 @@ export async function deletionOf(
   { from, to }: Span,
   signal: AbortSignal,
 ): Promise<bigint> {
-  if (to - from <= 1n) return to;
-  const revision = (from + to) / 2n;
-  const past = await readHistory(context, [get(key, { revision, keysOnly: true })], signal);
-  const isGone = past !== undefined && past[0].kvs.length === 0;
-  return deletionOf(context, key, isGone ? { from, to: revision } : { from: revision, to }, signal);
+  let [before, after] = [from, to];
+  while (after - before > 1n) {
+    const revision = (before + after) / 2n;
+    const past = await readHistory(context, [get(key, { revision, keysOnly: true })], signal);
+    const isGone = past?.[0].kvs.every(({ createRevision }) => createRevision > from);
+    if (isGone) after = revision;
+    else before = revision;
+  }
+  return after;
 }
 
 /**

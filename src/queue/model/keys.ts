@@ -1,6 +1,6 @@
 import { decodeName, encodeName, linePrefix, placeText } from '../../base/keys.js';
 import { Lane } from './lane.js';
-import type { WaitingState } from './state.js';
+import type { State, WaitingState } from './state.js';
 
 /** The job priorities, in the order in which their jobs are claimed. */
 export const priorities: readonly number[] = [9, 8, 7, 6, 5, 4, 3, 2, 1, 0];
@@ -9,7 +9,8 @@ export const priorities: readonly number[] = [9, 8, 7, 6, 5, 4, 3, 2, 1, 0];
 const latestMs = 8.64e15;
 
 /** The role of a key that belongs to one job. */
-export type KeyRole = WaitingState | 'running' | 'claim' | 'body' | 'dead' | 'result' | 'cancel';
+export type KeyRole =
+  WaitingState | 'running' | 'claim' | 'body' | 'dead' | 'result' | 'cancel' | 'cancelled';
 
 const roles: ReadonlyMap<string, KeyRole> = new Map([
   ['job', 'body'],
@@ -21,6 +22,7 @@ const roles: ReadonlyMap<string, KeyRole> = new Map([
   ['dead', 'dead'],
   ['result', 'result'],
   ['cancel', 'cancel'],
+  ['cancelled', 'cancelled'],
 ]);
 
 /** The keys of a queue, as described in `docs/reference/keys.md`. */
@@ -110,6 +112,26 @@ export class QueueLayout {
   /** Returns the prefix of the keys at which jobs wait in this state. */
   prefixOf(state: WaitingState): string {
     return state === 'ready' ? this.ready.prefix : this[state];
+  }
+
+  /**
+   * Returns the prefixes under which the jobs in a state are stored, in queue order. `results` has both
+   * completed and canceled jobs.
+   *
+   * @param group restricts `grouped` to the lanes of one group
+   */
+  prefixesOf(state: Exclude<State, 'absent'>, group?: string): readonly string[] {
+    if (state === 'completed') return [this.results];
+    if (state === 'cancelled') return [this.cancelled, this.results];
+    if (state === 'running') return [this.active];
+    const lanesOf = (lanes: Lanes): string[] => priorities.map((priority) => lanes.lane(priority).prefix);
+    if (state === 'ready') return lanesOf(this.ready);
+    return state === 'grouped' && group !== undefined ? lanesOf(this.group(group)) : [this[state]];
+  }
+
+  /** Returns the part of a ready job's key that sorts by arrival, whatever the priority. */
+  arrivalIn(key: string): string {
+    return key.slice(key.indexOf('/', this.ready.prefix.length) + 1);
   }
 
   /** Returns the priority and group that the key of a `ready` or `grouped` job names. */

@@ -89,6 +89,10 @@ export interface StoredError {
   readonly attempt: number;
   readonly at: number;
   readonly error?: string;
+  /** This field and the next two are described in `FailedAttempt`. */
+  readonly code?: string;
+  readonly causes?: readonly { readonly error: string; readonly code?: string }[];
+  readonly stack?: string;
 }
 
 /** The details of a delayed job. An older release may leave stale ones in the record. */

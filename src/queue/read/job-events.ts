@@ -1,13 +1,18 @@
 import { toText } from '../../base/bytes.js';
-import { decodeName } from '../../base/keys.js';
 import { toDate } from '../../base/runtime.js';
 import { readContent } from '../../line/ticket-value.js';
 import type { Holder } from '../../session/holder.js';
 import type { StoreEvent } from '../../store/model/results.js';
-import { attemptOf, bodyIn, decode, type JobRecord, recordIn } from '../model/records.js';
-import type { QueueLayout } from '../model/keys.js';
-import type { DeadReason } from '../model/moves.js';
-import { asDead, asEnd } from './wait-for.js';
+import type { KeyRole, QueueLayout } from '../model/keys.js';
+import {
+  deadAt,
+  type FinishedLocation,
+  outcomeAt,
+  waitingAt,
+  type WaitingLocation,
+} from '../model/location.js';
+import { attemptOf, bodyIn, type DeadReason, recordIn, runIn } from '../model/records.js';
+import { outcomeOf } from './job-info.js';
 
 /**
  * An event in the lifecycle of a job. Attempts are numbered from 1. Times are by the clock of the process
@@ -55,26 +60,20 @@ export type JobEvent = { readonly id: string } & (
 /** A change to a queue or to one of its jobs. */
 export type QueueChange = JobEvent | { readonly kind: 'paused' } | { readonly kind: 'resumed' };
 
-/** The changes of one revision to the keys of one job. */
-interface Changes {
-  job?: StoreEvent;
-  active?: StoreEvent;
-  claim?: StoreEvent;
-  dead?: StoreEvent;
-  result?: StoreEvent;
-  cancel?: StoreEvent;
-  /** The key at which the job waits from now on. */
-  waits?: StoreEvent;
-  /** The key at which the job has waited, deleted. */
-  left?: StoreEvent;
+/** The changes that one revision made to the keys of one job. */
+interface Changes extends Partial<Record<KeyRole, StoreEvent>> {
+  /** Where the job waits from now on. */
+  entered?: WaitingLocation;
+  /** Whether a key at which the job waited was deleted. */
+  hasLeft?: boolean;
 }
 
 /**
- * Turns all changes of one revision into events. Each transaction of a queue does one thing to a job, and the keys that it
- * puts and removes show which: see `moves.ts`, `settle.ts` and `claim.ts`. There is no event when a job that waits for its time,
- * or for others, becomes ready, when a job gets a slot of its group or is changed, or when a stored result expires.
+ * Turns the changes of one revision into events. A transaction applies at most one transition to a job, and
+ * the keys that it writes and deletes identify that transition. There is no event for a move between waiting
+ * states, a change to a waiting job, a step, or the expiry of an outcome.
  *
- * @throws ConflictError if a newer version of this library wrote it
+ * @throws ConflictError if a newer version of Conclave wrote a job
  */
 export function eventsIn(layout: QueueLayout, events: readonly StoreEvent[]): readonly QueueChange[] {
   const jobs = new Map<string, Changes>();
@@ -84,101 +83,65 @@ export function eventsIn(layout: QueueLayout, events: readonly StoreEvent[]): re
     if (key === layout.paused) {
       if (event.type === 'delete') queueChanges.push({ kind: 'resumed' });
       else if (event.kv.version === 1n) queueChanges.push({ kind: 'paused' });
-      continue;
     }
-    const place = placeIn(layout, key, event.type);
-    if (!place) continue;
-    const changes = jobs.get(place.id) ?? {};
-    changes[place.part] = event;
-    jobs.set(place.id, changes);
+    const parsed = layout.parse(key);
+    if (!parsed) continue;
+    const changes = jobs.get(parsed.id) ?? {};
+    jobs.set(parsed.id, changes);
+    const waiting = waitingAt(layout, key, event.type === 'put' ? event.kv : undefined);
+    if (!waiting) changes[parsed.role] = event;
+    else if (event.type === 'put') changes.entered = waiting;
+    else changes.hasLeft = true;
   }
-  for (const [id, changes] of jobs) {
-    const queueChange = eventIn(layout, id, changes);
-    if (queueChange) queueChanges.push(queueChange);
-  }
-  return queueChanges;
+  return [...queueChanges, ...[...jobs].flatMap(([id, changes]) => eventIn(id, changes) ?? [])];
 }
 
-function placeIn(
-  { prefix }: QueueLayout,
-  key: string,
-  type: StoreEvent['type'],
-): { readonly id: string; readonly part: keyof Changes } | undefined {
-  const [area, ...path] = key.slice(prefix.length).split('/');
-  const [first = ''] = path;
-  switch (area) {
-    case 'job':
-    case 'dead':
-    case 'result':
-    case 'cancel':
-      return { id: decodeName(first), part: area };
-    case 'active':
-      return { id: decodeName(first), part: path.length > 1 ? 'claim' : 'active' };
-    case 'held':
-    case 'ready':
-    case 'group':
-    case 'delayed':
-      return { id: decodeName(path.at(-1) ?? ''), part: type === 'delete' ? 'left' : 'waits' };
-    case undefined:
-    default:
-      return undefined;
+function eventIn(id: string, changes: Changes): JobEvent | undefined {
+  const { body, running, claim, dead, result, cancel, entered } = changes;
+  if (body?.type === 'put') {
+    if (body.kv.version > 1n) return undefined;
+    if (entered?.record.because === 'retried') return { id, kind: 'retried' };
+    const { priority = 0, group } = bodyIn(body.kv) ?? {};
+    return { id, kind: 'enqueued', priority, group, until: dueTime(entered) };
   }
-}
-
-function eventIn(layout: QueueLayout, id: string, changes: Changes): JobEvent | undefined {
-  const { job, active, claim, dead, result, cancel, waits } = changes;
-  if (job?.type === 'put') {
-    if (job.kv.version > 1n) return undefined; // changed while it waits, or a step is done
-    if (waits && recordIn(waits.kv).because === 'retried') return { id, kind: 'retried' };
-    const { priority = 0, group } = bodyIn(job.kv) ?? {};
-    return { id, kind: 'enqueued', priority, group, until: timeIn(layout, waits) };
+  if (running?.type === 'put') {
+    const { kv } = running;
+    const attempt = attemptOf(recordIn(kv));
+    return { id, kind: 'started', attempt, holder: runIn(kv).holder, fencingToken: kv.modRevision };
   }
-  if (active?.type === 'put') {
-    const { holder } = (decode(active.kv) ?? {}) as { holder?: Holder };
-    const attempt = attemptOf(recordIn(active.kv));
-    return { id, kind: 'started', attempt, holder, fencingToken: active.kv.modRevision };
-  }
-  if (dead?.type === 'put') {
-    const { reason, error } = asDead(dead.kv);
-    return { id, kind: 'dead', reason, error };
-  }
-  if (result?.type === 'put') {
-    const end = asEnd(result.kv);
-    return end.state === 'completed'
-      ? { id, kind: 'completed', result: end.result }
-      : { id, kind: 'cancelled' };
-  }
-  if (job) return endWithoutTrace(id, changes);
-  if (active && waits) return waitsAgain(layout, id, waits);
+  if (dead?.type === 'put') return finishEvent(deadAt(dead.kv));
+  if (result?.type === 'put') return finishEvent(outcomeAt(result.kv));
+  if (body) return unretainedFinishEvent(id, changes);
+  if (running && entered) return requeueEvent(entered);
   if (claim?.type === 'put' && claim.kv.version > 1n)
     return { id, kind: 'progress', value: readContent(claim.kv)?.progress };
   if (cancel?.type === 'put' && cancel.kv.version === 1n) return { id, kind: 'cancelling' };
-  if (dead) return { id, kind: 'dropped' };
-  return undefined;
+  return dead && { id, kind: 'dropped' };
 }
 
-/** For a job of which no result is kept. No event if another program has deleted only its body. */
-function endWithoutTrace(id: string, { active, cancel, left }: Changes): JobEvent | undefined {
-  if (!active) return left && { id, kind: 'cancelled' };
+function finishEvent(location: FinishedLocation): JobEvent {
+  const { id } = location;
+  const outcome = outcomeOf(location);
+  if (outcome.state === 'dead') return { id, kind: 'dead', reason: outcome.reason, error: outcome.error };
+  return outcome.state === 'completed'
+    ? { id, kind: 'completed', result: outcome.result }
+    : { id, kind: 'cancelled' };
+}
+
+/** There is no event if another application deleted only the job's body. */
+function unretainedFinishEvent(id: string, { running, cancel, hasLeft }: Changes): JobEvent | undefined {
+  if (!running) return hasLeft ? { id, kind: 'cancelled' } : undefined;
   return cancel ? { id, kind: 'cancelled' } : { id, kind: 'completed', result: undefined };
 }
 
-function waitsAgain(layout: QueueLayout, id: string, waits: StoreEvent): JobEvent {
-  const record = recordIn(waits.kv);
-  const { because, error } = record;
-  const attempt = endedAttempt(record);
-  const until = timeIn(layout, waits);
-  if (because === 'failed') return { id, kind: 'retrying', attempt, error, until };
-  return because === 'crashed' ? { id, kind: 'crashed', attempt } : { id, kind: 'returned', until };
+function requeueEvent(location: WaitingLocation): JobEvent {
+  const { id, record } = location;
+  const attempt = attemptOf(record) - 1; // the record already counts the attempt that just ended
+  const until = dueTime(location);
+  if (record.because === 'failed') return { id, kind: 'retrying', attempt, error: record.error, until };
+  return record.because === 'crashed' ? { id, kind: 'crashed', attempt } : { id, kind: 'returned', until };
 }
 
-/** The attempt that has just ended: the record counts it already. */
-function endedAttempt(record: JobRecord): number {
-  return attemptOf(record) - 1;
-}
-
-/** The time for which a delayed job waits. */
-function timeIn({ delayed }: QueueLayout, waits: StoreEvent | undefined): Date | undefined {
-  const key = waits ? toText(waits.kv.key) : '';
-  return key.startsWith(delayed) ? toDate(Number.parseInt(key.slice(delayed.length), 16)) : undefined;
+function dueTime(location: WaitingLocation | undefined): Date | undefined {
+  return location?.state === 'delayed' && location.runAt !== undefined ? toDate(location.runAt) : undefined;
 }

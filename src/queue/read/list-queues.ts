@@ -3,7 +3,7 @@ import { decodeName, folderPrefix } from '../../base/keys.js';
 import type { ClientContext } from '../../hold/client-context.js';
 import { prefix, prefixEnd } from '../../store/model/operations.js';
 
-/** See `Conclave.queues`. One short read for each queue, however many jobs it has. */
+/** See `Conclave.queues`. Costs one single-key read per queue. */
 export async function* listQueues({
   store,
   namespace,

@@ -1,9 +1,10 @@
-import type { KeyRange } from '../model/operations.js';
+import { contains, keyText, spanOf } from '../model/key-text.js';
+import { type KeyRange, prefixEnd } from '../model/operations.js';
 import type { KeyValue } from '../model/results.js';
 import type { Store } from '../store.js';
 
 export interface ScanOptions {
-  /** The maximum number of keys per page. */
+  /** The maximum number of keys per page. Any page can be shorter. */
   readonly pageSize: number;
   readonly keysOnly?: boolean;
   /** Reads every page at this revision. @default the latest revision at the time of each read */
@@ -11,18 +12,74 @@ export interface ScanOptions {
   readonly signal?: AbortSignal;
 }
 
-/** Reads a range in key order, one non-empty page at a time. */
+/** Where a scan continues. */
+export interface ScanPosition {
+  readonly from: Uint8Array;
+  /**
+   * The next read covers only the keys that share this many bytes with `from`. It affects the cost of the
+   * scan, but not its result. @default the whole rest of the range
+   */
+  readonly depth?: number | undefined;
+}
+
+export interface ScanPage {
+  /** Can be empty even though more pages follow. */
+  readonly kvs: readonly KeyValue[];
+  readonly revision: bigint;
+  /** Undefined after the last page. */
+  readonly next: ScanPosition | undefined;
+}
+
+/** The number of keys that etcd can visit for about the cost of one more request. */
+const maxSkippedKeys = 500;
+
+/** Reads a range in key order, one non-empty page at a time. See `scanPage` for the cost. */
 export async function* scan(
   store: Store,
   keys: KeyRange,
-  { pageSize, ...options }: ScanOptions,
+  options: ScanOptions,
 ): AsyncGenerator<readonly KeyValue[], void, undefined> {
-  for (let rest = keys; ;) {
-    const { kvs, more } = await store.get(rest, { ...options, limit: pageSize });
-    const last = kvs.at(-1);
-    if (!last) return;
-    yield kvs;
-    if (!more) return;
-    rest = { ...keys, key: new Uint8Array([...last.key, 0]) };
+  for (let position: ScanPosition | undefined = { from: keys.key }; position;) {
+    const { kvs, next }: ScanPage = await scanPage(store, keys, position, options);
+    if (kvs.length > 0) yield kvs;
+    position = next;
   }
+}
+
+/**
+ * Reads one page of a range, in one request.
+ *
+ * etcd visits every key in the range of a read in order to count them, whatever the limit, so paging through
+ * an open-ended range takes quadratic time. Each read is therefore confined to a key prefix, which grows by a
+ * byte when it has too many keys and shrinks by a byte when it is exhausted. The visits per key then depend
+ * on the length and the alphabet of the keys, and not on their number.
+ */
+export async function scanPage(
+  store: Store,
+  keys: KeyRange,
+  { from, depth }: ScanPosition,
+  { pageSize, ...options }: ScanOptions,
+): Promise<ScanPage> {
+  const length = depth ?? sharedLength(keys);
+  const end = depth === undefined ? undefined : endWithin(keys, from.subarray(0, depth));
+  const window = { ...keys, key: from, ...(end && { end }) };
+  const { header, kvs, more, count } = await store.get(window, { ...options, limit: pageSize });
+  const revision = options.revision || header.revision;
+  const last = kvs.at(-1);
+  if (!more || !last) return { kvs, revision, next: end && { from: end, depth: length - 1 } };
+  const nextDepth = count - kvs.length > maxSkippedKeys ? length + 1 : depth;
+  return { kvs, revision, next: { from: new Uint8Array([...last.key, 0]), depth: nextDepth } };
+}
+
+/** Returns the end of a prefix, or undefined unless it comes before the end of the range. */
+function endWithin(keys: KeyRange, start: Uint8Array): Uint8Array | undefined {
+  if (start.every((byte) => byte === 0xff)) return undefined;
+  const end = prefixEnd(start);
+  return contains(spanOf(keys), keyText(end)) ? end : undefined;
+}
+
+/** Returns the number of leading bytes that both ends of a range share. */
+function sharedLength({ key, end = key }: KeyRange): number {
+  const index = key.findIndex((byte, i) => byte !== end[i]);
+  return index < 0 ? key.length : index;
 }

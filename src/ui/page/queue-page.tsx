@@ -23,11 +23,20 @@ interface QueuePageProps {
 /** In the order in which a job goes through them. */
 const states: Readonly<Record<State, string>> = {
   delayed: 'Delayed',
-  held: 'Awaiting dependencies',
-  grouped: 'Awaiting group',
+  held: 'Held',
+  grouped: 'Grouped',
   ready: 'Ready',
   running: 'Running',
-  dead: 'Dead-letter',
+  dead: 'Dead',
+};
+
+const meanings: Readonly<Record<State, string>> = {
+  delayed: 'Waiting for their due time',
+  held: 'Waiting for other jobs to finish',
+  grouped: 'Waiting for a free slot in their group',
+  ready: 'Waiting for a worker',
+  running: 'Claimed by a worker',
+  dead: 'In the dead-letter queue',
 };
 
 /** What is shown where nobody has chosen. */
@@ -145,6 +154,7 @@ function StateLink({ state, queue, place, isHere }: StateLinkProps): JSX.Element
   return (
     <a
       href={addressOf({ view: 'queue', thing: place.thing, state })}
+      title={meanings[state]}
       aria-current={isHere ? 'true' : undefined}
       class={count === 0 ? 'none' : state}
     >
@@ -193,7 +203,7 @@ function JobName({ job: { id, group, priority, after } }: { readonly job: JobVie
 }
 
 /** Long ones, and all errors but the last, open on demand. */
-function Value({ job: { value, errors, progress } }: { readonly job: JobView }): JSX.Element {
+function Value({ job: { value, nextValue, errors, progress } }: { readonly job: JobView }): JSX.Element {
   const last = errors.at(-1);
   return (
     <>
@@ -206,9 +216,9 @@ function Value({ job: { value, errors, progress } }: { readonly job: JobView }):
         <pre>
           <Name isWhole>{indented(value)}</Name>
         </pre>
-        {errors.length > 1 && (
+        {(errors.length > 1 || last?.details !== undefined) && (
           <ol class="errors">
-            {errors.map(({ attempt, at, error }) => (
+            {errors.map(({ attempt, at, error, details }) => (
               <li key={attempt} value={attempt}>
                 {at && (
                   <small>
@@ -216,6 +226,15 @@ function Value({ job: { value, errors, progress } }: { readonly job: JobView }):
                   </small>
                 )}
                 <Name isWhole>{error}</Name>
+                {details !== undefined && (
+                  <pre>
+                    {details.split('\n').map((line, i) => (
+                      <div key={i}>
+                        <Name isWhole>{line}</Name>
+                      </div>
+                    ))}
+                  </pre>
+                )}
               </li>
             ))}
           </ol>
@@ -225,6 +244,11 @@ function Value({ job: { value, errors, progress } }: { readonly job: JobView }):
         <p class="error">
           <Name>{last.error}</Name>
         </p>
+      )}
+      {nextValue !== undefined && (
+        <small>
+          next run: <Name>{nextValue}</Name>{' '}
+        </small>
       )}
       {progress !== undefined && (
         <small>

@@ -1,4 +1,4 @@
-import type { Conclave } from '../../../index.js';
+import type { Conclave, DeadLetter } from '../../../index.js';
 import { type Command, command, type Context } from '../../command.js';
 import { oneLine } from '../../failure.js';
 import { printJson, printTable, wording } from '../../io/printing.js';
@@ -51,13 +51,18 @@ async function settle(
   print({ id, did }, did === 'retry' ? wording({ terminal: 'retried', piped: 'put back' }) : 'dropped');
 }
 
+export const deadColumns: readonly string[] = ['ID', 'REASON', 'ATTEMPTS', 'SINCE', 'ERROR'];
+
+export function deadCells({ id, reason, attempts, diedAt, error = '' }: DeadLetter): readonly string[] {
+  return [id, reason, String(attempts), diedAt.toISOString(), oneLine(error)];
+}
+
 async function list(conclave: Conclave, name: string, { isJson, reportEmpty }: Context): Promise<void> {
   const rows: (readonly string[])[] = [];
   for await (const letter of conclave.queue(name).deadLetters.list()) {
-    const { id, reason, attempts, diedAt, error = '' } = letter;
     if (isJson) printJson(letter);
-    rows.push([id, reason, String(attempts), diedAt.toISOString(), oneLine(error)]);
+    rows.push(deadCells(letter));
   }
-  if (!isJson) printTable(['ID', 'REASON', 'ATTEMPTS', 'SINCE', 'ERROR'], rows);
+  if (!isJson) printTable(deadColumns, rows);
   if (rows.length === 0) await reportEmpty(`queue ${JSON.stringify(name)} has no dead-letter jobs`);
 }

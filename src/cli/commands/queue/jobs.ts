@@ -1,43 +1,47 @@
-import type { JobInfo, JobState } from '../../../index.js';
+import type { JobInfo } from '../../../index.js';
+import { detailsOf } from '../../../queue/read/error-details.js';
+import { type ListedJob, listedStates } from '../../../queue/read/jobs.js';
+import { deadColumns, deadCells } from './dead.js';
 import { type Command, command } from '../../command.js';
 import { oneLine } from '../../failure.js';
-import { defined } from '../../args/option.js';
 import { oneOf, parseCount } from '../../args/option-values.js';
 import { describeHolder, printJson, printLine, printTable, warn } from '../../io/printing.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
 import { remaining } from './observe-state.js';
 import { summary } from './stat.js';
 
-const parseState = oneOf<JobState>(['ready', 'grouped', 'delayed', 'held', 'running']);
+const parseState = oneOf(listedStates);
 
 export const queueJobs: Command = command({
   name: 'queue jobs',
-  description: `List waiting or running jobs.
+  description: `List the jobs in one state.
 
-Jobs are listed in queue order. To list dead-letter jobs, use "conclave queue dead".`,
+Waiting jobs are listed in queue order, and other jobs by ID. The state waiting stands for ready, grouped, delayed and
+held together. Completed and cancelled jobs are listed for as long as their outcome is retained.`,
   examples: ['conclave queue jobs mails', 'conclave queue jobs mails --state delayed --limit 100 --json'],
   operands: ['NAME'],
   options: {
     state: {
       value: 'STATE',
-      description: 'one of ready, grouped, delayed, held (waiting for other jobs), running (default ready)',
+      description: `one of ${listedStates.join(', ')} (default ready)`,
       parse: parseState,
     },
     group: { value: 'GROUP', description: 'list only the jobs in this group' },
     limit: { value: 'N', description: 'maximum number of jobs to list (default 20)', parse: parseCount },
   },
-  async run(conclave, { operands: [name], options: { state, group, limit = 20 } }, { isJson, reportEmpty }) {
+  async run(conclave, { operands: [name], options }, { isJson, reportEmpty }) {
+    const { state = 'ready', group, limit = 20 } = options;
     const queue = conclave.queue(name);
-    const found: JobInfo[] = [];
+    const found: ListedJob[] = [];
     let after: string | undefined;
     do {
-      const page = await queue.jobs({ ...defined({ state, group }), after, limit: Math.min(100, limit) });
+      const page = await queue.jobs({ state, group, after, limit: Math.min(100, limit) });
       found.push(...page.jobs);
       after = page.next;
     } while (after !== undefined && found.length < limit);
     const jobs = found.slice(0, limit);
     if (jobs.length === 0) {
-      const nothing = `no ${state ?? 'ready'} jobs${group === undefined ? '' : ` in group ${JSON.stringify(group)}`}`;
+      const nothing = `no ${state} jobs${group === undefined ? '' : ` in group ${JSON.stringify(group)}`}`;
       const all = await queue.inspect();
       const options = group === undefined ? '--state' : '--state and --group';
       if (remaining(all) > 0) warn(`${nothing}; ${summary(name, all)}. Use ${options} to list other jobs`);
@@ -47,12 +51,14 @@ Jobs are listed in queue order. To list dead-letter jobs, use "conclave queue de
       for (const job of jobs) printJson(job);
       return;
     }
-    printTable(['ID', 'GROUP', 'FAILED', 'SINCE', 'RUNS AT', 'AFTER', 'WORKER', 'VALUE'], jobs.map(cellsOf), [
-      'GROUP',
-      'RUNS AT',
-      'AFTER',
-      'WORKER',
-    ]);
+    if (state === 'dead') printTable(deadColumns, jobs.map(rowOf));
+    else if (state === 'completed' || state === 'cancelled')
+      printTable(['ID', 'RESULT'], jobs.map(rowOf), ['RESULT']);
+    else {
+      const columns = ['ID', 'STATE', 'GROUP', 'FAILED', 'SINCE', 'RUNS AT', 'AFTER', 'WORKER', 'VALUE'];
+      const rows = jobs.map((job) => rowOf(job).toSpliced(1, 0, state === 'waiting' ? job.state : ''));
+      printTable(columns, rows, ['STATE', 'GROUP', 'RUNS AT', 'AFTER', 'WORKER']);
+    }
   },
 });
 
@@ -60,8 +66,8 @@ export const queueShow: Command = command({
   name: 'queue show',
   description: `Show the details of a job.
 
-Shows the state of the job, its worker if it is running, and the errors of its failed attempts. For a finished job, shows
-the outcome for as long as it is retained.`,
+Shows the state of the job, its worker if it is running, and the errors of its failed attempts with their causes and
+stack. For a finished job, shows the outcome for as long as it is retained.`,
   examples: ['conclave queue show mails welcome-ada'],
   operands: ['NAME', 'ID'],
   options: {},
@@ -77,10 +83,19 @@ the outcome for as long as it is retained.`,
     const { errors = [], ...facts } = { errors: undefined, ...job };
     for (const [fact, value] of Object.entries(facts))
       if (value !== undefined) printLine(`${fact}: ${textOf(value)}`);
-    for (const { attempt, failedAt, error = 'no reason given' } of errors)
+    for (const failure of errors) {
+      const { attempt, failedAt, error = 'no reason given' } = failure;
       printLine(`attempt ${attempt} failed at ${failedAt.toISOString()}: ${oneLine(error)}`);
+      for (const line of detailsOf(failure)) printLine(`  ${oneLine(line)}`);
+    }
   },
 });
+
+function rowOf(job: ListedJob): readonly string[] {
+  if (job.state === 'dead') return deadCells(job);
+  if (job.state === 'completed') return [job.id, shortened(oneLine(textOf(job.result)))];
+  return job.state === 'cancelled' ? [job.id, ''] : cellsOf(job);
+}
 
 function cellsOf({
   id,

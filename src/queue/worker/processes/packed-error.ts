@@ -4,7 +4,7 @@ import * as errors from '../../../base/errors.js';
 import { errorText } from '../../model/attempts.js';
 import { FailJob, isFailJob } from '../fail-job.js';
 
-/** Whatever was thrown, on its way to the other process. A structured clone of an error would lose its name and its fields. */
+/** A thrown value in transit to another process. A structured clone would lose an error's name and fields. */
 export type PackedError =
   | { readonly kind: 'value'; readonly value: unknown }
   | { readonly kind: 'list'; readonly items: readonly PackedError[] }
@@ -22,22 +22,29 @@ interface Field {
 
 const builtIn = [TypeError, RangeError, SyntaxError, ReferenceError, URIError, EvalError, AggregateError];
 
-/** Never throws: what cannot be cloned goes as text. @param around what it is a part of: causes may form a circle */
-export function packError(error: unknown, around: readonly unknown[] = []): PackedError {
+/**
+ * Never throws: a value that cannot be cloned is sent as text.
+ *
+ * @param parents the values that contain this one, because causes can form a cycle
+ */
+export function packError(error: unknown, parents: readonly unknown[] = []): PackedError {
   try {
-    if (around.includes(error)) return { kind: 'value', value: '[Circular]' };
-    const packPart = (part: unknown): PackedError => packError(part, [...around, error]);
+    if (parents.includes(error)) return { kind: 'value', value: '[Circular]' };
+    const packPart = (part: unknown): PackedError => packError(part, [...parents, error]);
     if (Array.isArray(error)) return { kind: 'list', items: error.map(packPart) };
     if (!(error instanceof Error || isNativeError(error))) {
       serialize(error);
       return { kind: 'value', value: error };
     }
-    const names = new Set(['name', 'message', 'stack', ...Object.getOwnPropertyNames(error)]);
-    const fields = [...names].map((name) => ({
-      name,
-      value: packPart(Reflect.get(error, name)),
-      enumerable: Object.keys(error).includes(name),
-    }));
+    const inherited = ['name', 'message', 'stack', 'code', 'cause', 'errors'].filter((name) => name in error);
+    const fields = [...new Set([...inherited, ...Object.getOwnPropertyNames(error)])].flatMap((name) => {
+      try {
+        const enumerable = Object.keys(error).includes(name);
+        return { name, value: packPart(Reflect.get(error, name)), enumerable };
+      } catch {
+        return []; // its getter throws
+      }
+    });
     const kind = isFailJob(error) ? 'fail-job' : errors.isConclaveError(error) ? 'conclave' : 'error';
     return { kind, name: errorText(error.name), fields };
   } catch {
@@ -45,7 +52,7 @@ export function packError(error: unknown, around: readonly unknown[] = []): Pack
   }
 }
 
-/** Errors of JavaScript and of this library get their classes back; others are an `Error` of the same name. */
+/** Restores the class of built-in and Conclave errors. Any other error becomes an `Error` with its name. */
 export function unpackError(packed: PackedError): unknown {
   if (packed.kind === 'value') return packed.value;
   if (packed.kind === 'list') return packed.items.map(unpackError);

@@ -1,0 +1,143 @@
+import { isoTime, isTime, toDate } from '../../base/runtime.js';
+import { readContent } from '../../line/ticket-value.js';
+import { type Holder, isHolder } from '../../session/holder.js';
+import { type FailedAttempt, failedAttemptsIn } from '../model/attempts.js';
+import type { QueueContext } from '../model/context.js';
+import { locate } from '../model/locate.js';
+import {
+  type FinishedLocation,
+  isUnfinished,
+  type NextRun,
+  type RunningLocation,
+  type WaitingLocation,
+} from '../model/location.js';
+import { attemptOf, type DeadReason, freshRecord, type JobRecord, type NewBody } from '../model/records.js';
+import type { JobState } from '../model/state.js';
+
+/** Details of an unfinished job. */
+export interface JobInfo {
+  readonly id: string;
+  readonly state: JobState;
+  /** The value as it was enqueued. It is not validated against the queue's schema. */
+  readonly value: unknown;
+  readonly priority: number;
+  readonly group: string | undefined;
+  /** The time the job was enqueued, by the clock of the enqueuing process. */
+  readonly enqueuedAt: Date;
+  /** The earliest time the job can run. Set for a `delayed` job, and for a `held` job that has a due time. */
+  readonly runAt: Date | undefined;
+  /** The ids of the dependencies of a `held` job. Some of them may have finished already. */
+  readonly after: readonly string[] | undefined;
+  /**
+   * The maximum number of failed attempts. `failures` counts the attempts that have failed, and `crashes`
+   * counts the workers lost while running the job.
+   */
+  readonly attempts: number;
+  readonly failures: number;
+  readonly crashes: number;
+  /** The most recent error. */
+  readonly error: string | undefined;
+  /** The error of each failed attempt. See `DeadLetter.errors`. */
+  readonly errors: readonly FailedAttempt[];
+  /** The worker, start time and progress of a `running` job. */
+  readonly running: RunningJob | undefined;
+  /** The run that `replace` requested while this job was running. It is enqueued when this job finishes. */
+  readonly nextRun?: Pick<JobInfo, 'value' | 'priority' | 'group' | 'enqueuedAt' | 'runAt'> | undefined;
+}
+
+/** A job that a worker has claimed. */
+export interface RunningJob {
+  readonly id: string;
+  readonly attempt: number;
+  readonly holder: Holder | undefined;
+  /** The time the job was claimed, by the worker's clock, in ISO 8601 format. */
+  readonly since: string | undefined;
+  /** The latest value that the worker passed to `progress`. */
+  readonly progress: unknown;
+  /** Whether the job's worker was lost and the job has yet to be returned to the queue. */
+  readonly isOrphan: boolean;
+}
+
+/** The outcome of a finished job. */
+export type JobEnd<Result = unknown> =
+  /** A worker completed the job. */
+  | { readonly state: 'completed'; readonly result: Result | undefined }
+  /**
+   * The job is in the dead-letter queue, and `error` is its most recent error. `Queue.get` also returns
+   * `errors`; see `DeadLetter`.
+   */
+  | {
+      readonly state: 'dead';
+      readonly reason: DeadReason;
+      readonly error: string | undefined;
+      readonly errors?: readonly FailedAttempt[];
+    }
+  /** The job was canceled while waiting, or it was canceled while running and its worker stopped. */
+  | { readonly state: 'cancelled' };
+
+/** See `Queue.get`. */
+export async function getJob(context: QueueContext, id: string): Promise<JobInfo | JobEnd | undefined> {
+  const { location } = await locate(context, id);
+  // A mod revision of 0 means that another application deleted the job's key.
+  if (isUnfinished(location)) return location.modRevision === 0n ? undefined : infoOf(location);
+  if (location.nextRun) return nextRunInfo(id, location.nextRun);
+  if (location.state === 'absent') return undefined;
+  const errors = location.state === 'dead' && failedAttemptsIn(location.letter?.record ?? freshRecord);
+  return { ...outcomeOf(location), ...(errors && { errors }) };
+}
+
+export function infoOf(location: WaitingLocation | RunningLocation): JobInfo {
+  const { id, state, body, record, nextRun } = location;
+  return {
+    ...{ id, state, ...runOf(body, state === 'running' ? undefined : location.runAt) },
+    after: state === 'held' ? record.after?.map((each) => each.id) : undefined,
+    ...attemptsOf(body, record),
+    running: state === 'running' ? runningJobOf(location) : undefined,
+    ...(nextRun && { nextRun: runOf(nextRun.body, nextRun.runAt) }),
+  };
+}
+
+/** Describes a pending next run as a job of its own, which is `held` until it is enqueued. */
+export function nextRunInfo(id: string, { body, runAt }: NextRun): JobInfo {
+  const attempts = attemptsOf(body, freshRecord);
+  return { id, state: 'held', ...runOf(body, runAt), after: undefined, ...attempts, running: undefined };
+}
+
+export function runningJobOf({ id, record, claim }: RunningLocation): RunningJob {
+  const { holder, since } = record;
+  return {
+    id,
+    attempt: attemptOf(record),
+    holder: isHolder(holder) ? holder : undefined,
+    since: isTime(since) ? isoTime(since) : undefined,
+    progress: claim?.kv && readContent(claim.kv)?.progress,
+    isOrphan: claim === undefined,
+  };
+}
+
+export function outcomeOf(location: FinishedLocation): JobEnd {
+  if (location.state === 'dead') {
+    const { reason = 'unreadable', record } = location.letter ?? {};
+    return { state: 'dead', reason, error: record?.error };
+  }
+  const { state, result } = location;
+  return state === 'completed' ? { state, result } : { state };
+}
+
+function runOf(body: NewBody | undefined, runAt: number | undefined): NonNullable<JobInfo['nextRun']> {
+  return {
+    value: body?.value,
+    priority: body?.priority ?? 0,
+    group: body?.group,
+    enqueuedAt: toDate(body?.enqueuedAt ?? 0),
+    runAt: runAt === undefined ? undefined : toDate(runAt),
+  };
+}
+
+function attemptsOf(
+  body: NewBody | undefined,
+  record: JobRecord,
+): Pick<JobInfo, 'attempts' | 'failures' | 'crashes' | 'error' | 'errors'> {
+  const { failures, crashes, error } = record;
+  return { attempts: body?.attempts ?? 1, failures, crashes, error, errors: failedAttemptsIn(record) };
+}
