@@ -1,197 +1,252 @@
 import { toText } from '../../base/bytes.js';
-import { decodeName } from '../../base/keys.js';
-import { compare, get, prefix, prefixEnd, range, remove, txn } from '../../store/model/operations.js';
+import {
+  compare,
+  get,
+  type GetOp,
+  prefix,
+  put,
+  remove,
+  txn,
+  type TxnOp,
+} from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
-import type { GetResult, KeyValue } from '../../store/model/results.js';
-import { WakeTimer } from './wake-timer.js';
-import type { QueueLayout } from '../model/keys.js';
+import { scan } from '../../store/read/scan.js';
+import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+import { firstLaneOf, readFloors } from '../model/floors.js';
+import { floorIn, hex16, type Lane } from '../model/lane.js';
 import { delayIn } from '../model/location.js';
-import type { QueueContext } from '../model/context.js';
+import { chunks, ifReadable } from './move-jobs.js';
+import type { Loop, MaintenanceContext, Pass } from './reconcile.js';
 
 const everyMs = 60_000;
-/** The most lanes, and slots, that one request is about. */
-const atOnce = 100;
-/** How many floors one request reads. */
-const lanesPerPage = 5_000;
-/** With more delayed jobs than this, no group is forgotten: the server loads all of them to compare that there are no others. */
-const maxDelayed = 1_000;
+/** The number of lanes or slots per transaction. */
+const perRequest = 100;
+/** The number of lanes that are checked, in rotation, while the queue does not change. */
+const lanesWhileIdle = 10;
+/** The most delayed jobs that a transaction may compare. etcd loads them all, and blocks other writes. */
+const maxCompared = 1_000;
+/** The pause between two reads of all delayed jobs: 1 minute for 6,000 jobs, and at most 10 minutes. */
+const pauseAfterReading = (delayed: number): number => Math.min(10 * everyMs, 10 * delayed);
 
-/** A lane in which jobs of a group wait for a slot: known by its floor. */
+/** A lane in which the jobs of a group wait for a slot. */
 interface GroupLane {
   readonly group: string;
-  readonly floor: KeyValue;
-  /** All jobs that wait in it. */
-  readonly jobs: ReturnType<typeof range>;
+  readonly lane: Lane;
+  readonly floor: bigint;
+  readonly floorRevision: bigint;
 }
 
 /**
- * Looks after the groups of a queue, once a minute while there are any, until the signal aborts:
- *
- * - frees slots that no job has any more, since another program has deleted it;
- * - reports groups with waiting jobs, which may have free slots if a process was lost that should have filled them;
- * - deletes the floors of groups without jobs, so that nothing is left of them.
- *
- * @param onGroup called with each group that has waiting jobs
+ * Checks the groups every minute while there are any. It frees slots that belong to no job, reports groups
+ * with waiting jobs in case a lost process did not fill their slots, and deletes the floors of empty groups.
  */
-export async function checkGroups(
-  context: QueueContext,
-  onGroup: (group: string) => void,
-  signal: AbortSignal,
-): Promise<void> {
-  const { connection, layout } = context;
+export function checkGroups(loop: Loop): Pass {
+  const { context } = loop;
+  const { connection, layout, signal } = context;
   const { runtime, store } = connection;
-  const timer = new WakeTimer(runtime, signal);
-  // The first job of a group puts a floor.
-  const watch = store.listen(
-    prefix(layout.groups),
-    { exclude: ['delete'] },
-    {
-      created: () => timer.noLaterThan(0),
-      events: () => timer.noLaterThan(runtime.wallNow() + everyMs),
-      ended: (error) => timer.fail(error),
-    },
+  const floors = prefix(layout.groups);
+  const counted = [
+    layout.groups,
+    layout.delayed,
+    layout.slots,
+    layout.grouped,
+    layout.ready.prefix,
+    layout.active,
+  ];
+  /** The key counts at the last full check, unless there is a reason for another one. */
+  let checkedCounts: string | undefined;
+  let rotation = floors;
+  let removeAt = -Infinity;
+
+  // The first job of a group writes its floor.
+  loop.watch(layout.groups, { exclude: ['delete'] }, (events) => {
+    checkedCounts = undefined;
+    loop.wakeAt(events.length === 0 ? 0 : runtime.wallNow() + everyMs);
+  });
+
+  return async () => {
+    const sample = await store.get(rotation, { limit: lanesWhileIdle, signal });
+    const last = sample.kvs.at(-1);
+    if (!last && rotation === floors) return;
+    rotation = last && sample.more ? { ...floors, key: Buffer.concat([last.key, Buffer.of(0)]) } : floors;
+    const reads = counted.map((start) => get(prefix(start), { countOnly: true }));
+    const { revision, results } = await readTogether(store, reads, { signal });
+    const counts = results.map(({ count }) => count);
+    const [lanes = 0, delayed = 0] = counts;
+    let removed = 0;
+    if (counts.join() === checkedCounts) await promoteWaiting(context, sample.kvs);
+    else {
+      checkedCounts = counts.join();
+      const busy = await freeLostSlots(context, revision);
+      const idle: GroupLane[] = [];
+      for await (const page of scan(store, floors, { pageSize: 1_000, signal }))
+        idle.push(...(await promoteWaiting(context, page)).filter(({ group }) => !busy.has(group)));
+      if (idle.length > 0 && runtime.now() < removeAt) checkedCounts = undefined;
+      else if (idle.length > 0) {
+        removeAt = runtime.now() + pauseAfterReading(delayed);
+        const unused = await withoutDelayedJobs(context, idle, revision);
+        removed = await removeFloors(context, unused, { revision, delayed });
+        if (removed < unused.length) checkedCounts = undefined;
+      }
+    }
+    if (removed < lanes) loop.wakeAt(runtime.wallNow() + everyMs);
+  };
+}
+
+/** Reports the groups that have waiting jobs in these lanes. @returns the lanes that are empty */
+async function promoteWaiting(
+  context: MaintenanceContext,
+  floors: readonly KeyValue[],
+): Promise<readonly GroupLane[]> {
+  const { layout } = context;
+  const decode = (kv: KeyValue): GroupLane => {
+    const routing = layout.groupLaneIn(toText(kv.key));
+    const lane = firstLaneOf(layout, routing);
+    return { group: routing.group, lane, floor: floorIn(kv), floorRevision: kv.modRevision };
+  };
+  const lanes = floors.flatMap((kv) => ifReadable(() => decode(kv)) ?? []);
+  const jobs = await readEach(
+    context,
+    lanes.map(({ lane, floor }) => lane.readAny(floor)),
   );
+  for (const group of new Set(lanes.filter((_, i) => jobs[i]).map(({ group }) => group)))
+    context.onGroup(group);
+  return lanes.filter((_, i) => !jobs[i]);
+}
+
+/** Omits the groups that have delayed jobs: an older release cannot promote a job whose floor is missing. */
+async function withoutDelayedJobs(
+  { connection, layout, signal }: MaintenanceContext,
+  lanes: readonly GroupLane[],
+  revision: bigint,
+): Promise<readonly GroupLane[]> {
+  const groups = new Set<string | undefined>();
+  for await (const page of scan(connection.store, prefix(layout.delayed), {
+    pageSize: 1_000,
+    revision,
+    signal,
+  })) {
+    for (const delay of page.map((kv) => delayIn(layout, kv))) {
+      if (!delay) return []; // The record was written by a release that does not store the group.
+      groups.add(delay.group);
+    }
+  }
+  return lanes.filter(({ group }) => !groups.has(group));
+}
+
+/**
+ * Deletes the floors of lanes, unless their group has received a job since `revision`. If there are too many
+ * delayed jobs to compare, it restores the floors that new delayed jobs need afterward.
+ *
+ * @returns the number of floors that stay deleted
+ */
+async function removeFloors(
+  context: MaintenanceContext,
+  lanes: readonly GroupLane[],
+  { revision, delayed }: { readonly revision: bigint; readonly delayed: number },
+): Promise<number> {
+  const { layout, signal } = context;
+  const { runtime, store } = context.connection;
+  const isCompared = delayed <= maxCompared;
+  const noNewDelayed = isCompared ? [compare.createRevision(prefix(layout.delayed), '<', revision + 1n)] : [];
+  const removal = ({ group, lane, floor, floorRevision }: GroupLane): TxnOp =>
+    txn({
+      if: [
+        compare.modRevision(lane.floorKey, '=', floorRevision),
+        lane.endsBefore(floor),
+        compare.createRevision(prefix(layout.slotsOf(group)), '=', 0n),
+      ],
+      then: [remove(lane.floorKey)],
+    });
+  let removed = 0;
   try {
-    while (true) {
-      signal.throwIfAborted();
-      timer.reset(Infinity);
-      if (await lookAtGroups(context, onGroup, signal)) timer.noLaterThan(runtime.wallNow() + everyMs);
-      while (!timer.isOver) await timer.wait();
+    for (const chunk of chunks(lanes, perRequest)) {
+      const { responses } = await store.txn({ if: noNewDelayed, then: chunk.map(removal) }, { signal });
+      removed += responses.filter(({ succeeded }) => succeeded).length;
     }
   } finally {
-    watch.cancel();
-    timer.stop();
+    const restore = (): Promise<number> => restoreFloors(context, lanes, revision);
+    if (!isCompared && lanes.length > 0)
+      removed -= await retry(runtime, restore, { signal, shouldRetry: isUnavailableOrUnknown });
   }
+  return removed;
 }
 
-/** @returns whether there are any groups left */
-async function lookAtGroups(
-  context: QueueContext,
-  onGroup: (group: string) => void,
-  signal: AbortSignal,
-): Promise<boolean> {
-  const { connection, layout } = context;
-  const all = prefix(layout.groups);
-  let isAnyLeft = false;
-  for (let rest = all; ;) {
-    const { kvs, more } = await connection.store.get(rest, { limit: lanesPerPage, signal });
-    const last = kvs.at(-1);
-    if (!last) return isAnyLeft;
-    if (rest === all) await freeLostSlots(context, signal);
-    const lanes = kvs.map((floor) => laneOf(layout, floor));
-    const empty = await emptyLanes(context, lanes, signal);
-    const waiting = new Set(lanes.filter((lane) => !empty.has(lane)).map(({ group }) => group));
-    for (const group of waiting) onGroup(group);
-    if ((await forget(context, [...empty], signal)) < kvs.length) isAnyLeft = true;
-    if (!more) return isAnyLeft;
-    rest = { ...all, key: Buffer.concat([last.key, Buffer.of(0)]) };
-  }
-}
-
-/** Those in which no job waits. */
-async function emptyLanes(
-  { connection }: QueueContext,
+/** Re-creates the floors that jobs delayed after `revision` need. @returns their number */
+async function restoreFloors(
+  { connection: { store }, layout }: MaintenanceContext,
   lanes: readonly GroupLane[],
-  signal: AbortSignal,
-): Promise<ReadonlySet<GroupLane>> {
-  const empty = new Set<GroupLane>();
-  for (const some of inParts(lanes)) {
-    const reads = some.map(({ jobs }) => get(jobs, { limit: 1, keysOnly: true }));
-    const { results } = await readTogether(connection.store, reads, { signal });
-    results.forEach(({ kvs }, i) => {
-      const lane = some[i];
-      if (lane && kvs.length === 0) empty.add(lane);
-    });
-  }
-  return empty;
-}
-
-function laneOf(layout: QueueLayout, floor: KeyValue): GroupLane {
-  const [name = '', priority] = toText(floor.key).slice(layout.groups.length).split('/');
-  const group = decodeName(name);
-  const { prefix: lane } = layout.group(group).lane(Number(priority));
-  return { group, floor, jobs: range(lane + toText(floor.value), prefixEnd(Buffer.from(lane))) };
-}
-
-/**
- * Deletes the floors of lanes whose group has no job: none that waits there, none that has a slot, and none that is delayed.
- * All of that is compared, since a job that leaves `delayed` needs the floor; whoever enqueues a job puts it anew.
- *
- * @returns how many it has deleted
- */
-async function forget(
-  { connection, layout }: QueueContext,
-  lanes: readonly GroupLane[],
-  signal: AbortSignal,
+  revision: bigint,
 ): Promise<number> {
-  const { store } = connection;
-  if (lanes.length === 0) return 0;
-  const { header, kvs, more } = await store.get(prefix(layout.delayed), { limit: maxDelayed, signal });
+  // Rewriting the remaining floors turns a removal that is still in flight into a no-op.
+  const rewrite = ({ lane: { floorKey }, floor, floorRevision }: GroupLane): TxnOp =>
+    txn({ if: [compare.modRevision(floorKey, '=', floorRevision)], then: [put(floorKey, hex16(floor))] });
+  for (const chunk of chunks(lanes, perRequest)) await store.txn({ then: chunk.map(rewrite) });
+  const { kvs } = await store.get(prefix(layout.delayed), { minCreateRevision: revision + 1n });
   const delays = kvs.map((kv) => delayIn(layout, kv));
-  // The record of a job that another version has delayed does not say of which group it is.
-  if (more || delays.includes(undefined)) return 0;
-  const delayed = new Set(delays.map((delay) => delay?.group));
-  const noOtherDelayed = compare.createRevision(prefix(layout.delayed), '<', header.revision + 1n);
-  let count = 0;
-  for (const some of inParts(lanes.filter(({ group }) => !delayed.has(group)))) {
-    const removals = some.map(({ group, floor, jobs }) =>
-      txn({
-        if: [
-          compare.modRevision(floor.key, '=', floor.modRevision),
-          compare.createRevision(jobs, '=', 0n),
-          compare.createRevision(prefix(layout.slotsOf(group)), '=', 0n),
-        ],
-        then: [remove(floor.key)],
-      }),
-    );
-    const { responses } = await store.txn({ if: [noOtherDelayed], then: removals }, { signal });
-    count += responses.filter((response) => response.succeeded).length;
+  const groups = new Set(delays.map((delay) => delay?.group));
+  const needed = delays.includes(undefined) ? lanes : lanes.filter(({ group }) => groups.has(group));
+  // One at a time, so that a floor that a producer re-creates concurrently does not fail the others.
+  for (const { lane } of needed) {
+    const floors = await readFloors(store, [lane]);
+    await store.txn({ if: floors.if, then: floors.then });
   }
-  return count;
+  return needed.length;
 }
 
 /**
- * Frees the slots of jobs of which another program has deleted a key: nothing else would, and their group would stand still.
+ * Frees the slots whose job is not running, ready, or delayed with its slot. That happens if another
+ * application deletes a key, or if an older release promotes a delayed job that kept its slot.
  *
- * A job that has a slot runs, or waits among the ready jobs at the key that its `place` names. All of that is read at one
- * revision; whoever fills the slot after that puts its key anew, which the transaction sees.
+ * @returns the groups that still have an occupied slot
  */
-async function freeLostSlots({ connection, layout }: QueueContext, signal: AbortSignal): Promise<void> {
-  const { store } = connection;
-  const { revision, results } = await readTogether(
-    store,
-    [get(prefix(layout.slots)), get(prefix(layout.active), { keysOnly: true })],
-    { signal },
-  );
-  const [slots, active] = results;
-  const running = new Set(keysIn(active));
-  for (const some of inParts(slots.kvs.filter(({ value }) => !running.has(layout.activeOf(toText(value)))))) {
-    const read = async (keys: readonly string[]): Promise<readonly GetResult[]> =>
-      (
-        await readTogether(
-          store,
-          keys.map((key) => get(key, { revision })),
-          { signal },
-        )
-      ).results;
-    const places = (await read(some.map(({ value }) => layout.placeOf(toText(value))))).map(({ kvs }) =>
-      kvs.map(({ value }) => toText(value)).find((key) => key.startsWith(layout.ready.prefix)),
+async function freeLostSlots(context: MaintenanceContext, revision: bigint): Promise<ReadonlySet<string>> {
+  const { connection, layout, signal } = context;
+  const read = (keys: readonly string[]): Promise<readonly (KeyValue | undefined)[]> =>
+    readEach(
+      context,
+      keys.map((key) => get(key, { revision })),
     );
-    const waiting = new Set((await read(places.flatMap((key) => key ?? []))).flatMap(keysIn));
-    const lost = some.filter((_, i) => !waiting.has(places[i] ?? ''));
-    const removals = lost.map(({ key, modRevision }) =>
-      txn({ if: [compare.modRevision(key, '=', modRevision)], then: [remove(key)] }),
+  const keepsSlot = (kv: KeyValue): boolean =>
+    layout.parse(toText(kv.key))?.role !== 'delayed' || delayIn(layout, kv)?.slot !== undefined;
+  const busy = new Set<string>();
+  for await (const slots of scan(connection.store, prefix(layout.slots), {
+    pageSize: perRequest,
+    revision,
+    signal,
+  })) {
+    const ids = slots.flatMap(({ value }) =>
+      ifReadable(() => layout.job(toText(value))) ? [toText(value)] : [],
     );
-    if (lost.length > 0) await store.txn({ then: removals }, { signal });
+    const active = await read(ids.map((id) => layout.activeOf(id)));
+    const pointers = await read(ids.filter((_, i) => !active[i]).map((id) => layout.placeOf(id)));
+    const keys = pointers.flatMap((kv) => (kv ? [toText(kv.value)] : []));
+    const waiting = await read(
+      keys.filter((key) => [layout.ready.prefix, layout.delayed].some((start) => key.startsWith(start))),
+    );
+    const owners = new Set(
+      [...active, ...waiting].map((kv) => kv && keepsSlot(kv) && layout.parse(toText(kv.key))?.id),
+    );
+    // A process that fills the slot after `revision` writes its key again.
+    const removals = slots.flatMap(({ key, value, modRevision }) => {
+      if (!owners.has(toText(value)))
+        return txn({ if: [compare.modRevision(key, '=', modRevision)], then: [remove(key)] });
+      busy.add(layout.groupOfSlot(toText(key)));
+      return [];
+    });
+    if (removals.length > 0) await connection.store.txn({ then: removals }, { signal });
   }
+  return busy;
 }
 
-function keysIn({ kvs }: GetResult): readonly string[] {
-  return kvs.map(({ key }) => toText(key));
-}
-
-function inParts<T>(all: readonly T[]): readonly (readonly T[])[] {
-  return Array.from({ length: Math.ceil(all.length / atOnce) }, (_, i) =>
-    all.slice(i * atOnce, (i + 1) * atOnce),
-  );
+/** Returns the first key that each read finds. */
+async function readEach(
+  { connection, signal }: MaintenanceContext,
+  reads: readonly GetOp[],
+): Promise<readonly (KeyValue | undefined)[]> {
+  const found: (KeyValue | undefined)[] = [];
+  for (const chunk of chunks(reads, perRequest))
+    found.push(...(await readTogether(connection.store, chunk, { signal })).results.map(({ kvs }) => kvs[0]));
+  return found;
 }

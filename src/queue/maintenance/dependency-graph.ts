@@ -1,146 +1,159 @@
-import { toText } from '../../base/bytes.js';
-import { isConclaveError } from '../../base/errors.js';
-import { decodeName } from '../../base/keys.js';
-import type { KeyValue, StoreEvent } from '../../store/model/results.js';
-import { decode, type HeldRecord as Dependent, type IfFailed, type NextRunRecord } from '../model/records.js';
-import { idIn } from '../model/lane.js';
+import type { KeyValue } from '../../store/model/results.js';
 import type { QueueLayout } from '../model/keys.js';
+import { idIn } from '../model/lane.js';
+import { type NextRun, nextRunIn, waitingAt, type WaitingLocation } from '../model/location.js';
+import type { HeldRecord, Prerequisite } from '../model/records.js';
+import { ifReadable } from './move-jobs.js';
+import type { Change } from './reconcile.js';
 
-type HeldRecord = Dependent | (NextRunRecord & { readonly index?: number });
-
-/** A job that waits for others, as it was read. */
-export interface HeldJob {
-  readonly id: string;
-  readonly kv: KeyValue;
-  /** undefined if another program has overwritten it: then nobody knows what it waits for. */
-  readonly record: HeldRecord | undefined;
-  /** The jobs that it waits for, by id. */
-  readonly after: ReadonlyMap<string, IfFailed>;
-  /** Those of them that have ended so that it waits for them no longer. */
-  readonly ended: Set<string>;
+/** A held job, or a pending next run, which depends on the current job with its id. */
+export interface Dependent {
+  readonly location: WaitingLocation;
+  readonly createRevision: bigint;
+  readonly nextRun: NextRun | undefined;
+  /** The dependencies, by id. Empty if `isCorrupt`. */
+  readonly after: ReadonlyMap<string, Prerequisite>;
+  /** Another application overwrote the record, so the dependencies are unknown. */
+  readonly isCorrupt: boolean;
+  /** The dependencies that no longer block the job. */
+  readonly satisfied: Set<string>;
+  /** The dependencies for which a note is stored. */
+  readonly noted: Set<string>;
 }
 
-/** A job was deleted, or its dead letter: that was retried then, or dropped. */
-export interface Going {
+/** The watched deletion of a job's body, or of its dead letter by a retry or a drop. */
+export interface Deletion {
   readonly revision: bigint;
   readonly wasDead: boolean;
 }
 
-/**
- * The jobs of a queue that wait for others, as the store has told of them. Those that a newer version of this library has put are
- * left out: they are left to it.
- */
-export class HeldJobs {
-  /** The jobs that others wait for, of which is to be found out whether they have ended. */
-  readonly toCheck: Set<string> = new Set();
-  /** Those of which it is stored what they wait for no longer, though they do not wait any more. */
-  readonly leftOver: Set<string> = new Set();
-  /** Those that wait for nothing any more. */
-  readonly ready: Set<HeldJob> = new Set();
+/** The work for one pass. */
+export interface Pending {
+  /** The dependents to evaluate, each with the ids of its dependencies that may have changed. */
+  readonly edges: Map<Dependent, Set<string>>;
+  readonly deletions: Map<string, Deletion>;
+}
+
+/** The dependents of a queue, as its watches report them. It omits those that a newer version wrote. */
+export class DependencyGraph {
+  /** The ids of jobs that are no longer held, but may still have notes. */
+  readonly leftovers: Set<string> = new Set();
   readonly #layout: QueueLayout;
-  readonly #jobs = new Map<string, HeldJob>();
-  readonly #dependents = new Map<string, Set<HeldJob>>();
-  readonly #goings = new Map<string, Going>();
+  readonly #jobs = new Map<string, Dependent>();
+  readonly #dependentsOf = new Map<string, Set<Dependent>>();
+  #pending: Pending = { edges: new Map(), deletions: new Map() };
 
-  /** @param held and `ended`: what stands below these prefixes, read at one revision */
-  constructor(layout: QueueLayout, held: readonly KeyValue[], ended: readonly KeyValue[]) {
+  constructor(layout: QueueLayout) {
     this.#layout = layout;
-    for (const kv of held) this.#put(kv, new Set());
-    for (const { key } of ended) {
-      const [id = ''] = toText(key).slice(layout.ended.length).split('/');
-      const job = this.#jobs.get(decodeName(id));
-      if (job) this.end(job, idIn(toText(key)));
-      else this.leftOver.add(decodeName(id));
-    }
   }
 
-  isEmpty(): boolean {
-    return this.#jobs.size === 0 && this.leftOver.size === 0;
+  get isEmpty(): boolean {
+    return this.#jobs.size === 0;
   }
 
-  /** Those that wait for this job. */
-  dependentsOf(id: string): readonly HeldJob[] {
-    return [...(this.#dependents.get(id) ?? [])].filter(({ ended }) => !ended.has(id));
+  takePending(): Pending {
+    const pending = this.#pending;
+    this.#pending = { edges: new Map(), deletions: new Map() };
+    return pending;
   }
 
-  /** The job waits no longer for this other one. */
-  end(job: HeldJob, other: string): void {
-    if (job.after.has(other)) job.ended.add(other);
-    if (job.ended.size === job.after.size) this.ready.add(job);
-  }
-
-  /** When this job, or its dead letter, has gone last, if that was watched. */
-  goingOf(id: string): Going | undefined {
-    return this.#goings.get(id);
-  }
-
-  /** What has happened to jobs that wait for others. */
-  apply(events: readonly StoreEvent[]): void {
-    for (const { type, kv } of events) {
-      const id = idIn(toText(kv.key));
-      const before = this.#jobs.get(id);
-      if (type === 'put') {
-        this.remove(before);
-        this.#put(kv, kv.version > 1n && before ? before.ended : new Set());
-      } else if (before) {
-        this.remove(before);
-        if (before.ended.size > 0) this.leftOver.add(id);
-      }
-    }
-  }
-
-  /** Jobs have ended, or dead letters are gone. @returns whether others wait for one of them */
-  applyEnds(revision: bigint, events: readonly StoreEvent[]): boolean {
-    let isAwaited = false;
-    for (const { kv } of events) {
-      const key = toText(kv.key);
-      const id = idIn(key);
-      if (!this.#dependents.has(id)) continue;
-      const isLatest = revision >= (this.#goings.get(id)?.revision ?? 0n);
-      if (isLatest) this.#goings.set(id, { revision, wasDead: key.startsWith(this.#layout.dead) });
-      this.toCheck.add(id);
-      isAwaited = true;
-    }
-    return isAwaited;
-  }
-
-  /** It does not wait any more. */
-  remove(job: HeldJob | undefined): void {
-    if (!job || this.#jobs.get(job.id) !== job) return;
-    this.#jobs.delete(job.id);
-    this.ready.delete(job);
-    for (const id of job.after.keys()) {
-      const dependents = this.#dependents.get(id);
-      dependents?.delete(job);
-      if (dependents?.size !== 0) continue;
-      this.#dependents.delete(id);
-      this.#goings.delete(id);
-    }
-  }
-
-  #put(kv: KeyValue, ended: Set<string>): void {
-    const id = idIn(toText(kv.key));
-    let record: HeldRecord | undefined;
-    try {
-      const content = decode(kv);
-      record = content && ('after' in content || 'next' in content) ? (content as HeldRecord) : undefined;
-    } catch (error) {
-      if (!isConclaveError(error, 'CONFLICT')) throw error;
+  /** Applies a change of a key in `held`. */
+  apply({ key, kv }: Change): void {
+    const id = idIn(key);
+    const before = this.#jobs.get(id);
+    if (before) this.#remove(before);
+    const job = kv && decode(this.#layout, key, kv);
+    if (!job) {
+      if (before?.noted.size) this.leftovers.add(id);
+      if (before?.nextRun) this.#checkDependentsOf(id);
       return;
     }
-    const job = { id, kv, record, after: prerequisitesOf(id, record), ended };
     this.#jobs.set(id, job);
-    if (ended.size === job.after.size) this.ready.add(job);
-    for (const other of job.after.keys()) {
-      const dependents = this.#dependents.get(other) ?? new Set();
-      this.#dependents.set(other, dependents.add(job));
-      this.toCheck.add(other);
+    for (const other of job.after.keys())
+      this.#dependentsOf.set(other, (this.#dependentsOf.get(other) ?? new Set()).add(job));
+    if (before?.createRevision === job.createRevision) {
+      for (const other of before.satisfied) if (job.after.has(other)) job.satisfied.add(other);
+      for (const other of before.noted) job.noted.add(other);
+    }
+    this.check(job);
+  }
+
+  /** Applies a stored note that a dependency of a job is satisfied. */
+  applyNote(id: string, other: string, revision: bigint): void {
+    const job = this.#jobs.get(id);
+    if (!job) this.leftovers.add(id);
+    else if (job.after.has(other) && revision > job.createRevision) {
+      job.satisfied.add(other);
+      job.noted.add(other);
+    }
+  }
+
+  /** @returns whether any job depends on this one */
+  applyDeletion(id: string, deletion: Deletion): boolean {
+    if (!this.#dependentsOf.has(id)) return false;
+    const { deletions } = this.#pending;
+    if (deletion.revision >= (deletions.get(id)?.revision ?? 0n)) deletions.set(id, deletion);
+    this.#checkDependentsOf(id);
+    return true;
+  }
+
+  /** Makes the next pass check some dependencies of a job, unless the job is gone. @param ids default: all */
+  check(job: Dependent, ids: Iterable<string> = job.after.keys()): void {
+    if (this.#jobs.get(job.location.id) !== job) return;
+    const edges = this.#pending.edges.get(job) ?? new Set();
+    for (const id of ids) edges.add(id);
+    this.#pending.edges.set(job, edges);
+  }
+
+  /** Makes the next pass check all jobs. */
+  checkAll(): void {
+    for (const job of this.#jobs.values())
+      this.check(
+        job,
+        [...job.after.keys()].filter((id) => !job.satisfied.has(id)),
+      );
+  }
+
+  /** Makes the next pass check a number of dependencies. Repeated calls rotate through all of them. */
+  checkSome(count: number): void {
+    for (const [id, dependents] of [...this.#dependentsOf].slice(0, count)) {
+      this.#dependentsOf.delete(id);
+      this.#dependentsOf.set(id, dependents);
+      this.#checkDependentsOf(id);
+    }
+  }
+
+  #checkDependentsOf(id: string): void {
+    for (const job of this.#dependentsOf.get(id) ?? []) this.check(job, [id]);
+  }
+
+  #remove(job: Dependent): void {
+    this.#jobs.delete(job.location.id);
+    this.#pending.edges.delete(job);
+    for (const id of job.after.keys()) {
+      const dependents = this.#dependentsOf.get(id);
+      dependents?.delete(job);
+      if (dependents?.size === 0) this.#dependentsOf.delete(id);
     }
   }
 }
 
-function prerequisitesOf(id: string, record: HeldRecord | undefined): ReadonlyMap<string, IfFailed> {
-  if (!record) return new Map();
-  if ('next' in record) return new Map([[id, 'run']]);
-  return new Map(record.after.map(({ id: other, ifFailed = 'hold' }) => [other, ifFailed]));
+function decode(layout: QueueLayout, key: string, kv: KeyValue): Dependent | undefined {
+  const location = ifReadable(() => waitingAt(layout, key, kv));
+  if (!location || !ifReadable(() => layout.job(location.id))) return undefined;
+  const nextRun = nextRunIn(kv);
+  const list = nextRun ? [{ id: location.id }] : (location.record as HeldRecord).after;
+  const after = ifReadable(() => {
+    for (const { id } of list) layout.job(id); // Throws if the list or an id is invalid.
+    return new Map(list.map((prerequisite) => [prerequisite.id, prerequisite]));
+  });
+  return {
+    location,
+    createRevision: kv.createRevision,
+    nextRun,
+    after: after ?? new Map(),
+    isCorrupt: !after,
+    satisfied: new Set(),
+    noted: new Set(),
+  };
 }

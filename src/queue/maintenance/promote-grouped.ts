@@ -7,56 +7,49 @@ import { atomically, type Move } from '../model/batch.js';
 import { Search, type WaitingJob } from '../model/search.js';
 import type { QueueContext } from '../model/context.js';
 
-/** The most jobs that one transaction makes ready. */
+/** The maximum number of jobs that one transaction makes ready. */
 const maxPromoted = 16;
-/** How often in a row others may be faster before this gives up. The next call finds what they have left. */
+/** The number of consecutive conflicts after which the rest is left to the next call. */
 const maxConflicts = 5;
 
 /**
- * Makes waiting jobs of groups ready, as long as their group has free slots. A slot is a key that a job occupies until it has
- * ended, or waits for another attempt: so at most as many jobs of a group are ready or run as it has slots.
+ * Makes the waiting jobs of a group ready while the group has free slots. A process does this after it has
+ * enqueued a job of a group or freed a slot, and maintenance does it in case that process is lost first.
  *
- * Each process does this when it has put a job of a group or freed a slot; the maintenance of the queue does it as well, in
- * case that process is lost before. Late copies of the request do nothing: each job is compared where it was found.
- *
- * How many slots there are is up to the workers. A process that is none fills as many as it was told to, and goes on if the
- * workers on the running jobs were told of more.
+ * The workers determine the number of slots. A process that is not a worker fills its own number, and more if
+ * the workers of the group's running jobs recorded a higher one.
  */
 export class GroupPromotion {
-  /** This process works on jobs of the queue: its own number of slots counts. */
+  /** This process runs jobs of the queue, so only its own number of slots applies. */
   isWorker = false;
   readonly #context: QueueContext;
   readonly #concurrency: number;
-  /** The groups that are being looked at; true if a group has to be looked at once more. */
-  readonly #underWay = new Map<string, boolean>();
+  /** The groups that are being filled. The value is true if the group must be checked again. */
+  readonly #inFlight = new Map<string, boolean>();
 
-  /** @param concurrency how many slots a group has */
+  /** @param concurrency the number of slots per group */
   constructor(context: QueueContext, concurrency: number) {
     this.#context = context;
     this.#concurrency = concurrency;
   }
 
-  /**
-   * In the background. All calls that are made while a group is being looked at share one more look.
-   *
-   * @param group undefined: nothing to do
-   */
+  /** Fills a group's slots in the background. All calls during a check share one further check. */
   promote(group: string | undefined): void {
     const { connection } = this.#context;
     if (group === undefined || connection.closing.aborted) return;
-    const isUnderWay = this.#underWay.has(group);
-    this.#underWay.set(group, true);
-    if (!isUnderWay) void connection.track(this.#promote(group));
+    const isInFlight = this.#inFlight.has(group);
+    this.#inFlight.set(group, true);
+    if (!isInFlight) void connection.track(this.#promote(group));
   }
 
-  /** Never rejects: what is left undone is done by the maintenance. */
+  /** Never rejects: maintenance retries after a failure. */
   async #promote(group: string): Promise<void> {
     const search = new Search(this.#context.connection.store, this.#context.layout.group(group));
-    while (this.#underWay.get(group)) {
-      this.#underWay.set(group, false);
+    while (this.#inFlight.get(group)) {
+      this.#inFlight.set(group, false);
       await this.#fill(group, search, this.#context.connection.closing).catch(() => {});
     }
-    this.#underWay.delete(group);
+    this.#inFlight.delete(group);
   }
 
   async #fill(group: string, search: Search, signal: AbortSignal): Promise<void> {
@@ -77,9 +70,9 @@ export class GroupPromotion {
 }
 
 interface Promotion {
-  /** How many jobs were made ready, 0 if others were faster; undefined if there was nothing to do. */
+  /** The number of jobs that became ready: 0 after a conflict, or undefined if there was nothing to do. */
   readonly promoted: number | undefined;
-  /** The jobs that keep others waiting: they occupy all slots. */
+  /** The ids of the jobs in the slots, if all slots are occupied and other jobs are waiting. */
   readonly holders: readonly string[];
 }
 
@@ -110,7 +103,7 @@ async function tryToPromote(
       to: { kind: 'lane', position: { revision, index }, slot: free[index] ?? 0 },
     });
   const moves = promoted.map(promote);
-  // All or none: otherwise a job could overtake an earlier one whose slot is taken meanwhile.
+  // Atomically, or a job could overtake an earlier job whose slot was filled concurrently.
   const { succeeded } = await session.store.commit(txn(atomically(moves)), {
     timeoutMs: session.requestTimeoutMs,
   });
@@ -118,7 +111,7 @@ async function tryToPromote(
   return { promoted: succeeded ? promoted.length : 0, holders: [] };
 }
 
-/** How many slots a group has by the workers that run these jobs of it: the largest of their numbers; 0 if none says so. */
+/** Returns the largest `groupConcurrency` that the workers of these jobs recorded, or 0 for none. */
 async function slotsOfWorkers(
   { connection, layout }: QueueContext,
   ids: readonly string[],

@@ -144,10 +144,11 @@ class Mover {
 
   toDelayed({ runAt, delayMs = Infinity, keepsSlot }: DelayedTarget): Entry {
     const key = this.#layout.delayedAt(runAt, this.#id);
-    const { group } = this.#routing;
+    const { priority, group } = this.#routing;
     const slot = keepsSlot || this.#job.from.state === 'delayed' ? this.#slot : undefined;
     const delay: Delay = {
       until: this.#layout.dueIn(key),
+      priority,
       ...(delayMs !== Infinity && { ms: delayMs }),
       ...(group !== undefined && { group }),
       ...(slot !== undefined && { slot }),

@@ -166,6 +166,16 @@ export class QueueLayout {
     return `${this.ended}${encodeName(id)}/`;
   }
 
+  /** Returns the key that notes that a dependency of a job has finished. */
+  noteOf(id: string, dependency: string): string {
+    return this.endedFor(id) + encodeName(dependency);
+  }
+
+  /** The inverse of `noteOf`. */
+  noteIn(key: string): readonly [id: string, dependency: string] {
+    return namesIn(key, this.ended);
+  }
+
   deadOf(id: string): string {
     return this.dead + encodeName(id);
   }
@@ -211,6 +221,16 @@ export class QueueLayout {
     return new Lanes(`${this.grouped}${name}/`, `${this.groups}${name}/`);
   }
 
+  /** Returns the group and priority that the key of a group's floor names. */
+  groupLaneIn(floorKey: string): { readonly priority: number; readonly group: string } {
+    const [group, priority] = namesIn(floorKey, this.groups);
+    return { group, priority: Number(priority) };
+  }
+
+  groupOfSlot(key: string): string {
+    return namesIn(key, this.slots)[0];
+  }
+
   /** Returns the prefix of a group's slots. Each ready or running job of the group occupies one. */
   slotsOf(group: string): string {
     return `${this.slots}${encodeName(group)}/`;
@@ -223,6 +243,11 @@ export class QueueLayout {
   schedule(name: string): string {
     return this.schedules + encodeName(name);
   }
+}
+
+function namesIn(key: string, prefix: string): readonly [string, string] {
+  const [first = '', second = ''] = key.slice(prefix.length).split('/');
+  return [decodeName(first), decodeName(second)];
 }
 
 /** One lane per priority. */

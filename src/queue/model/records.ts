@@ -101,6 +101,8 @@ export interface Delay {
   readonly until: number;
   /** The requested delay, or undefined if the job waits for a fixed time. */
   readonly ms?: number;
+  /** Lets maintenance promote the job without reading its body. Older releases do not write it. */
+  readonly priority?: number;
   readonly group?: string;
   /**
    * The group slot that the job keeps (`strictGroupOrder`). An older release may free it, so the job owns the

@@ -1,0 +1,98 @@
+import { finishedAt, finishedWithin } from '../model/history.js';
+import { locate } from '../model/locate.js';
+import { maxProgressReads, type Progress, readProgress } from '../model/prerequisites.js';
+import type { State } from '../model/state.js';
+import type { Deletion, Dependent } from './dependency-graph.js';
+import { chunks, skipBadJob } from './move-jobs.js';
+import type { MaintenanceContext } from './reconcile.js';
+
+/** Why a dependent can never run. */
+export interface Failure {
+  /** The dependency that caused it. */
+  readonly cause?: string;
+  readonly error: string;
+}
+
+/** Evaluates dependencies during one pass. It reads each job once, however many jobs depend on it. */
+export class DependencyCheck {
+  readonly failed: Map<Dependent, Failure> = new Map();
+  readonly #context: MaintenanceContext;
+  readonly #deletions: ReadonlyMap<string, Deletion>;
+  readonly #progress = new Map<string, Progress>();
+  readonly #histories = new Map<string, Promise<State | undefined>>();
+  readonly #errors = new Map<string, Promise<string>>();
+
+  constructor(context: MaintenanceContext, deletions: ReadonlyMap<string, Deletion>) {
+    this.#context = context;
+    this.#deletions = deletions;
+  }
+
+  /** Updates `failed`, and `satisfied` in each job, for these dependencies. */
+  async run(edges: readonly (readonly [Dependent, readonly string[]])[]): Promise<void> {
+    const context = this.#context;
+    const unread = [...new Set(edges.flatMap(([, ids]) => ids))].filter((id) => !this.#progress.has(id));
+    for (const ids of chunks(unread, maxProgressReads))
+      for (const [id, progress] of await readProgress(context, ids, context.signal))
+        this.#progress.set(id, progress);
+    for (const [job, ids] of edges) {
+      if (job.isCorrupt)
+        this.failed.set(job, { error: "another application overwrote the job's list of dependencies" });
+      for (const id of ids) {
+        const verdict = await this.#evaluate(job, id).catch((error: unknown) => skipBadJob(context, error));
+        if (verdict === true) job.satisfied.add(id);
+        else job.satisfied.delete(id);
+        if (typeof verdict === 'string')
+          this.failed.set(job, {
+            cause: id,
+            error: `the job depends on ${JSON.stringify(id)}, which ${verdict}`,
+          });
+      }
+    }
+  }
+
+  /** @returns whether the dependency is satisfied, or what happened to it if it never will be */
+  async #evaluate(job: Dependent, id: string): Promise<boolean | string> {
+    const progress = this.#progress.get(id);
+    if (!progress) return false;
+    if (job.nextRun) return !progress.isQueued;
+    if (progress.isUnfinished) return false;
+    const { ifFailed = 'hold', failsAfter } = job.after.get(id) ?? {};
+    if (ifFailed === 'run') return true;
+    const outcome = progress.outcome();
+    if (outcome.state === 'dead') {
+      if (ifFailed !== 'fail' || failsAfter === String(outcome.modRevision)) return false;
+      return `failed permanently: ${await cached(this.#errors, id, () => this.#errorOf(id))}`;
+    }
+    // An outcome that is no longer retained does not undo a note, unless the job has finished again since.
+    if (outcome.state === 'absent' && job.satisfied.has(id) && !this.#deletions.has(id)) return true;
+    const state =
+      outcome.state === 'absent'
+        ? await cached(this.#histories, id, () => this.#pastState(job, id, progress.revision))
+        : outcome.state;
+    if (state === 'cancelled') return 'was canceled';
+    if (state === 'dead') return 'failed permanently and was dropped';
+    if (state === 'completed' || job.satisfied.has(id)) return true;
+    return "finished, but its outcome was not retained. Increase the queue's keepMs.";
+  }
+
+  /** Returns how a job finished, according to etcd's history. */
+  async #pastState(job: Dependent, id: string, to: bigint): Promise<State | undefined> {
+    const context = this.#context;
+    const { revision = job.createRevision, wasDead } = this.#deletions.get(id) ?? {};
+    if (wasDead === false) return (await finishedAt(context, id, revision, context.signal))?.state;
+    const past = await finishedWithin(context, id, { from: revision, to }, context.signal);
+    return past?.state ?? (wasDead && 'dead');
+  }
+
+  async #errorOf(id: string): Promise<string> {
+    const { location } = await locate(this.#context, id, { signal: this.#context.signal });
+    const letter = location.state === 'dead' ? location.letter : undefined;
+    return letter?.record.error ?? letter?.reason ?? 'unreadable';
+  }
+}
+
+function cached<T>(cache: Map<string, T>, id: string, compute: () => T): T {
+  const value = cache.get(id) ?? compute();
+  cache.set(id, value);
+  return value;
+}

@@ -1,0 +1,105 @@
+import { isConclaveError } from '../../base/errors.js';
+import { get, txn } from '../../store/model/operations.js';
+import { readTogether } from '../../store/read/read-together.js';
+import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
+import { floorsIn, lanesOf, type Position, readFloors } from '../model/floors.js';
+import type { QueueLayout } from '../model/keys.js';
+import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';
+import type { Routing } from '../model/records.js';
+import { transition } from '../model/transition.js';
+import type { MaintenanceContext } from './reconcile.js';
+
+/** A move that is built once its batch is known. */
+export interface PlannedMove extends Sized {
+  /** Set if the job may enter a lane. Otherwise the position is meaningless. */
+  readonly routing?: Routing;
+  readonly build: (position: Position) => Move;
+}
+
+/** The number of bodies per read. Each can be 1.5 MB. */
+export const bodiesPerRead = 10;
+
+/**
+ * Commits moves in order, in batches. Each move succeeds or fails independently. A move that cannot be built,
+ * or that etcd rejects as invalid, is skipped.
+ *
+ * @returns the ids of the moves whose comparisons failed
+ */
+export async function moveJobs(
+  context: MaintenanceContext,
+  moves: readonly PlannedMove[],
+): Promise<ReadonlySet<string>> {
+  const conflicts = new Set<string>();
+  const commitOrSplit = async (batch: readonly PlannedMove[]): Promise<void> => {
+    const outcomes = await commit(context, batch).catch((error: unknown) => skipBadJob(context, error));
+    if (outcomes?.length !== batch.length && batch.length > 1) {
+      for (const half of chunks(batch, Math.ceil(batch.length / 2))) await commitOrSplit(half);
+    } else if (outcomes) {
+      for (const [i, { id, routing }] of batch.entries()) {
+        if (outcomes[i]) context.onGroup(routing?.group);
+        else conflicts.add(id);
+      }
+    }
+  };
+  for (const batch of splitForTransactions(moves)) await commitOrSplit(batch);
+  return conflicts;
+}
+
+/** @returns whether each move was applied, or nothing if a floor changed */
+async function commit(
+  { connection: { store }, layout, signal }: MaintenanceContext,
+  batch: readonly PlannedMove[],
+): Promise<readonly boolean[]> {
+  const lanes = lanesOf(
+    layout,
+    batch.flatMap(({ routing }) => routing ?? []),
+  );
+  const floors = lanes.length > 0 ? await readFloors(store, lanes, { signal }) : floorsIn([], [], 0n);
+  const moves = batch.map(({ build }, i) => txn(build(floors.at(i))));
+  const { responses } = await store.txn({ if: floors.if, then: [...floors.then, ...moves] }, { signal });
+  return responses.flatMap((response) => (response.kind === 'txn' ? [response.succeeded] : []));
+}
+
+/** Adds their bodies to up to `bodiesPerRead` jobs, and skips the jobs that are unreadable. */
+export async function withBodies<Location extends WaitingLocation | RunningLocation>(
+  { connection, layout, signal }: MaintenanceContext,
+  locations: readonly Location[],
+): Promise<readonly Location[]> {
+  const jobs = locations.filter(({ id }) => ifReadable(() => layout.job(id)));
+  if (jobs.length === 0) return [];
+  const reads = jobs.map(({ id }) => get(layout.job(id)));
+  const { results } = await readTogether(connection.store, reads, { signal });
+  return jobs.flatMap((job, i) => ifReadable(() => withBody(job, results[i]?.kvs[0])) ?? []);
+}
+
+/** Deletes the record of a job whose body another application deleted or overwrote. */
+export function discard(layout: QueueLayout, from: WaitingLocation | RunningLocation): Move {
+  return transition(layout, { cause: 'discard', from, to: { kind: 'absent', keepsBody: true } });
+}
+
+/** Estimates what a move adds to a request, given the data that it writes or compares. */
+export function bytesOf(...data: readonly unknown[]): number {
+  return 2_000 + Buffer.byteLength(JSON.stringify(data));
+}
+
+/** Returns undefined if decoding throws, because a newer version or another application wrote the data. */
+export function ifReadable<T>(decode: () => T): T | undefined {
+  try {
+    return decode();
+  } catch {
+    return undefined;
+  }
+}
+
+/** Ignores an error that the data of a job caused, and rethrows one that would affect any job. */
+export function skipBadJob({ signal }: MaintenanceContext, error: unknown): undefined {
+  signal.throwIfAborted();
+  if (isConclaveError(error) && !isConclaveError(error, 'CONFLICT', 'INVALID_REQUEST')) throw error;
+  return undefined;
+}
+
+export function chunks<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
+  return Array.from({ length: Math.ceil(items.length / size) }, (_, i) =>
+    items.slice(i * size, (i + 1) * size),
+  );
+}

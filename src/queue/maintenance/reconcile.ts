@@ -1,0 +1,230 @@
+import { toText } from '../../base/bytes.js';
+import { sleep, type Timer } from '../../base/runtime.js';
+import { prefix } from '../../store/model/operations.js';
+import type { KeyValue, StoreEvent } from '../../store/model/results.js';
+import { scan } from '../../store/read/scan.js';
+import { backoffMs, type BackoffPolicy, restartBackoff } from '../../store/request/retry.js';
+import type { QueueContext } from '../model/context.js';
+
+/** What all tasks of one queue share. */
+export interface MaintenanceContext extends QueueContext {
+  /** Aborts when this process stops running maintenance. */
+  readonly signal: AbortSignal;
+  /** Applies to an orphan whose worker did not record its own limit. */
+  readonly maxCrashes: number;
+  /** Called with each group that may have a waiting job and a free slot. */
+  readonly onGroup: (group: string | undefined) => void;
+}
+
+/** One kind of maintenance. It starts its watches and returns its pass, which runs once immediately. */
+export type Task = (loop: Loop) => Pass | Promise<Pass>;
+
+/**
+ * Does the work that was pending when it was called. Work that arrives later waits for the next pass, so a
+ * stream of events cannot keep a pass from finishing.
+ *
+ * @param isResync the periodic resync has just run, so it is time to retry the jobs that were skipped
+ */
+export type Pass = (isResync: boolean) => Promise<void>;
+
+/** A key that was written or, if `kv` is undefined, deleted. */
+export interface Change {
+  readonly key: string;
+  readonly kv: KeyValue | undefined;
+}
+
+/** How often to verify that a watch has lost no events, as it can in some etcd versions. */
+export interface ResyncIntervals {
+  readonly everyMs: number;
+  readonly whileEmptyMs: number;
+}
+
+interface Mirror extends ResyncIntervals {
+  readonly prefix: string;
+  readonly modRevisions: Map<string, bigint>;
+  /** The revision at which the keys were last listed or verified. */
+  verifiedAt: bigint;
+}
+
+const retryBackoff: BackoffPolicy = { ...restartBackoff, minMs: 50 };
+/** The longest sleep, after which the wall clock is checked for a jump. */
+const maxSleepMs = 10_000;
+/** The number of consecutive conflicts that suggests that a watch has lost an event. */
+const conflictsUntilResync = 3;
+
+/**
+ * Runs a task until the signal aborts. If a pass fails, or a watch ends or loses an event, the task restarts
+ * without its state. Never rejects.
+ */
+export async function reconcile(context: MaintenanceContext, task: Task): Promise<void> {
+  const { signal } = context;
+  const { runtime } = context.connection;
+  let failures = 0;
+  while (!signal.aborted) {
+    const startedAt = runtime.now();
+    await new Loop(context).run(task).catch(() => {});
+    if (runtime.now() - startedAt > retryBackoff.maxMs) failures = 0;
+    const options = { signal, background: true };
+    await sleep(runtime, backoffMs(runtime, failures++, retryBackoff), options).catch(() => {});
+  }
+}
+
+/** The watches and the timer of a task, from one start to the next. */
+export class Loop {
+  readonly context: MaintenanceContext;
+  readonly #watches = new Set<() => void>();
+  #mirror: Mirror | undefined;
+  #hasEnded = false;
+  /** The number of consecutive passes, before the current one, that called `retry`. */
+  #conflicts = 0;
+  #hasConflict = false;
+  /** By the wall clock. */
+  #wakeAt = Infinity;
+  /** By the monotonic clock. */
+  #resyncAt = Infinity;
+  /** Recomputes the timer while the loop sleeps. */
+  #rearm: (() => void) | undefined;
+
+  constructor(context: MaintenanceContext) {
+    this.context = context;
+  }
+
+  /** Requests a pass no later than this wall-clock time. Each pass discards the earlier requests. */
+  wakeAt(time: number): void {
+    if (!(time < this.#wakeAt)) return;
+    this.#wakeAt = time;
+    this.#rearm?.();
+  }
+
+  /** Requests a pass after a backoff, because a comparison failed. */
+  retry(): void {
+    const { runtime } = this.context.connection;
+    this.#hasConflict = true;
+    this.wakeAt(runtime.wallNow() + backoffMs(runtime, this.#conflicts, retryBackoff));
+  }
+
+  /**
+   * Watches a prefix. Without `startRevision`, `onEvents` is first called with no events, when the watch
+   * starts.
+   *
+   * @returns a function that cancels the watch
+   */
+  watch(
+    start: string,
+    options: { readonly startRevision?: bigint; readonly exclude?: readonly StoreEvent['type'][] },
+    onEvents: (events: readonly StoreEvent[], revision: bigint) => void,
+  ): () => void {
+    const watch = this.context.connection.store.listen(prefix(start), options, {
+      created: (revision) => options.startRevision ?? onEvents([], revision),
+      events: (revision, events) => onEvents(events, revision),
+      ended: () => this.#end(),
+    });
+    const cancel = (): void => {
+      if (this.#watches.delete(cancel)) watch.cancel();
+    };
+    this.#watches.add(cancel);
+    return cancel;
+  }
+
+  /** Reports all keys of a prefix, and then their changes, by whole revisions. At most one call per task. */
+  async mirror(
+    start: string,
+    intervals: ResyncIntervals,
+    onChanges: (changes: readonly Change[], revision: bigint) => void,
+  ): Promise<void> {
+    const { connection, signal } = this.context;
+    const { header, count } = await connection.store.get(prefix(start), { countOnly: true, signal });
+    const { revision } = header;
+    const pages = count > 0 ? scan(connection.store, prefix(start), { pageSize: 500, revision, signal }) : [];
+    const listed: Change[] = [];
+    for await (const page of pages) for (const kv of page) listed.push({ key: toText(kv.key), kv });
+    const modRevisions = new Map<string, bigint>();
+    const apply = (changes: readonly Change[], at: bigint): void => {
+      for (const { key, kv } of changes) {
+        if (kv) modRevisions.set(key, kv.modRevision);
+        else modRevisions.delete(key);
+      }
+      this.#resyncWithin(changes.length > 0 ? intervals.everyMs : intervals.whileEmptyMs);
+      onChanges(changes, at);
+    };
+    this.#mirror = { ...intervals, prefix: start, modRevisions, verifiedAt: revision };
+    apply(listed, revision);
+    this.watch(start, { startRevision: revision + 1n }, (events, at) => apply(events.map(toChange), at));
+  }
+
+  /** Settles when the task has to restart, or the signal has aborted. */
+  async run(task: Task): Promise<void> {
+    const { connection, signal } = this.context;
+    const end = (): void => this.#end();
+    signal.addEventListener('abort', end);
+    try {
+      const pass = await task(this);
+      while (!this.#hasEnded) {
+        const isResync = connection.runtime.now() >= this.#resyncAt;
+        if (isResync && !(await this.#isInSync())) return;
+        const startedAt = connection.runtime.wallNow();
+        this.#wakeAt = Infinity;
+        await pass(isResync);
+        this.#conflicts = this.#hasConflict ? this.#conflicts + 1 : 0;
+        this.#hasConflict = false;
+        if (this.#mirror && this.#conflicts === conflictsUntilResync) this.#resyncWithin(0);
+        await this.#sleep(startedAt);
+      }
+    } finally {
+      signal.removeEventListener('abort', end);
+      for (const cancel of this.#watches) cancel();
+    }
+  }
+
+  /**
+   * Verifies the mirror in one read, which returns only the keys that changed since the last one. The watch
+   * stays open, because a new watch on an idle stream would need a new login.
+   */
+  async #isInSync(): Promise<boolean> {
+    const mirror = this.#mirror;
+    if (!mirror) return true;
+    const { connection, signal } = this.context;
+    const options = { keysOnly: true, minModRevision: mirror.verifiedAt + 1n, signal };
+    this.#resyncAt = Infinity;
+    const { header, kvs, count } = await connection.store.get(prefix(mirror.prefix), options);
+    mirror.verifiedAt = header.revision;
+    this.#resyncWithin(count > 0 ? mirror.everyMs : mirror.whileEmptyMs);
+    const isKnown = (kv: KeyValue): boolean => mirror.modRevisions.get(toText(kv.key)) === kv.modRevision;
+    return count === mirror.modRevisions.size && kvs.every(isKnown);
+  }
+
+  #resyncWithin(ms: number): void {
+    this.#resyncAt = Math.min(this.#resyncAt, this.context.connection.runtime.now() + ms);
+  }
+
+  /** Waits until a pass is due, or until the wall clock has jumped back before `since`. */
+  async #sleep(since: number): Promise<void> {
+    const { runtime } = this.context.connection;
+    const remainingMs = (): number =>
+      this.#hasEnded || runtime.wallNow() < since
+        ? 0
+        : Math.min(this.#wakeAt - runtime.wallNow(), this.#resyncAt - runtime.now());
+    while (remainingMs() > 0) {
+      await new Promise<void>((resolve) => {
+        let timer: Timer | undefined;
+        this.#rearm = () => {
+          timer?.cancel();
+          if (this.#hasEnded) return resolve();
+          const ms = Math.min(maxSleepMs, Math.max(0, remainingMs()));
+          timer = runtime.setTimer(ms, resolve, { background: true });
+        };
+        this.#rearm();
+      });
+      this.#rearm = undefined;
+    }
+  }
+
+  #end(): void {
+    this.#hasEnded = true;
+    this.#rearm?.();
+  }
+}
+
+function toChange({ type, kv }: StoreEvent): Change {
+  return { key: toText(kv.key), kv: type === 'put' ? kv : undefined };
+}
