@@ -74,6 +74,42 @@ it.each<[string, (queue: Queue) => Promise<unknown>, readonly string[]]>([
   expect(started).toEqual(expected);
 });
 
+it('a throttled worker stops requesting tokens while the queue is paused #rate-stale-view', async () => {
+  await using world = await World.open();
+  const worker = await world.client();
+  const queue = (await world.client()).queue('q');
+  world.latency(worker, { replyMs: 1 }); // without latency, a busy loop would never end
+  await queue.enqueue(1);
+  void worker.queue('q').work(() => {}, { rate: { max: 1, perMs: 1_000 } });
+  await world.advance(100);
+  await queue.enqueue(2);
+  await world.advance(100);
+  await queue.pause();
+  const before = world.revision;
+
+  await world.advance(5_000);
+
+  expect(world.revision - before).toBeLessThan(10);
+});
+
+it('a worker whose watch lags requests only one token for a job that is gone', async () => {
+  await using world = await World.open();
+  const worker = await world.client();
+  const queue = (await world.client()).queue('q');
+  world.latency(worker, { replyMs: 1 });
+  void worker.queue('q').work(() => {}, { rate: { max: 1, perMs: 1_000 } });
+  await world.advance(100);
+  world.lagWatches(worker, 500);
+  await queue.enqueue(0);
+  await world.advance(200);
+  await queue.clear();
+  const before = world.revision;
+
+  await world.advance(5_000);
+
+  expect(world.revision - before).toBeLessThan(10);
+});
+
 it('a job that expires while it is throttled never starts, and uses no token', async () => {
   await using world = await World.open();
   const queue = (await world.client()).queue('q');

@@ -22,6 +22,10 @@ export class StartToken {
     this.supply = supply;
   }
 
+  get isReserved(): boolean {
+    return this.#reservation !== undefined;
+  }
+
   /** Checks whether a token is reserved, and reserves one if that needs no request. */
   tryReserve(): boolean {
     if (this.#reservation?.isValid()) return true;

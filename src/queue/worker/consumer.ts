@@ -165,6 +165,8 @@ export class Consumer {
     this.#timeOut(immediate);
     this.#isEmpty = jobs.length === 0;
     if (this.#isEmpty) this.#keepOnePermit();
+    // The idle worker may not know yet what this search found, and would offer the same job again and again.
+    if (isPaused || this.#pending.some(({ worker }) => worker?.token?.isReserved)) this.#leaveWaitQueue();
     const candidates = await this.#waitForTurn(session, signal);
     return candidates ? this.#serve(session, candidates, signal) : true;
   }

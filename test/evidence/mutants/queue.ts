@@ -16,6 +16,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'rate-pause',
   },
   {
+    name: 'queue: a throttled worker trusts an outdated view of the queue',
+    file: 'src/queue/worker/consumer.ts',
+    find: 'isPaused || this.#pending.some(({ worker }) => worker?.token?.isReserved)',
+    replace: 'false',
+    test: 'rate-stale-view',
+  },
+  {
     name: 'queue: an idle worker keeps a reserved token',
     file: 'src/queue/worker/consumer.ts',
     find: 'of this.#pending) worker?.token?.refund();',

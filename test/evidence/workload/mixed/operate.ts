@@ -64,8 +64,8 @@ export async function read(actor: Actor): Promise<void> {
   const id = actor.pick(sharedIds);
   const job = await actor.call('get', { id }, () => actor.queue.get(id));
   if (job && 'value' in job) noteListed(actor, job);
-  const added = ['waiting', 'dead', 'completed', 'cancelled'] as unknown as Listable[];
-  await list(actor, actor.pick(actor.library.isCurrent && NEW.states ? added : unfinished));
+  const added = ['waiting', 'dead', 'completed', 'cancelled'] as const;
+  await list(actor, actor.pick(actor.library.isCurrent && actor.chance(0.5) ? added : unfinished));
 }
 
 /** Returns the id of a job in one of these states, or a shared id. */
