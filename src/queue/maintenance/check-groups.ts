@@ -1,14 +1,5 @@
 import { toText } from '../../base/bytes.js';
-import {
-  compare,
-  get,
-  type GetOp,
-  prefix,
-  put,
-  remove,
-  txn,
-  type TxnOp,
-} from '../../store/model/operations.js';
+import { compare, get, prefix, put, remove, txn, type TxnOp } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
@@ -16,7 +7,7 @@ import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import { firstLaneOf, readFloors } from '../model/floors.js';
 import { floorIn, hex16, type Lane } from '../model/lane.js';
 import { delayIn } from '../model/location.js';
-import { chunks, ifReadable } from './move-jobs.js';
+import { chunks, ifReadable, readEach } from './move-jobs.js';
 import type { Loop, MaintenanceContext, Pass } from './reconcile.js';
 
 const everyMs = 60_000;
@@ -238,15 +229,4 @@ async function freeLostSlots(context: MaintenanceContext, revision: bigint): Pro
     if (removals.length > 0) await connection.store.txn({ then: removals }, { signal });
   }
   return busy;
-}
-
-/** Returns the first key that each read finds. */
-async function readEach(
-  { connection, signal }: MaintenanceContext,
-  reads: readonly GetOp[],
-): Promise<readonly (KeyValue | undefined)[]> {
-  const found: (KeyValue | undefined)[] = [];
-  for (const chunk of chunks(reads, perRequest))
-    found.push(...(await readTogether(connection.store, chunk, { signal })).results.map(({ kvs }) => kvs[0]));
-  return found;
 }

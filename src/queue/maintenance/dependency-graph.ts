@@ -65,7 +65,7 @@ export class DependencyGraph {
     const job = kv && decode(this.#layout, key, kv);
     if (!job) {
       if (before?.noted.size) this.leftovers.add(id);
-      if (before?.nextRun) this.#checkDependentsOf(id);
+      if (before?.nextRun) this.checkDependentsOf(id);
       return;
     }
     this.#jobs.set(id, job);
@@ -93,7 +93,7 @@ export class DependencyGraph {
     if (!this.#dependentsOf.has(id)) return false;
     const { deletions } = this.#pending;
     if (deletion.revision >= (deletions.get(id)?.revision ?? 0n)) deletions.set(id, deletion);
-    this.#checkDependentsOf(id);
+    this.checkDependentsOf(id);
     return true;
   }
 
@@ -105,25 +105,24 @@ export class DependencyGraph {
     this.#pending.edges.set(job, edges);
   }
 
-  /** Makes the next pass check all jobs. */
-  checkAll(): void {
-    for (const job of this.#jobs.values())
-      this.check(
-        job,
-        [...job.after.keys()].filter((id) => !job.satisfied.has(id)),
-      );
+  /** Makes the next pass retry the jobs that are still held although nothing blocks them. */
+  checkSkipped(): void {
+    for (const job of this.#jobs.values()) if (job.satisfied.size === job.after.size) this.check(job);
   }
 
-  /** Makes the next pass check a number of dependencies. Repeated calls rotate through all of them. */
-  checkSome(count: number): void {
-    for (const [id, dependents] of [...this.#dependentsOf].slice(0, count)) {
+  /** Returns the ids of up to `count` jobs that block others. Repeated calls rotate through all of them. */
+  blockers(count: number): readonly string[] {
+    const blocking = [...this.#dependentsOf].filter(([id, jobs]) =>
+      [...jobs].some((job) => !job.satisfied.has(id)),
+    );
+    return blocking.slice(0, count).map(([id, dependents]) => {
       this.#dependentsOf.delete(id);
       this.#dependentsOf.set(id, dependents);
-      this.#checkDependentsOf(id);
-    }
+      return id;
+    });
   }
 
-  #checkDependentsOf(id: string): void {
+  checkDependentsOf(id: string): void {
     for (const job of this.#dependentsOf.get(id) ?? []) this.check(job, [id]);
   }
 

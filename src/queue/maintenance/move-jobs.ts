@@ -1,5 +1,6 @@
 import { isConclaveError } from '../../base/errors.js';
-import { get, txn } from '../../store/model/operations.js';
+import { get, type GetOp, txn } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
 import { floorsIn, lanesOf, type Position, readFloors } from '../model/floors.js';
@@ -62,14 +63,25 @@ async function commit(
 
 /** Adds their bodies to up to `bodiesPerRead` jobs, and skips the jobs that are unreadable. */
 export async function withBodies<Location extends WaitingLocation | RunningLocation>(
-  { connection, layout, signal }: MaintenanceContext,
+  context: MaintenanceContext,
   locations: readonly Location[],
 ): Promise<readonly Location[]> {
+  const { layout } = context;
   const jobs = locations.filter(({ id }) => ifReadable(() => layout.job(id)));
-  if (jobs.length === 0) return [];
   const reads = jobs.map(({ id }) => get(layout.job(id)));
-  const { results } = await readTogether(connection.store, reads, { signal });
-  return jobs.flatMap((job, i) => ifReadable(() => withBody(job, results[i]?.kvs[0])) ?? []);
+  const bodies = await readEach(context, reads);
+  return jobs.flatMap((job, i) => ifReadable(() => withBody(job, bodies[i])) ?? []);
+}
+
+/** Returns the first key that each read finds. */
+export async function readEach(
+  { connection, signal }: MaintenanceContext,
+  reads: readonly GetOp[],
+): Promise<readonly (KeyValue | undefined)[]> {
+  const found: (KeyValue | undefined)[] = [];
+  for (const chunk of chunks(reads, 100))
+    found.push(...(await readTogether(connection.store, chunk, { signal })).results.map(({ kvs }) => kvs[0]));
+  return found;
 }
 
 /** Deletes the record of a job whose body another application deleted or overwrote. */

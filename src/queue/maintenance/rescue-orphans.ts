@@ -1,7 +1,6 @@
 import { isConclaveError } from '../../base/errors.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { readTogether } from '../../store/read/read-together.js';
 import { runningAt, type RunningLocation } from '../model/location.js';
 import { transition } from '../model/transition.js';
 import {
@@ -12,6 +11,7 @@ import {
   ifReadable,
   moveJobs,
   type PlannedMove,
+  readEach,
   withBodies,
 } from './move-jobs.js';
 import type { Loop, MaintenanceContext, Pass } from './reconcile.js';
@@ -60,13 +60,13 @@ async function rescue(
   context: MaintenanceContext,
   orphans: readonly RunningLocation[],
 ): Promise<ReadonlySet<string>> {
-  const { connection, layout, retention, signal } = context;
+  const { connection, layout, retention } = context;
   const jobs = await withBodies(context, orphans);
   const reads = jobs.map(({ id }) => get(layout.cancelOf(id), { keysOnly: true }));
-  const { results } = await readTogether(connection.store, reads, { signal });
+  const cancels = await readEach(context, reads);
   const moves: PlannedMove[] = [];
   for (const [i, job] of jobs.entries()) {
-    const cancelRevision = results[i]?.kvs[0]?.createRevision ?? 0n;
+    const cancelRevision = cancels[i]?.createRevision ?? 0n;
     const lease = cancelRevision > 0n ? await retention.leaseIfRetained() : undefined;
     moves.push(recovery(context, { ...job, cancelRevision }, lease));
   }

@@ -17,6 +17,7 @@ import {
   discard,
   moveJobs,
   type PlannedMove,
+  readEach,
   withBodies,
 } from './move-jobs.js';
 import type { Loop, MaintenanceContext, Pass } from './reconcile.js';
@@ -26,7 +27,7 @@ const maxGuardedInBatch = 16;
 const maxGuarded = 60;
 const notesPerMove = 80;
 /** The number of dependencies that a resync reads, in rotation, while the queue does not change. */
-const checksWhileIdle = 50;
+const checksWhileIdle = 100;
 
 /**
  * Releases held jobs whose dependencies have finished, dead-letters those that can never run, and starts
@@ -74,9 +75,14 @@ export async function resolveDependencies(loop: Loop): Promise<Pass> {
     if (isResync && !graph.isEmpty) {
       // A deletion whose event was lost changes a count, unless a new job replaces it.
       const counts = await readCounts();
-      if (counts === idleCounts) graph.checkSome(checksWhileIdle);
-      else graph.checkAll();
+      const ids = graph.blockers(counts === idleCounts ? checksWhileIdle : Infinity);
       idleCounts = counts;
+      const bodies = await readEach(
+        context,
+        ids.map((id) => get(layout.job(id), { keysOnly: true })),
+      );
+      for (const id of ids.filter((_, i) => !bodies[i])) graph.checkDependentsOf(id);
+      graph.checkSkipped();
     }
     for (const job of await resolve(context, graph)) {
       graph.check(job);

@@ -121,10 +121,15 @@ export const queueMutants: readonly Mutant[] = [
     simulation: { workload: 'managed-queue', size: 'micro', seed: 7, rule: 'I5' },
   },
   {
-    name: 'queue: a job with several dependencies starts after the first one finishes',
+    name: 'queue: a job with several dependencies starts after the first one finishes (both guards)',
     file: 'src/queue/maintenance/resolve-dependencies.ts',
     find: 'job.satisfied.size === job.after.size',
-    replace: 'job.satisfied.size > 0',
+    replace: 'job.satisfied.size >= 0',
+    also: {
+      file: 'src/queue/maintenance/resolve-dependencies.ts',
+      find: 'guarded.flatMap((other) => isFinished(layout, other))',
+      replace: '[]',
+    },
     test: 'queue-39',
   },
   {
