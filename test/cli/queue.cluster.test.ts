@@ -342,6 +342,23 @@ describe('the queue management commands', () => {
     expect(await run('show', 'no-such-job')).toMatchObject({ status: 66, stdout: '' });
   });
 
+  it('list waiting and finished jobs, and show the causes of an error', async () => {
+    for (const id of ['a', 'b', 'c', 'd']) await queue.enqueue('x', { id });
+    await (await queue.receive()).ack('sent');
+    const cause = Object.assign(new Error('refused'), { code: 'ECONNREFUSED' });
+    await (await queue.receive()).fail(new TypeError('fetch failed', { cause }));
+    await queue.cancel('c');
+    const listed = async (state: string): Promise<string> => (await run('jobs', '--state', state)).stdout;
+
+    expect(await listed('completed')).toMatch(/^ID +RESULT\na +sent\n$/);
+    expect(await listed('dead')).toMatch(/^ID +REASON .*\nb +failed .* TypeError: fetch failed\n$/);
+    expect(await listed('cancelled')).toMatch(/^ID\nc\n$/);
+    expect(await listed('waiting')).toMatch(/^ID +STATE .*\nd +ready /);
+    expect((await run('show', 'b')).stdout).toMatch(
+      /\n {2}caused by: Error: refused \(ECONNREFUSED\)\n {2}at /,
+    );
+  });
+
   it('pause, drain and resume a queue', async () => {
     await queue.enqueueAll([{ value: 1 }, { value: 2 }]);
     expect(await run('pause')).toEqual({ status: 0, stdout: 'paused\n', stderr: '' });
