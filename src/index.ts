@@ -58,8 +58,8 @@ export type {
   ProcessHandler,
   ProcessWorkOptions,
 } from './queue/worker/processes/process-handler.js';
-export type { Enqueued } from './queue/enqueue/enqueuer.js';
-export type { KnownJobState } from './queue/model/put-job.js';
+export type { Enqueued } from './queue/enqueue/producer.js';
+export type { KnownJobState } from './queue/model/locate.js';
 export type { FailedAttempt } from './queue/model/attempts.js';
 export type { JobEnd, JobInfo, RunningJob } from './queue/read/job-info.js';
 export type { JobPage, JobsByState, JobsOptions } from './queue/read/jobs.js';
@@ -67,7 +67,7 @@ export type { JobState } from './queue/model/state.js';
 export type { QueueEvent } from './queue/read/events.js';
 export type { JobEvent, QueueChange } from './queue/read/job-events.js';
 export type { QueueState } from './queue/read/inspect.js';
-export type { DeadReason } from './queue/model/moves.js';
+export type { DeadReason } from './queue/model/records.js';
 export type { NextJob } from './queue/enqueue/next-job.js';
 export type { FlowJob, NewJob, Queue } from './queue/queue.js';
 export type { EnqueueOptions, QueueOptions } from './queue/model/options.js';

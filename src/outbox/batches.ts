@@ -1,7 +1,7 @@
 import { ConflictError } from '../base/errors.js';
 import type { InputOf } from '../base/schema.js';
 import type { JobToPut } from '../queue/enqueue/next-job.js';
-import { jobsPerTransaction, splitForTransactions } from '../queue/model/prepare-job.js';
+import { jobsPerTransaction, splitForTransactions } from '../queue/model/batch.js';
 import type { Entry } from './checkpoint.js';
 import { digestOf } from './digest.js';
 import type { CheckedOutboxOptions, OutboxId, OutboxRow } from './options.js';

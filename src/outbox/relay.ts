@@ -5,7 +5,7 @@ import type { InputOf } from '../base/schema.js';
 import type { ClientContext } from '../hold/client-context.js';
 import type { Hold } from '../hold/hold.js';
 import { beginSending } from '../queue/enqueue/tracing.js';
-import type { Move } from '../queue/model/moves.js';
+import type { Move } from '../queue/model/batch.js';
 import { toQueues } from '../queue/enqueue/next-job.js';
 import { Queue } from '../queue/queue.js';
 import { SizeLimit } from '../queue/enqueue/size-limit.js';

@@ -9,7 +9,6 @@ import type { Hold } from '../hold/hold.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { encodeTicket } from '../line/ticket-value.js';
 import { compare, put } from '../store/model/operations.js';
-import { beginSending, withTrace } from './enqueue/tracing.js';
 import type { Timing } from './schedule/calendar.js';
 import { cancel } from './manage/cancel.js';
 import { changeJob, type JobChange } from './manage/change.js';
@@ -17,7 +16,7 @@ import { clear, type ClearOptions } from './manage/clear.js';
 import { Consumer, type JobsLeft } from './worker/consumer.js';
 import { DeadLetters } from './manage/dead-letters.js';
 import type { Delivery } from './worker/delivery.js';
-import { type Enqueued, Enqueuer } from './enqueue/enqueuer.js';
+import { type Enqueued, Producer } from './enqueue/producer.js';
 import { type QueueEvent, queueEvents } from './read/events.js';
 import { type FlowOptions, prepareFlow } from './enqueue/flow.js';
 import { getJob, type JobEnd, type JobInfo } from './read/job-info.js';
@@ -29,7 +28,7 @@ import { QueueLayout } from './model/keys.js';
 import { NextJob } from './enqueue/next-job.js';
 import { Permits } from './worker/permits.js';
 import type { WorkerSlot } from './worker/receive-call.js';
-import { prepareJob, type PreparedJob, splitForTransactions } from './model/prepare-job.js';
+import { prepareJob } from './model/prepare-job.js';
 import type { ProcessWorkOptions } from './worker/processes/process-handler.js';
 import { workInProcesses } from './worker/processes/work-in-processes.js';
 import {
@@ -38,7 +37,6 @@ import {
   type EnqueueOptions,
   type QueueOptions,
 } from './model/options.js';
-import { replaceJob } from './enqueue/replace.js';
 import { Retention } from './model/retention.js';
 import type { Schedule } from './schedule/schedule.js';
 import { type NewSchedule, type ScheduleOptions, Schedules } from './schedule/schedules.js';
@@ -90,25 +88,24 @@ export class Queue<T = unknown> {
   readonly #connection: ClientContext;
   readonly #context: QueueContext;
   readonly #options: CheckedQueueOptions;
-  readonly #enqueuer: Enqueuer;
+  readonly #producer: Producer;
   readonly #consumer: Consumer;
   readonly #permits: Permits;
   readonly #schedules: Schedules;
   readonly #groups: GroupPromotion;
   readonly #maintenance: Maintenance;
 
-  /** @internal For the outbox, which puts jobs by transactions of its own. */
+  /** @internal For the outbox, which enqueues jobs in its own transactions. */
   static contextOf<T>(queue: Queue<T>): QueueContext & { readonly maxSize: number } {
     return { ...queue.#context, maxSize: queue.#options.maxSize };
   }
 
-  /** @internal No I/O. @throws TypeError, RangeError for a bad name or option */
+  /** @internal Performs no I/O. @throws TypeError or RangeError for an invalid name or option */
   constructor(connection: ClientContext, name: string, options: QueueOptions = {}) {
     const layout = new QueueLayout(connection.namespace, name);
     this.#connection = connection;
     this.#options = checkQueueOptions(options, layout.title);
     this.#context = { connection, layout, retention: Retention.of(connection, this.#options.keepMs) };
-    this.#enqueuer = new Enqueuer(this.#context, this.#options.maxSize);
     this.#groups = new GroupPromotion(this.#context, this.#options.groupConcurrency);
     const onGroup = (group: string | undefined): void => this.#groups.promote(group);
     const search = new Search(connection.store, layout.ready);
@@ -116,6 +113,8 @@ export class Queue<T = unknown> {
     const onJobsLeft = (left: JobsLeft): void => permits.adaptTo(left);
     this.#consumer = new Consumer(this.#context, this.#options, search, { onGroup, onJobsLeft });
     this.#permits = permits;
+    const onNextRun = (): void => this.#maintenance.use()();
+    this.#producer = new Producer(this.#context, this.#options, { onGroup, onNextRun });
     this.deadLetters = new DeadLetters(this.#context, onGroup);
     this.#schedules = new Schedules(this.#context, this.#options);
     this.#maintenance = new Maintenance(this.#context, { maxCrashes: this.#options.maxCrashes, onGroup });
@@ -131,8 +130,7 @@ export class Queue<T = unknown> {
    * @throws OutcomeUnknownError if it is unknown whether the job was enqueued. Call again with the same `id`.
    */
   async enqueue(value: InputOf<T>, options: EnqueueOptions = {}): Promise<Enqueued> {
-    const job = await prepareJob(this.#context, this.#options, value, options);
-    const [enqueued] = await this.#send([job]);
+    const [enqueued] = await this.#producer.enqueue([[value, options]]);
     if (!enqueued) throw new TypeError('nothing was enqueued');
     return enqueued;
   }
@@ -146,14 +144,9 @@ export class Queue<T = unknown> {
    */
   async enqueueAll(jobs: readonly NewJob<InputOf<T>>[]): Promise<readonly Enqueued[]> {
     if (!Array.isArray(jobs)) throw new TypeError('enqueueAll requires an array of { value, ...options }');
-    const prepared: PreparedJob[] = [];
-    for (const job of jobs as readonly NewJob<InputOf<T>>[]) {
-      const { value, ...options } = job;
-      prepared.push(await prepareJob(this.#context, this.#options, value, options));
-    }
-    const enqueued: Enqueued[] = [];
-    for (const some of splitForTransactions(prepared)) enqueued.push(...(await this.#send(some)));
-    return enqueued;
+    return this.#producer.enqueue(
+      (jobs as readonly NewJob<unknown>[]).map(({ value, ...options }) => [value, options]),
+    );
   }
 
   /**
@@ -172,11 +165,9 @@ export class Queue<T = unknown> {
    */
   async enqueueFlow(jobs: readonly FlowJob<InputOf<T>>[]): Promise<readonly Enqueued[]> {
     const prepared = await prepareFlow(this.#context, this.#options, jobs);
-    const put = new Map<string, Enqueued>();
-    for (const some of splitForTransactions(prepared))
-      for (const enqueued of await this.#send(some)) put.set(enqueued.id, enqueued);
-    this.#maintenance.use()(); // in a rolling deploy all workers may be of versions that release no waiting job
-    return jobs.flatMap(({ id }) => put.get(id) ?? []);
+    const results = new Map((await this.#producer.send(prepared)).map((each) => [each.id, each]));
+    this.#maintenance.use()(); // during a rolling deploy, no worker may be able to resolve dependencies
+    return jobs.flatMap(({ id }) => results.get(id) ?? []);
   }
 
   /**
@@ -416,15 +407,16 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Changes the value or due time of a waiting job. `{ delayMs: 0 }` makes a delayed job due immediately.
+   * Changes the value, priority or due time of a waiting job. `{ delayMs: 0 }` makes a delayed job due
+   * immediately.
    *
    * @returns false if the job is not waiting, because it is running, has finished, or does not exist
    * @throws the same errors as `enqueue`
    */
   async change(id: string, change: JobChange<InputOf<T>>): Promise<boolean> {
-    const changed = await changeJob(this.#context, this.#options, id, change);
-    this.#groups.promote(changed?.group);
-    return changed !== undefined;
+    const groups = await changeJob(this.#context, this.#options, id, change);
+    for (const group of groups ?? []) this.#groups.promote(group);
+    return groups !== undefined;
   }
 
   /**
@@ -443,7 +435,7 @@ export class Queue<T = unknown> {
    * Cancels an unfinished job. A waiting job never starts, and its id can be enqueued again immediately. For
    * a running job, `delivery.signal` aborts. That job can still complete, but it is not retried if its
    * handler throws or its worker is lost. If a `work` handler does not return within `drainTimeoutMs`, its
-   * job finishes as canceled.
+   * job finishes as canceled. A pending next run (`replace`) is dropped.
    *
    * @returns whether the job was `waiting` or `running`, or undefined if it has finished or does not exist
    * @throws the same errors as `enqueue`
@@ -525,38 +517,9 @@ export class Queue<T = unknown> {
     return withStoreTimeout(this.#connection, title, ({ signal }) => work(signal));
   }
 
-  #send(prepared: readonly PreparedJob[]): Promise<readonly Enqueued[]> {
-    const sending = beginSending(this.#context, prepared);
-    const putting = this.#put(sending ? prepared.map((job) => withTrace(job, sending)) : prepared);
-    sending?.endWith(putting);
-    return putting;
-  }
-
-  async #put(prepared: readonly PreparedJob[]): Promise<readonly Enqueued[]> {
-    const { enqueued, groups } = await this.#enqueuer.put(prepared);
-    for (const group of groups) this.#groups.promote(group);
-    const all: Enqueued[] = [];
-    for (const [i, each] of enqueued.entries()) {
-      const job = prepared[i];
-      all.push(job?.replaces && !each.created ? await this.#replace(job) : each);
-    }
-    return all;
-  }
-
-  async #replace(job: PreparedJob): Promise<Enqueued> {
-    const replaced = await replaceJob(this.#context, job);
-    if (!replaced) {
-      const [enqueued = { id: job.id, created: false }] = await this.#put([job]);
-      return enqueued;
-    }
-    this.#groups.promote(replaced.group);
-    if (replaced.was === 'running') this.#maintenance.use()(); // somebody has to put the next run
-    return { id: job.id, created: false, reason: replaced.was };
-  }
-
   /**
-   * Ends the one attempt of `timeoutMs: 0` after the store's own time limit: while the store is over its quota, it may not
-   * be known until there is space whether a job was taken.
+   * Limits the single attempt of `timeoutMs: 0` to the store's timeout. While etcd is over quota, the outcome of
+   * a claim can stay unknown until there is space.
    */
   #limitAttempt(wait: Wait): Timer {
     const { runtime, store } = this.#connection;

@@ -201,17 +201,27 @@ it('a job is found even if the revision being read is compacted concurrently', a
   expect(late.hasFired).toBe(true);
 });
 
-it('replacing a job whose ready key was deleted fails after a bounded number of requests', async () => {
+it('replacing a job whose body another application overwrote fails after a bounded number of requests', async () => {
   await using world = await World.open();
   const client = await world.client();
   const queue = client.queue('q');
   await queue.enqueue('x', { id: 'a' });
-  await world.store.remove(prefix('conclave/queue/q/ready/'));
+  await world.store.put('conclave/queue/q/job/a', 'not a job');
   const before = world.calls(client).length;
 
   await expect(world.run(queue.enqueue('y', { id: 'a', replace: true }))).rejects.toThrow(
-    errorMatching(UnavailableError, /cancel/),
+    errorMatching(UnavailableError, /overwrote/),
   );
   expect(world.calls(client).length - before).toBeLessThan(200);
-  expect(await world.run(queue.cancel('a'))).toBe('waiting');
+});
+
+it('replacing a job whose ready key was deleted puts it back in the queue', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueue('x', { id: 'a' });
+  await world.store.remove(prefix('conclave/queue/q/ready/'));
+
+  await queue.enqueue('y', { id: 'a', replace: true });
+
+  expect(await queue.receive()).toMatchObject({ id: 'a', value: 'y' });
 });

@@ -21,21 +21,23 @@ export interface FlowOptions extends EnqueueOptions {
   readonly dependentsIfFailed?: IfFailed;
 }
 
+type FlowJob = FlowOptions & { readonly value: unknown };
+
 const policies: readonly IfFailed[] = ['hold', 'fail', 'run'];
 
-/** With a value as large as may be, a request stays below the 1.5 MB that the server takes. */
+/** Leaves room in a request for the largest value. */
 const maxAfterBytes = 400_000;
 
 /**
- * Checks the jobs of a flow, and completes them. No I/O.
+ * Validates the jobs of a flow and fills in the queue's defaults. Performs no I/O.
  *
- * @returns them so that each comes after those that it waits for
+ * @returns the jobs, with each one after its dependencies
  * @throws TypeError, RangeError, InvalidValueError
  */
 export async function prepareFlow(
   context: QueueContext,
   options: CheckedQueueOptions,
-  jobs: readonly (FlowOptions & { readonly value: unknown })[],
+  jobs: readonly FlowJob[],
 ): Promise<readonly PreparedJob[]> {
   const what = `${context.layout.title}: enqueueFlow`;
   if (!Array.isArray(jobs))
@@ -45,17 +47,12 @@ export async function prepareFlow(
       `${what}: the queue's keepMs is 0, but the outcome of a job must be retained until its dependents start. Set keepMs to at least 1000.`,
     );
   const byId = checkIds(jobs, what);
-  const prepared: PreparedJob[] = [];
-  const ifFailedOf = new Map<string, IfFailed>();
-  for (const { value, after = [], dependentsIfFailed = 'hold', ...rest } of inOrder(byId, what)) {
-    ifFailedOf.set(rest.id, dependentsIfFailed);
-    const job = await prepareJob(context, options, value, rest);
-    if (after.length === 0) {
-      prepared.push(job);
-      continue;
-    }
+  const dependencies = new Set([...byId.values()].flatMap(({ after = [] }) => after));
+  const prepare = async (flowJob: FlowJob): Promise<PreparedJob> => {
+    const { value, after = [], ...rest } = flowJob;
+    delete rest.dependentsIfFailed;
     const prerequisites = after.map((id): Prerequisite => {
-      const ifFailed = ifFailedOf.get(id) ?? 'hold';
+      const { dependentsIfFailed: ifFailed = 'hold' } = byId.get(id) ?? {};
       return ifFailed === 'hold' ? { id } : { id, ifFailed };
     });
     const bytes = Buffer.byteLength(JSON.stringify(prerequisites));
@@ -64,15 +61,17 @@ export async function prepareFlow(
         `${what}: job ${JSON.stringify(rest.id)} has too many dependencies: their ids total ${bytes} bytes (maximum ` +
           `${maxAfterBytes}). Split them among intermediate jobs.`,
       );
-    prepared.push({ ...job, bytes: job.bytes + bytes, after: prerequisites });
-  }
-  return prepared;
+    const job = await prepareJob(context, options, value, rest);
+    const body = dependencies.has(job.id) ? { ...job.body, hasDependents: true as const } : job.body;
+    return { ...job, body, ...(after.length > 0 && { bytes: job.bytes + bytes, after: prerequisites }) };
+  };
+  return Promise.all(inOrder(byId, what).map(prepare));
 }
 
-type FlowJobs = ReadonlyMap<string, FlowOptions & { readonly value: unknown }>;
+type FlowJobs = ReadonlyMap<string, FlowJob>;
 
-function checkIds(jobs: readonly (FlowOptions & { readonly value: unknown })[], what: string): FlowJobs {
-  const byId = new Map<string, FlowOptions & { readonly value: unknown }>();
+function checkIds(jobs: readonly FlowJob[], what: string): FlowJobs {
+  const byId = new Map<string, FlowJob>();
   for (const job of jobs) {
     const { id, dependentsIfFailed = 'hold' } = job;
     if (typeof id !== 'string') throw new TypeError(`${what}: every job must have an id`);
@@ -95,10 +94,10 @@ function checkIds(jobs: readonly (FlowOptions & { readonly value: unknown })[], 
   return byId;
 }
 
-/** Each job after those that it waits for, otherwise in the order given. @throws TypeError if some wait for each other */
-function inOrder(jobs: FlowJobs, what: string): readonly (FlowOptions & { readonly value: unknown })[] {
+/** Sorts the jobs topologically, and otherwise keeps their order. @throws TypeError for a cycle */
+function inOrder(jobs: FlowJobs, what: string): readonly FlowJob[] {
   const dependents = new Map<string, string[]>([...jobs.keys()].map((id) => [id, []]));
-  /** For how many others a job waits that are not in the order yet. */
+  /** For each job, the number of dependencies that are not in `order` yet. */
   const missing = new Map<string, number>();
   for (const { id, after = [] } of jobs.values()) {
     missing.set(id, after.length);
@@ -112,20 +111,20 @@ function inOrder(jobs: FlowJobs, what: string): readonly (FlowOptions & { readon
       if (left === 0) order.push(dependent);
     }
   if (order.length < jobs.size) {
-    const circle = circleAmong(jobs, new Set(order));
-    throw new TypeError(`${what}: the dependencies form a cycle: ${circle.join(' after ')}`);
+    const cycle = cycleAmong(jobs, new Set(order));
+    throw new TypeError(`${what}: the dependencies form a cycle: ${cycle.join(' after ')}`);
   }
   return order.flatMap((id) => jobs.get(id) ?? []);
 }
 
-/** @param ordered all jobs that wait for no circle: each other one waits for another such */
-function circleAmong(jobs: FlowJobs, ordered: ReadonlySet<string>): readonly string[] {
+/** @param ordered the jobs that do not depend on a cycle. Every other job has a dependency that does. */
+function cycleAmong(jobs: FlowJobs, ordered: ReadonlySet<string>): readonly string[] {
   const path = new Set<string>();
   let next = [...jobs.keys()].find((id) => !ordered.has(id));
   while (next !== undefined && !path.has(next)) {
     path.add(next);
     next = jobs.get(next)?.after?.find((id) => !ordered.has(id));
   }
-  const circle = [...path].slice([...path].indexOf(next ?? ''));
-  return [...circle, next ?? ''].map((id) => JSON.stringify(id));
+  const cycle = [...path].slice([...path].indexOf(next ?? ''));
+  return [...cycle, next ?? ''].map((id) => JSON.stringify(id));
 }

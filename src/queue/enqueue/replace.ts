@@ -1,51 +1,81 @@
 import { sleep } from '../../base/runtime.js';
 import { commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
-import { compare, get, put } from '../../store/model/operations.js';
-import { kvsOf } from '../../store/model/results.js';
 import { backoffMs, conflictBackoff } from '../../store/request/retry.js';
-import { changeWaiting } from '../manage/change.js';
-import type { NextRunRecord } from '../model/held.js';
-import { encode, freshRecord } from '../model/records.js';
-import type { PreparedJob } from '../model/prepare-job.js';
 import type { QueueContext } from '../model/context.js';
-
-/** What has come of it: the group of a job that waits may have got one that can run. */
-interface Replaced {
-  readonly was: 'waiting' | 'running';
-  readonly group: string | undefined;
-}
+import { type AtRevision, locate } from '../model/locate.js';
+import { isWaiting, type JobLocation, type WaitingLocation } from '../model/location.js';
+import type { PreparedJob } from '../model/prepare-job.js';
+import type { NewBody } from '../model/records.js';
+import { rewriteWaiting } from '../model/rewrite.js';
+import { transition } from '../model/transition.js';
+import type { JobOutcome } from './job-creator.js';
 
 /**
- * See `EnqueueOptions.replace`: for a job whose id is in the queue. One that waits gets the new value and time. One that runs is
- * followed by another run; a later call replaces that.
+ * Implements `EnqueueOptions.replace` for a job whose id was taken.
  *
- * @returns undefined if no job of this id is in the queue any more
+ * @param create tries to create the job, in case the existing one has finished in the meantime
  */
-export async function replaceJob(context: QueueContext, job: PreparedJob): Promise<Replaced | undefined> {
+export function replaceJob(
+  context: QueueContext,
+  job: PreparedJob,
+  create: () => Promise<readonly JobOutcome[]>,
+): Promise<JobOutcome> {
   const { connection, layout } = context;
-  const { id, body, runAt, delayMs } = job;
-  const change = { snapshot: body, runAt, delayMs, isLatest: true };
-  const next: NextRunRecord = { ...freshRecord, next: body, ...(runAt !== undefined && { runAt }) };
+  const { runtime } = connection;
   return withStoreTimeout(connection, `${layout.title}: enqueue`, async (wait) => {
     const { signal } = wait;
-    for (let failures = 0; ; failures++) {
-      const changed = await changeWaiting(context, id, change, signal);
-      if (changed) return { was: 'waiting', group: changed.group };
-      const { isDone, responses = [] } = await commitExactlyOnceAcrossSessions(
-        connection,
-        {
-          if: [compare.createRevision(layout.activeOf(id), '>', 0n)],
-          then: [put(layout.heldOf(id), encode(next))],
-          else: [get(layout.job(id), { keysOnly: true })],
-        },
-        signal,
-      );
-      if (isDone) return { was: 'running', group: undefined };
-      if (kvsOf(responses).length === 0) return undefined;
+    for (let conflicts = 0; ; conflicts++) {
+      const { location, revision } = await locate(context, job.id, { signal });
+      let outcome: JobOutcome | undefined;
+      if (isWaiting(location)) outcome = await replaceWaiting(context, job, { location, revision }, signal);
+      else if (location.state === 'running' || location.nextRun)
+        outcome = await setNextRun(context, job, location, signal);
+      else outcome = (await create()).find(({ existing }) => !existing);
+      if (outcome) return outcome;
       wait.waitReason =
-        ': the job with this id keeps changing state, or another application deleted its queue entry. Nothing was changed. Retry the call, or cancel the job.';
-      await sleep(connection.runtime, backoffMs(connection.runtime, failures, conflictBackoff), { signal });
+        ': the job with this id keeps changing state, or another application overwrote it. Nothing was changed. Retry the call, or remove the job with clear().';
+      await sleep(runtime, backoffMs(runtime, conflicts, conflictBackoff), { signal });
     }
   });
+}
+
+async function replaceWaiting(
+  context: QueueContext,
+  job: PreparedJob,
+  found: AtRevision<WaitingLocation>,
+  signal: AbortSignal,
+): Promise<JobOutcome | undefined> {
+  const { state, record, nextRun, body: current } = found.location;
+  // `because` is set once the job has been delivered, which ends a series of replacements.
+  const { body, runAt, delayMs } = debounced(job, nextRun?.body ?? (record.because ? undefined : current));
+  // The backoff belonged to the old value.
+  const inherited = nextRun?.runAt ?? (state === 'delayed' && record.because === 'failed' ? 0 : undefined);
+  const rewrite = { cause: 'replace', body, routing: body, runAt: runAt ?? inherited, delayMs } as const;
+  const groups = await rewriteWaiting(context, found, rewrite, signal);
+  return groups && { existing: 'waiting', groups };
+}
+
+async function setNextRun(
+  { connection, layout }: QueueContext,
+  job: PreparedJob,
+  from: JobLocation,
+  signal: AbortSignal,
+): Promise<JobOutcome | undefined> {
+  const { body, runAt } = debounced(job, from.nextRun?.body);
+  const nextRun = { next: body, ...(runAt !== undefined && { runAt }) };
+  const move = transition(layout, { cause: 'setNextRun', from, nextRun });
+  const { isDone } = await commitExactlyOnceAcrossSessions(connection, move, signal);
+  if (!isDone) return undefined;
+  return { existing: from.state === 'running' ? 'running' : 'waiting', groups: [], isNextRun: true };
+}
+
+/** Applies `maxWaitMs`. @param replaced the run that this job replaces, if that run has not started */
+function debounced(job: PreparedJob, replaced: NewBody | undefined): PreparedJob {
+  const { maxWaitMs, runAt } = job;
+  if (maxWaitMs === undefined || runAt === undefined || !replaced) return job;
+  const debouncedAt = replaced.debouncedAt ?? replaced.enqueuedAt;
+  const body = { ...job.body, debouncedAt };
+  const deadline = debouncedAt + maxWaitMs;
+  return runAt <= deadline ? { ...job, body } : { ...job, body, runAt: deadline, delayMs: undefined };
 }

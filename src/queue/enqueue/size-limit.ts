@@ -3,24 +3,25 @@ import { compare, get, type GetOp, prefix, put } from '../../store/model/operati
 import type { GetResult } from '../../store/model/results.js';
 import { idIn } from '../model/lane.js';
 import type { QueueLayout } from '../model/keys.js';
-import type { Move } from '../model/moves.js';
-import { jobsPerTransaction, type PreparedJob } from '../model/prepare-job.js';
+import { jobsPerTransaction, type Move } from '../model/batch.js';
+import type { PreparedJob } from '../model/prepare-job.js';
 
-/** How full a queue is, at one revision. */
+/** The size of a queue at one revision. */
 export interface QueueSize {
-  /** How many jobs wait or run. */
+  /** The number of waiting and running jobs. */
   readonly jobs: number;
-  /** How often jobs were put by those who mind a limit. */
+  /** The number of transactions so far by producers that have a limit. */
   readonly puts: bigint;
-  /** Of the jobs that are to be put, those that are in the queue already. */
+  /** The ids in the batch that are already in the queue. */
   readonly existing: ReadonlySet<string>;
 }
 
 /**
- * The limit of a queue (`maxSize`). The store counts the jobs, and loads none.
+ * Enforces `maxSize`. etcd counts the jobs without loading them.
  *
- * All who mind the limit write one key with each transaction, so its version tells how many came since the count. Each can have put
- * `jobsPerTransaction` jobs: as long as there is room for all of these, nobody is refused for the sake of others.
+ * Every producer with a limit writes one key in each transaction, so the key's version shows how many
+ * transactions followed the count. Each added at most `jobsPerTransaction` jobs, so producers do not conflict
+ * while there is room for that many.
  */
 export class SizeLimit {
   readonly maxSize: number;
@@ -41,7 +42,7 @@ export class SizeLimit {
     ];
   }
 
-  /** @param results of `readsFor` */
+  /** @param results the responses to `readsFor` */
   sizeIn([count, puts, ...named]: readonly GetResult[]): QueueSize {
     return {
       jobs: count?.count ?? 0,
@@ -50,7 +51,7 @@ export class SizeLimit {
     };
   }
 
-  /** Compares that others cannot have filled the queue since, so that these jobs have room. */
+  /** Returns a move that fails if other producers may have used the room for these jobs since the count. */
   guard(size: QueueSize, jobs: readonly PreparedJob[]): Move {
     const free = this.maxSize - size.jobs - newAmong(jobs, size);
     const others = BigInt(Math.floor(free / jobsPerTransaction));
@@ -61,7 +62,7 @@ export class SizeLimit {
   }
 }
 
-/** How many of these jobs are not in the queue yet. */
+/** Counts the jobs that are not in the queue yet. */
 export function newAmong(jobs: readonly PreparedJob[], { existing }: QueueSize): number {
   return jobs.filter(({ id }) => !existing.has(id)).length;
 }

@@ -1,11 +1,8 @@
 import { type Activities, Activity } from '../../base/activity.js';
 import type { QueueContext } from '../model/context.js';
-import type { PreparedJob } from '../model/prepare-job.js';
+import { maxTraceBytes, type PreparedJob } from '../model/prepare-job.js';
 
 export type Sending = Activity<Activities['enqueue']>;
-
-/** The trace context that each job of a full transaction can carry without exceeding etcd's request limit. */
-const maxTraceBytes = 1_000;
 
 export function beginSending(
   { connection, layout }: QueueContext,

@@ -1,121 +1,54 @@
-import { toText } from '../../base/bytes.js';
 import { checkOptions } from '../../base/wait.js';
-import { commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
-import { compare, put, remove } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
-import { findJob } from '../read/jobs.js';
-import type { JobState } from '../model/state.js';
-import { bodyIn, encode, type JobBody, recordIn } from '../model/records.js';
-import type { QueueLayout } from '../model/keys.js';
-import { type KnownJob, type Move, toDelayed, toGroup, toReady } from '../model/moves.js';
-import { maxValueBytes, snapshotValue } from '../model/prepare-job.js';
-import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from '../model/options.js';
 import type { QueueContext } from '../model/context.js';
+import { locate } from '../model/locate.js';
+import { isWaiting } from '../model/location.js';
+import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from '../model/options.js';
+import { maxValueBytes, snapshotValue } from '../model/prepare-job.js';
+import { rewriteWaiting } from '../model/rewrite.js';
 
-/** The properties of a waiting job that `Queue.change` can update. */
+/** The properties of a waiting job that `Queue.change` can update. Omitted properties are kept. */
 export interface JobChange<Input = unknown> extends Pick<EnqueueOptions, 'runAt' | 'delayMs'> {
+  /** The new value. The job's completed steps are dropped, because they were computed from the old value. */
   readonly value?: Input;
+  /** The new priority, from 0 to 9. The job moves behind the waiting jobs of that priority. */
+  readonly priority?: number;
 }
 
-/** See `Queue.change`. @returns its group, undefined if no such job waits */
+/** Implements `Queue.change`. @returns the groups to promote, or undefined if the job is not waiting */
 export async function changeJob(
   context: QueueContext,
   options: CheckedQueueOptions,
   id: string,
   change: JobChange,
-): Promise<{ readonly group: string | undefined } | undefined> {
+): Promise<readonly string[] | undefined> {
   const { connection, layout } = context;
   const what = `${layout.title}: change`;
-  checkOptions(change, ['value', 'runAt', 'delayMs'], what);
-  const { value, ...time } = change;
-  const { runAt } = checkEnqueueOptions({ id, ...time }, options, connection.runtime.wallNow(), what);
-  const isNew = value !== undefined;
-  const snapshot = isNew ? await snapshotValue(options, value, maxValueBytes, `${what}: value`) : undefined;
-  const { delayMs } = time;
-  return withStoreTimeout(connection, what, ({ signal }) =>
-    changeWaiting(context, id, { snapshot, runAt, delayMs }, signal),
+  checkOptions(change, ['value', 'runAt', 'delayMs', 'priority'], what);
+  const { value, ...rest } = change;
+  const { runAt, delayMs } = checkEnqueueOptions(
+    { id, ...rest },
+    options,
+    connection.runtime.wallNow(),
+    what,
   );
-}
-
-/** What is to be changed of a job that waits; undefined: it stays. */
-export interface CheckedChange {
-  readonly snapshot: Pick<JobBody, 'value' | 'trace'> | undefined;
-  /** Wall clock, milliseconds since 1970. */
-  readonly runAt: number | undefined;
-  /** If that was asked for, and no time. */
-  readonly delayMs: number | undefined;
-  /** No other run follows this one. @default false */
-  readonly isLatest?: boolean;
-}
-
-/** @returns its group, undefined if no such job waits */
-export async function changeWaiting(
-  context: QueueContext,
-  id: string,
-  { snapshot, runAt, delayMs, isLatest = false }: CheckedChange,
-  signal: AbortSignal,
-): Promise<{ readonly group: string | undefined } | undefined> {
-  const { connection, layout } = context;
-  for (;;) {
-    const found = await findJob(context, id);
-    if (!found || !('place' in found) || found.state === 'running') return undefined;
-    const { place, state, revision, body: kv } = found;
-    const stored = bodyIn(kv);
-    if (!stored) return undefined;
-    const body = snapshot
-      ? { ...stored, value: snapshot.value, ...(snapshot.trace && { trace: snapshot.trace }) }
-      : stored;
-    const job = { id, body, record: recordIn(place) };
-    const now = connection.runtime.wallNow();
-    const move = moveTo(runAt, now, { layout, job, state, place, revision, delayMs });
-    const { isDone } = await commitExactlyOnceAcrossSessions(
-      connection,
-      {
-        if: [
-          compare.modRevision(place.key, '=', place.modRevision),
-          compare.modRevision(layout.job(id), '=', kv?.modRevision ?? 0n),
-          ...(move?.if ?? []),
-        ],
-        then: [
-          put(layout.job(id), encode(body)),
-          ...(move ? [remove(place.key), ...move.then] : []),
-          // It waits for others there, whatever the time is.
-          ...(state === 'held' && runAt !== undefined
-            ? [put(place.key, encode({ ...job.record, runAt }))]
-            : []),
-          ...(state !== 'held' && isLatest ? [remove(layout.heldOf(id))] : []),
-        ],
-      },
-      signal,
-    );
-    if (isDone) return { group: body.group };
-  }
-}
-
-/** @returns undefined if it can stay where it is */
-function moveTo(
-  runAt: number | undefined,
-  now: number,
-  { layout, job, state, place, revision, delayMs }: Waiting,
-): Move | undefined {
-  if (runAt === undefined || state === 'held') return undefined;
-  if (runAt > now) {
-    const isThere = toText(place.key) === layout.delayedAt(runAt, job.id);
-    return isThere ? undefined : toDelayed(layout, job, runAt, delayMs);
-  }
-  if (state !== 'delayed') return undefined;
-  const { group } = job.body;
-  return group === undefined ? toReady(layout, job, revision) : toGroup(layout, job, group, revision);
-}
-
-interface Waiting {
-  readonly layout: QueueLayout;
-  readonly job: KnownJob;
-  readonly state: JobState;
-  readonly place: KeyValue;
-  /** If that was asked for, and no time. */
-  readonly delayMs: number | undefined;
-  /** At which the job was found there. */
-  readonly revision: bigint;
+  const { priority } = rest;
+  const snapshot =
+    value === undefined ? undefined : await snapshotValue(options, value, maxValueBytes, `${what}: value`);
+  const update = { ...(snapshot && { value: snapshot.value }), ...(priority !== undefined && { priority }) };
+  const rewrite = {
+    cause: 'change',
+    runAt,
+    delayMs,
+    ...(Object.keys(update).length > 0 && { update }),
+  } as const;
+  return withStoreTimeout(connection, what, async ({ signal }) => {
+    while (true) {
+      const { location, revision } = await locate(context, id, { signal });
+      if (!isWaiting(location) || !location.body || location.modRevision === 0n) return undefined;
+      const routing = { ...location.routing, ...update };
+      const groups = await rewriteWaiting(context, { location, revision }, { ...rewrite, routing }, signal);
+      if (groups) return groups;
+    }
+  });
 }

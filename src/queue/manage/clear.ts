@@ -1,17 +1,19 @@
 import { toText } from '../../base/bytes.js';
+import { isConclaveError } from '../../base/errors.js';
 import { checkDuration } from '../../base/numbers.js';
 import { checkOptions } from '../../base/wait.js';
-import { isConclaveError } from '../../base/errors.js';
-import { compare, get, prefix, remove, txn, type TxnOp } from '../../store/model/operations.js';
-import { readTogether } from '../../store/read/read-together.js';
+import { get, prefix, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { readTogether } from '../../store/read/read-together.js';
+import { scan } from '../../store/read/scan.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
-import { nextRunIn } from '../model/held.js';
-import { bodyIn, recordIn } from '../model/records.js';
-import { idIn } from '../model/lane.js';
-import { type KnownJob, toEnd } from '../model/moves.js';
-import { nothing } from '../worker/read-job.js';
+import { jobsPerTransaction, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
+import { idIn } from '../model/lane.js';
+import { locate } from '../model/locate.js';
+import { isWaiting, type JobLocation, nextRunIn, waitingAt, withBody } from '../model/location.js';
+import { waitingStates } from '../model/state.js';
+import { transition } from '../model/transition.js';
 
 export interface ClearOptions {
   /**
@@ -23,11 +25,19 @@ export interface ClearOptions {
   readonly olderThanMs?: number;
 }
 
-/** How many jobs one transaction removes: each takes about five operations of their own. */
-const pageSize = 40;
+/** The removal of a waiting job or of a pending next run. */
+interface Removal {
+  readonly id: string;
+  readonly isNextRun: boolean;
+  readonly group: string | undefined;
+  readonly move: Move;
+}
+
+/** How many times to follow a job that moves while it is being removed. */
+const maxRetries = 3;
 
 /**
- * See `Queue.clear`. Page by page, and only deletions: so a queue that has filled etcd can be emptied.
+ * Implements `Queue.clear`. It only deletes, so it can empty a queue that has filled etcd.
  *
  * @param onGroup called with each group that may have a free slot
  */
@@ -40,66 +50,92 @@ export async function clear(
   checkOptions(options, ['olderThanMs'], `${layout.title}: clear`);
   const olderThanMs = checkDuration(options.olderThanMs ?? 0, `${layout.title}: clear: olderThanMs`);
   const latest = olderThanMs === 0 ? Infinity : connection.runtime.wallNow() - olderThanMs;
-  let count = 0;
-  // In the order in which jobs pass from one to the next: what moves meanwhile is found there. And those that wait for others would
-  // become dead letters if these went first.
-  for (const start of [layout.held, layout.delayed, `${layout.prefix}group/`, layout.ready.prefix]) {
-    const all = prefix(start);
-    let rest = all;
-    for (let isMore = true; isMore;) {
+  const clearing = new Clearing(context, latest, onGroup);
+  // In this order, a job that advances is found in its next state, and dependents are removed before the
+  // removal of their dependencies could dead-letter them.
+  for (const state of waitingStates) {
+    connection.closing.throwIfAborted();
+    const pages = scan(connection.store, prefix(layout.prefixOf(state)), { pageSize: jobsPerTransaction });
+    for await (const page of pages) {
+      await clearing.clear(page);
       connection.closing.throwIfAborted();
-      const { kvs, more } = await connection.store.get(rest, { limit: pageSize });
-      count += await removeAll(context, kvs, latest, onGroup);
-      const last = kvs.at(-1);
-      if (last) rest = { ...all, key: new Uint8Array([...last.key, 0]) };
-      isMore = more;
     }
   }
-  return count;
+  return clearing.count;
 }
 
-/** @returns how many were removed */
-async function removeAll(
-  { connection, layout }: QueueContext,
-  places: readonly KeyValue[],
-  latest: number,
-  onGroup: (group: string) => void,
-): Promise<number> {
-  if (places.length === 0) return 0;
-  const { store, runtime } = connection;
-  const reads = places.map(({ key }) => get(layout.job(idIn(toText(key)))));
-  const { results } = await readTogether(store, reads);
-  const groups = new Set<string>();
-  const removals = places.flatMap((place, i): TxnOp[] => {
-    const job = jobAt(place, results[i]?.kvs[0]);
-    if (!job || job.body.enqueuedAt > latest) return [];
-    if (job.body.group !== undefined) groups.add(job.body.group);
-    const stands = compare.modRevision(place.key, '=', place.modRevision);
-    // One more run of a job that runs has no other key yet.
-    const others = nextRunIn(place) ? [] : toEnd(layout, job).then;
-    return [txn({ if: [stands], then: [remove(place.key), ...others] })];
-  });
-  if (removals.length === 0) return 0;
-  let isRepeated = false;
-  const { responses } = await retry(runtime, () => store.txn({ then: removals }), {
-    backoff: fastBackoff,
-    shouldRetry: (error) => {
-      isRepeated ||= isConclaveError(error, 'OUTCOME_UNKNOWN');
-      return isRepeated && isUnavailableOrUnknown(error) && !connection.closing.aborted;
-    },
-  });
-  for (const group of groups) onGroup(group);
-  // What an earlier copy of the request has removed is not there any more.
-  return responses.filter(({ succeeded }) => succeeded || isRepeated).length;
-}
+class Clearing {
+  count = 0;
+  readonly #context: QueueContext;
+  readonly #latest: number;
+  readonly #onGroup: (group: string) => void;
 
-/** undefined if a newer version of this library has put it: what else belongs to it is not known here. */
-function jobAt(place: KeyValue, body: KeyValue | undefined): KnownJob | undefined {
-  try {
-    const known = nextRunIn(place) ?? bodyIn(body) ?? nothing;
-    return { id: idIn(toText(place.key)), body: known, record: recordIn(place) };
-  } catch (error) {
-    if (isConclaveError(error, 'CONFLICT')) return undefined;
-    throw error;
+  /** @param latest jobs that were enqueued after this wall-clock time are kept */
+  constructor(context: QueueContext, latest: number, onGroup: (group: string) => void) {
+    this.#context = context;
+    this.#latest = latest;
+    this.#onGroup = onGroup;
   }
+
+  async clear(page: readonly KeyValue[]): Promise<void> {
+    const { connection, layout } = this.#context;
+    const reads = page.map(({ key }) => get(layout.job(idIn(toText(key)))));
+    const { results } = await readTogether(connection.store, reads);
+    let removals = await readable(page.map((kv, i) => this.#removalAt(kv, results[i]?.kvs[0])));
+    for (let retries = 0; removals.length > 0; retries++) {
+      const moved = await this.#commit(removals);
+      if (retries === maxRetries) return;
+      removals = await readable(moved.map(({ id, isNextRun }) => this.#locateRemoval(id, isNextRun)));
+    }
+  }
+
+  async #removalAt(kv: KeyValue, body: KeyValue | undefined): Promise<Removal | undefined> {
+    const key = toText(kv.key);
+    if (nextRunIn(kv)) return this.#locateRemoval(idIn(key), true);
+    const location = waitingAt(this.#context.layout, key, kv);
+    return location && this.#removal(withBody(location, body), false);
+  }
+
+  async #locateRemoval(id: string, isNextRun: boolean): Promise<Removal | undefined> {
+    return this.#removal((await locate(this.#context, id)).location, isNextRun);
+  }
+
+  #removal(from: JobLocation, isNextRun: boolean): Removal | undefined {
+    const { layout } = this.#context;
+    const { id, nextRun } = from;
+    if (isNextRun) {
+      if (!nextRun || nextRun.body.enqueuedAt > this.#latest) return undefined;
+      return { id, isNextRun, group: undefined, move: transition(layout, { cause: 'dropNextRun', from }) };
+    }
+    if (!isWaiting(from) || (from.body?.enqueuedAt ?? 0) > this.#latest) return undefined;
+    const move = transition(layout, { cause: 'clear', from, to: { kind: 'absent' } });
+    return { id, isNextRun, group: from.routing.group, move };
+  }
+
+  /** @returns the removals whose jobs had moved */
+  async #commit(removals: readonly Removal[]): Promise<readonly Removal[]> {
+    const { store, runtime, closing } = this.#context.connection;
+    const then = removals.map(({ move }) => txn(move));
+    const request = { isRepeated: false };
+    const { responses } = await retry(runtime, () => store.txn({ then }), {
+      backoff: fastBackoff,
+      shouldRetry: (error) => {
+        request.isRepeated ||= isConclaveError(error, 'OUTCOME_UNKNOWN');
+        return request.isRepeated && isUnavailableOrUnknown(error) && !closing.aborted;
+      },
+    });
+    for (const group of new Set(removals.flatMap(({ group }) => group ?? []))) this.#onGroup(group);
+    // After a lost response, a failed comparison may mean that the first request removed the job.
+    const moved = request.isRepeated ? [] : removals.filter((_, i) => !responses[i]?.succeeded);
+    this.count += removals.length - moved.length;
+    return moved;
+  }
+}
+
+/** Skips the jobs that a newer version of Conclave wrote, because this version may not know all their keys. */
+async function readable(removals: readonly Promise<Removal | undefined>[]): Promise<readonly Removal[]> {
+  const skipNewer = (error: unknown): undefined => {
+    if (!isConclaveError(error, 'CONFLICT')) throw error;
+  };
+  return (await Promise.all(removals.map((each) => each.catch(skipNewer)))).flatMap((each) => each ?? []);
 }

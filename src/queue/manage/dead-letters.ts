@@ -1,24 +1,23 @@
 import { toText } from '../../base/bytes.js';
+import { ConflictError, isConclaveError } from '../../base/errors.js';
 import { encodeName } from '../../base/keys.js';
 import { checkDuration } from '../../base/numbers.js';
-import { ConflictError, isConclaveError } from '../../base/errors.js';
-import { withStoreTimeout } from '../../hold/with-store-timeout.js';
-import {
-  commitExactlyOnceAcrossSessions,
-  removeAllExactlyOnce,
-  removeExactlyOnce,
-} from '../../hold/exactly-once.js';
 import { checkOptions } from '../../base/wait.js';
-import { compare, get, type Op, prefix, remove } from '../../store/model/operations.js';
-import { readTogether } from '../../store/read/read-together.js';
+import { commitExactlyOnceAcrossSessions, removeAllExactlyOnce } from '../../hold/exactly-once.js';
+import { withStoreTimeout } from '../../hold/with-store-timeout.js';
+import { get, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { heldRecord } from '../model/held.js';
-import { decode, freshRecord, type JobBody, type Prerequisite } from '../model/records.js';
-import { aboveFloors, floorReads, laneKeyFor, lanesOfAll, putJob } from '../model/put-job.js';
-import { idIn } from '../model/lane.js';
-import type { DeadRecord } from '../model/moves.js';
-import { splitForTransactions } from '../model/prepare-job.js';
+import { readTogether } from '../../store/read/read-together.js';
+import { scan } from '../../store/read/scan.js';
+import { atomically, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
+import { lanesOf, readFloors } from '../model/floors.js';
+import { idIn } from '../model/lane.js';
+import { deadAt, type DeadLocation } from '../model/location.js';
+import { overheadBytes } from '../model/prepare-job.js';
+import type { Prerequisite } from '../model/records.js';
+import type { Target } from '../model/target.js';
+import { transition } from '../model/transition.js';
 import { type DeadLetter, letterIn } from '../read/dead-letter.js';
 
 export interface DropOptions {
@@ -31,9 +30,9 @@ export interface DropOptions {
   readonly olderThanMs?: number;
 }
 
-/** How many dead letters one request reads: values may be large. */
+/** The number of dead letters per read. It is small because values can be large. */
 const pageSize = 16;
-const bytesPerTransaction = 1_000_000;
+const dependenciesPerRead = 50;
 
 /**
  * The dead-letter queue, which holds the jobs that failed permanently. A job stays here until it is retried
@@ -47,7 +46,7 @@ export class DeadLetters {
   readonly #context: QueueContext;
   readonly #onGroup: (group: string) => void;
 
-  /** @internal @param onGroup called with each group that has got a waiting job */
+  /** @internal @param onGroup called with each group that has a new waiting job */
   constructor(context: QueueContext, onGroup: (group: string) => void) {
     this.#context = context;
     this.#onGroup = onGroup;
@@ -76,9 +75,9 @@ export class DeadLetters {
   }
 
   /**
-   * Moves a job back to the queue as if it had just been enqueued: behind the waiting jobs of its priority,
-   * and without `expiresAt`. Its attempt count restarts at 1, and its previous `errors` are discarded. If the
-   * job has dependencies, it waits for those that are still in the queue or in the dead-letter queue.
+   * Moves a job back to the queue, behind the waiting jobs of its priority and without `expiresAt`. Its attempt
+   * count restarts at 1 and its previous `errors` are discarded, but its completed steps are kept. If the job
+   * has dependencies, it waits for those that are still in the queue or in the dead-letter queue.
    *
    * @returns false if there is no such dead-letter job
    * @throws ConflictError if the job is unreadable
@@ -86,16 +85,17 @@ export class DeadLetters {
    * @throws OutcomeUnknownError, after which it is safe to call again
    */
   async retry(id: string): Promise<boolean> {
-    encodeName(id); // a bad id is an error before any I/O
+    encodeName(id); // rejects an invalid id before any I/O
     return this.#withStoreTimeout('retry', async (signal) => {
       while (true) {
-        const [letter] = await this.#read(id, signal);
-        if (!letter) return false;
-        if (!deadIn(letter))
+        const kv = await this.#read(id, signal);
+        if (!kv) return false;
+        const dead = deadAt(kv);
+        if (!dead.letter)
           throw new ConflictError(
             `dead-letter job ${JSON.stringify(id)} cannot be retried because another application overwrote it. Drop it instead.`,
           );
-        if (await this.#retry([letter], signal)) return true;
+        if (await this.#retry([dead], signal)) return true;
       }
     });
   }
@@ -108,13 +108,17 @@ export class DeadLetters {
    * @throws the same errors as `retry`. Jobs from earlier transactions are already back in the queue.
    */
   async retryAll(): Promise<number> {
+    const { layout } = this.#context;
     let count = 0;
     for await (const page of this.#pages()) {
-      const letters = page
-        .filter(isReadable)
-        .map((kv) => ({ kv, id: idIn(toText(kv.key)), bytes: kv.value.length }));
-      for (const batch of splitForTransactions(letters, bytesPerTransaction)) {
-        count += await this.#retryBatch(batch.map(({ kv }) => kv));
+      const jobs = page.flatMap((kv) => {
+        const dead = leniently(kv);
+        if (!dead.letter) return [];
+        return { ...dead, bytes: kv.value.length + overheadBytes(layout, dead.id, dead.letter.body.group) };
+      });
+      for (const batch of splitForTransactions(jobs)) {
+        const isDone = await this.#withStoreTimeout('retryAll', (signal) => this.#retry(batch, signal));
+        count += isDone ? batch.length : await oneByOne(batch, (id) => this.retry(id));
       }
     }
     return count;
@@ -129,8 +133,8 @@ export class DeadLetters {
   async drop(id: string): Promise<boolean> {
     encodeName(id);
     return this.#withStoreTimeout('drop', async (signal) => {
-      const [letter] = await this.#read(id, signal);
-      return letter ? removeExactlyOnce(this.#context.connection, letter, signal) : false;
+      const kv = await this.#read(id, signal);
+      return kv !== undefined && this.#drop([leniently(kv)], signal);
     });
   }
 
@@ -151,109 +155,77 @@ export class DeadLetters {
     const latest = olderThanMs === 0 ? Infinity : connection.runtime.wallNow() - olderThanMs;
     let count = 0;
     for await (const page of this.#pages()) {
-      const old = page.filter(
-        (kv) => olderThanMs === 0 || (isReadable(kv) && letterIn(kv).diedAt.getTime() <= latest),
-      );
-      if (old.length > 0) count += await this.#dropBatch(old);
+      const old = page.map(leniently).filter(({ letter }) => (letter?.at ?? Infinity) <= latest);
+      if (old.length === 0) continue;
+      const isDone = await this.#withStoreTimeout('dropAll', (signal) => this.#drop(old, signal));
+      count += isDone ? old.length : await oneByOne(old, (id) => this.drop(id));
     }
     return count;
   }
 
-  /** In one transaction; one by one if some of them have changed meanwhile. @returns how many were deleted */
-  async #dropBatch(letters: readonly KeyValue[]): Promise<number> {
-    const removal = {
-      if: letters.map(({ key, modRevision }) => compare.modRevision(key, '=', modRevision)),
-      then: letters.map(({ key }) => remove(key)),
-    };
-    const areDropped = await this.#withStoreTimeout('dropAll', (signal) =>
-      removeAllExactlyOnce(this.#context.connection, removal, signal),
-    );
-    if (areDropped) return letters.length;
-    let count = 0;
-    for (const { key } of letters) if (await this.drop(idIn(toText(key)))) count++;
-    return count;
-  }
-
-  /** In one transaction; one by one if some of them have changed meanwhile. @returns how many were put back */
-  async #retryBatch(letters: readonly KeyValue[]): Promise<number> {
-    if (await this.#withStoreTimeout('retryAll', (signal) => this.#retry(letters, signal)))
-      return letters.length;
-    let count = 0;
-    for (const { key } of letters) if (await this.retry(idIn(toText(key)))) count++;
-    return count;
-  }
-
-  /** All or none. @returns false if one of them, or a floor, has changed since: read again */
-  async #retry(letters: readonly KeyValue[], signal: AbortSignal): Promise<boolean> {
+  /** Deletes the jobs atomically. @returns false if one of them has changed since it was read */
+  #drop(jobs: readonly DeadLocation[], signal: AbortSignal): Promise<boolean> {
     const { connection, layout } = this.#context;
-    const jobs = letters.map(jobIn);
-    const lanes = lanesOfAll(
-      layout,
-      jobs.map(({ body }) => body),
-    );
-    const { revision, results } = await readTogether(connection.store, floorReads(lanes), { signal });
-    const floors = aboveFloors(lanes, results, revision);
-    const puts: Op[] = [];
-    for (const [index, job] of jobs.entries()) {
-      const after = await this.#awaited(job.after, signal);
-      if (after.length === 0) {
-        const place = laneKeyFor(layout, job, revision, index);
-        puts.push(...putJob(layout, job, place, { ...freshRecord, because: 'retried' }));
-      } else {
-        const record = heldRecord(job.body, after, { runAt: undefined, index });
-        puts.push(...putJob(layout, job, layout.heldOf(job.id), { ...record, because: 'retried' }));
-        puts.push(remove(prefix(layout.endedFor(job.id))));
-      }
+    const moves = jobs.map((from) => transition(layout, { cause: 'dropDead', from, to: { kind: 'absent' } }));
+    return removeAllExactlyOnce(connection, atomically(moves), signal);
+  }
+
+  /** Retries the jobs atomically. @returns false if one of them or a floor has changed since it was read */
+  async #retry(jobs: readonly DeadLocation[], signal: AbortSignal): Promise<boolean> {
+    const { connection, layout } = this.#context;
+    const bodies = jobs.flatMap(({ letter }) => letter?.body ?? []);
+    const floors = await readFloors(connection.store, lanesOf(layout, bodies), { signal });
+    const moves = [];
+    for (const [index, from] of jobs.entries()) {
+      const after = await this.#unresolved(from.letter?.record.after ?? [], signal);
+      const to: Target =
+        after.length > 0
+          ? { kind: 'held', after, runAt: undefined, index }
+          : { kind: 'lane', position: floors.at(index) };
+      moves.push(transition(layout, { cause: 'retryDead', from, to }));
     }
     const { isDone } = await commitExactlyOnceAcrossSessions(
       connection,
-      {
-        if: [...letters.map((kv) => compare.modRevision(kv.key, '=', kv.modRevision)), ...floors.if],
-        then: [...letters.map(({ key }) => remove(key)), ...floors.then, ...puts],
-      },
+      atomically([floors, ...moves]),
       signal,
     );
-    if (isDone) for (const { body } of jobs) if (body.group !== undefined) this.#onGroup(body.group);
+    if (isDone) for (const { group } of bodies) if (group !== undefined) this.#onGroup(group);
     return isDone;
   }
 
   /**
-   * For which of these a job that is retried has to wait: those that are in the queue, or are dead letters, which may be retried next.
-   * So they do not make it a dead letter again meanwhile.
+   * Returns the dependencies that a retried job must wait for: those that are unfinished or dead. A dead one may
+   * be retried next, so its current dead letter must not fail the job again.
    */
-  async #awaited(after: readonly Prerequisite[], signal: AbortSignal): Promise<readonly Prerequisite[]> {
+  async #unresolved(after: readonly Prerequisite[], signal: AbortSignal): Promise<readonly Prerequisite[]> {
     const { connection, layout } = this.#context;
-    const awaited: Prerequisite[] = [];
-    for (let i = 0; i < after.length; i += 50) {
-      const some = after.slice(i, i + 50);
-      const reads = some.flatMap(({ id }) =>
-        [layout.job(id), layout.deadOf(id)].map((key) => get(key, { keysOnly: true })),
-      );
+    const unresolved: Prerequisite[] = [];
+    for (let start = 0; start < after.length; start += dependenciesPerRead) {
+      const some = after.slice(start, start + dependenciesPerRead);
+      const keys = some.flatMap(({ id }) => [layout.job(id), layout.deadOf(id)]);
+      const reads = keys.map((key) => get(key, { keysOnly: true }));
       const { results } = await readTogether(connection.store, reads, { signal });
-      some.forEach(({ id, ifFailed }, n) => {
-        const isThere = results.slice(2 * n, 2 * n + 2).some(({ kvs }) => kvs.length > 0);
-        if (isThere) awaited.push(ifFailed === 'run' ? { id, ifFailed } : { id });
-      });
+      for (const [i, { id, ifFailed, failsAfter }] of some.entries()) {
+        const [body, dead] = results.slice(2 * i, 2 * i + 2).map(({ kvs }) => kvs[0]);
+        const policy = failsAfter === undefined ? ifFailed : 'fail';
+        if (dead && policy === 'fail') unresolved.push({ id, failsAfter: String(dead.modRevision) });
+        else if (body ?? dead) unresolved.push(policy ? { id, ifFailed: policy } : { id });
+      }
     }
-    return awaited;
+    return unresolved;
   }
 
-  async #read(id: string, signal: AbortSignal): Promise<readonly KeyValue[]> {
+  async #read(id: string, signal: AbortSignal): Promise<KeyValue | undefined> {
     const { connection, layout } = this.#context;
-    return (await connection.store.get(layout.deadOf(id), { signal })).kvs;
+    return (await connection.store.get(layout.deadOf(id), { signal })).kvs[0];
   }
 
   async *#pages(): AsyncGenerator<readonly KeyValue[], void, undefined> {
     const { connection, layout } = this.#context;
-    const all = prefix(layout.dead);
-    let rest = all;
-    while (true) {
+    connection.closing.throwIfAborted();
+    for await (const page of scan(connection.store, prefix(layout.dead), { pageSize })) {
+      yield page;
       connection.closing.throwIfAborted();
-      const { kvs, more } = await connection.store.get(rest, { limit: pageSize });
-      yield kvs;
-      const last = kvs.at(-1);
-      if (!last || !more) return;
-      rest = { ...all, key: Buffer.concat([last.key, Buffer.of(0)]) };
     }
   }
 
@@ -263,41 +235,22 @@ export class DeadLetters {
   }
 }
 
-/** undefined if another program wrote it. @throws ConflictError if a newer version of this library did */
-function deadIn(kv: KeyValue): DeadRecord | undefined {
-  const dead = decode(kv);
-  return dead && 'body' in dead && 'record' in dead ? (dead as DeadRecord) : undefined;
-}
-
-function isReadable(kv: KeyValue): boolean {
+/** Like `deadAt`, but treats a dead letter in a newer format as unreadable. */
+function leniently(kv: KeyValue): DeadLocation {
   try {
-    return deadIn(kv) !== undefined;
+    return deadAt(kv);
   } catch (error) {
     if (!isConclaveError(error, 'CONFLICT')) throw error;
-    return false;
+    return { id: idIn(toText(kv.key)), state: 'dead', modRevision: kv.modRevision, letter: undefined };
   }
 }
 
-interface DeadJob {
-  readonly id: string;
-  readonly body: Omit<JobBody, 'place'>;
-  /** What it was to wait for. */
-  readonly after: readonly Prerequisite[];
-}
-
-/** The job of a dead letter, as it is put back: without its place and `expiresAt`. */
-function jobIn(kv: KeyValue): DeadJob {
-  const dead = deadIn(kv);
-  if (!dead) throw new TypeError('cannot retry an unreadable dead-letter job');
-  const { value, priority, attempts, backoff, enqueuedAt, timeoutMs, group, isNamed, steps, trace } =
-    dead.body;
-  const body = {
-    ...{ value, priority, attempts, backoff, enqueuedAt },
-    ...(timeoutMs !== undefined && { timeoutMs }),
-    ...(group !== undefined && { group }),
-    ...(isNamed && { isNamed }),
-    ...(steps && { steps }),
-    ...(trace && { trace }),
-  };
-  return { id: idIn(toText(kv.key)), body, after: dead.record.after ?? [] };
+/** The fallback for a batch in which a job has changed. @returns the number of jobs for which `act` succeeded */
+async function oneByOne(
+  jobs: readonly DeadLocation[],
+  act: (id: string) => Promise<boolean>,
+): Promise<number> {
+  let count = 0;
+  for (const { id } of jobs) if (await act(id)) count++;
+  return count;
 }

@@ -4,13 +4,13 @@ import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import { prefix } from '../../store/model/operations.js';
 import type { QueueContext } from '../model/context.js';
 
-/** See `Queue.forceRelease`. */
+/** Implements `Queue.forceRelease`. */
 export async function forceRelease(
   { connection, layout }: QueueContext,
   id: string,
   options: { readonly reason?: string },
 ): Promise<boolean> {
-  const claims = prefix(layout.claimsOf(id)); // a bad id is an error before any I/O
+  const claims = prefix(layout.claimsOf(id)); // rejects an invalid id before any I/O
   const what = `${layout.title}: forceRelease`;
   checkOptions(options, ['reason'], what);
   const message = messageOf(connection, checkReason(options.reason, what));

@@ -18,7 +18,9 @@ export function atomically(moves: readonly Move[]): Move {
 
 /** The number of jobs that fit in one transaction, given etcd's default limit of 128 operations. */
 export const jobsPerTransaction = 40;
-/** The bytes that the jobs of one request may use. etcd's default limit is 1,572,864. */
+/** etcd's default limit on the size of a request. */
+export const maxRequestBytes = 1_572_864;
+/** The bytes that the jobs of one request may use. */
 export const bytesPerTransaction = 1_500_000;
 
 /** A job and the number of bytes that it adds to a request. */

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { compare, type Op, prefix, put, remove, txn } from '../../store/model/operations.js';
 import { bytesPerTransaction, type Move } from './batch.js';
 import { firstLaneOf } from './floors.js';
@@ -220,6 +221,9 @@ class Mover {
   #store(key: string, record: JobRecord): readonly Op[] {
     const { from } = this.#job;
     const hasMoved = isUnfinished(from) && from.key !== key;
+    // Claims compare the record, so rewriting it needlessly would let frequent replacements starve them.
+    if (from.state === 'ready' && !hasMoved && isDeepStrictEqual(record, from.record))
+      return this.#storeBody(key);
     return [...this.#storeBody(key), put(key, encode(record)), ...(hasMoved ? [this.#pointTo(key)] : [])];
   }
 

@@ -47,6 +47,14 @@ export interface QueueOptions<Schema extends StandardSchema = StandardSchema> {
   /** The maximum number of jobs per group that are running or ready to run. @default 1 */
   readonly groupConcurrency?: number;
   /**
+   * Makes a job keep its group slot while it waits for a retry or is postponed, so that later jobs of the group
+   * wait until it finishes. It applies to the jobs that this process runs, and requires a `groupConcurrency`
+   * of 1.
+   *
+   * @default false
+   */
+  readonly strictGroupOrder?: boolean;
+  /**
    * How long to retain results and caller-supplied ids after a job finishes, in milliseconds. Enqueueing the
    * same id within this time does not create a new job. Must be 0 (retain nothing) or at least 1000.
    *
@@ -74,14 +82,23 @@ export interface EnqueueOptions {
   /**
    * Makes the latest call win. Requires `id`.
    *
-   * - If a job with this id is waiting, it gets the new value. It gets a new due time only if you pass
-   *   `delayMs` or `runAt`, and otherwise keeps its old one. Combine `replace` with `delayMs` to debounce.
+   * - If a job with this id is waiting, it gets the new value and options, and starts over without steps,
+   *   failures or backoff. It keeps its dependencies, and also its due time unless you pass `delayMs` or
+   *   `runAt`. Combine `replace` with `delayMs` to debounce.
    * - If the job is running, it runs once more afterward, with the new value.
    * - Otherwise, this behaves like `reuseId`.
    *
    * @default false
    */
   readonly replace?: boolean;
+  /**
+   * The longest that a debounced job is delayed, in milliseconds from the first of the calls that it replaces.
+   * Without it, a job that is replaced more often than every `delayMs` never runs. Requires `replace` and
+   * `delayMs`, and must be at least `delayMs`.
+   *
+   * @default Infinity
+   */
+  readonly maxWaitMs?: number;
   /** The priority, from 0 to 9. Jobs with a higher number are claimed first. @default 0 */
   readonly priority?: number;
   /**
@@ -119,6 +136,7 @@ const enqueueOptionNames = [
   'id',
   'reuseId',
   'replace',
+  'maxWaitMs',
   'priority',
   'runAt',
   'delayMs',
@@ -143,6 +161,7 @@ const queueOptionNames = [
   'maxSize',
   'maxRunning',
   'groupConcurrency',
+  'strictGroupOrder',
   'keepMs',
 ] satisfies (keyof QueueOptions)[];
 
@@ -151,14 +170,21 @@ const defaultBackoff: Required<Backoff> = { minMs: 1_000, maxMs: 3_600_000 };
 /** @throws TypeError, RangeError */
 export function checkQueueOptions(options: QueueOptions, what: string): CheckedQueueOptions {
   checkOptions(options, queueOptionNames, what);
-  const { schema, attempts = 3, maxCrashes = 3, groupConcurrency = 1 } = options;
+  const { schema, attempts = 3, maxCrashes = 3, groupConcurrency = 1, strictGroupOrder = false } = options;
   const { timeoutMs = Infinity, maxSize = Infinity, maxRunning = Infinity, keepMs = 3_600_000 } = options;
   if (schema !== undefined) checkSchema(schema, `${what}: schema`);
   checkTimeout(keepMs, `${what}: keepMs`);
   if (keepMs === Infinity || (keepMs > 0 && keepMs < 1_000))
     throw new RangeError(`${what}: keepMs must be 0, or finite and at least 1000, got ${keepMs}`);
+  if (typeof strictGroupOrder !== 'boolean')
+    throw new TypeError(`${what}: strictGroupOrder must be true or false`);
+  if (strictGroupOrder && groupConcurrency !== 1)
+    throw new RangeError(
+      `${what}: strictGroupOrder requires a groupConcurrency of 1, got ${groupConcurrency}. Jobs that run concurrently have no order.`,
+    );
   return {
     schema,
+    strictGroupOrder,
     attempts: checkIntegerRange(attempts, `${what}: attempts`),
     backoff: checkBackoff(options.backoff ?? {}, defaultBackoff, what),
     timeoutMs: checkTimeLimit(timeoutMs, what),
@@ -172,7 +198,7 @@ export function checkQueueOptions(options: QueueOptions, what: string): CheckedQ
 
 export type CheckedEnqueueOptions = Omit<
   EnqueueOptions,
-  'runAt' | 'delayMs' | 'expiresAt' | 'backoff' | 'reuseId' | 'replace'
+  'runAt' | 'delayMs' | 'expiresAt' | 'backoff' | 'reuseId' | 'replace' | 'maxWaitMs'
 > & {
   readonly priority: number;
   readonly attempts: number;
@@ -180,9 +206,10 @@ export type CheckedEnqueueOptions = Omit<
   readonly runAt: number | undefined;
   readonly delayMs: number | undefined;
   readonly expiresAt: number | undefined;
+  readonly maxWaitMs: number | undefined;
 };
 
-/** @param now wall clock @throws TypeError, RangeError */
+/** @param now the wall-clock time @throws TypeError, RangeError */
 export function checkEnqueueOptions(
   options: EnqueueOptions,
   defaults: CheckedQueueOptions,
@@ -212,12 +239,23 @@ export function checkEnqueueOptions(
     attempts: checkIntegerRange(attempts, `${what}: attempts`),
     backoff: checkBackoff(options.backoff ?? {}, defaults.backoff, what),
     delayMs,
+    maxWaitMs: checkMaxWait(options, what),
     runAt: checkTime(delayMs === undefined ? options.runAt : now + delayMs, `${what}: runAt`),
     expiresAt: checkTime(options.expiresAt, `${what}: expiresAt`),
   };
 }
 
-/** What is stored is JSON, which has no Infinity. */
+function checkMaxWait({ maxWaitMs, replace, delayMs }: EnqueueOptions, what: string): number | undefined {
+  if (maxWaitMs === undefined) return undefined;
+  checkDuration(maxWaitMs, `${what}: maxWaitMs`);
+  if (!replace || delayMs === undefined)
+    throw new TypeError(`${what}: maxWaitMs limits a debounce, so it requires replace and delayMs`);
+  if (maxWaitMs < delayMs)
+    throw new RangeError(`${what}: maxWaitMs must be at least delayMs (${delayMs}), got ${maxWaitMs}`);
+  return maxWaitMs;
+}
+
+/** JSON cannot store Infinity. */
 function checkFinite(timeoutMs: number, what: string): number {
   if (timeoutMs !== Infinity) return timeoutMs;
   throw new RangeError(
@@ -253,7 +291,7 @@ function checkBackoff(backoff: Backoff, defaults: Required<Backoff>, what: strin
   return { minMs, maxMs };
 }
 
-/** @returns milliseconds since 1970 */
+/** @returns milliseconds since the Unix epoch */
 function checkTime(time: Date | number | undefined, what: string): number | undefined {
   if (time === undefined) return undefined;
   const ms = toWallMs(time);

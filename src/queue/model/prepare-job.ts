@@ -1,36 +1,38 @@
 import { checkJson } from '../../base/json.js';
+import { encodeName } from '../../base/keys.js';
 import { validate } from '../../base/schema.js';
-import type { JobBody, Prerequisite } from './records.js';
-import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from './options.js';
+import type { Sized } from './batch.js';
 import type { QueueContext } from './context.js';
+import type { QueueLayout } from './keys.js';
+import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from './options.js';
+import type { NewBody, Prerequisite } from './records.js';
 
-/** A job that is checked and ready to be put. */
-export interface PreparedJob {
-  readonly id: string;
-  readonly body: Omit<JobBody, 'place'>;
-  /** Wall clock, milliseconds since 1970; undefined: at once. */
+/** A validated job that is ready to be enqueued. */
+export interface PreparedJob extends Sized {
+  readonly body: NewBody;
+  /** The wall-clock due time, or undefined if the caller gave none. */
   readonly runAt: number | undefined;
-  /** If `runAt` is so long after the call. */
+  /** The delay from which `runAt` was computed, if any. */
   readonly delayMs: number | undefined;
-  /** It takes the place of what is remembered of an earlier job with its id. */
+  readonly maxWaitMs: number | undefined;
+  /** The job may replace the outcome of an earlier job with its id. */
   readonly reusesId: boolean;
-  /** If one of its id is in the queue, that one gets its value, or it runs after that. */
+  /** The job may also replace an unfinished job with its id. */
   readonly replaces: boolean;
-  /** The jobs that it waits for first. */
   readonly after?: readonly Prerequisite[];
-  /** The size of its value. */
-  readonly bytes: number;
+  /** The size of the value as JSON. */
+  readonly valueBytes: number;
 }
 
-/** How many jobs fit into one transaction: the server takes 128 operations, and requests of 1.5 MB. */
-export const jobsPerTransaction = 40;
-/** The largest value, as JSON: the server refuses requests of more than 1.5 MB. */
+/** The maximum size of a value as JSON, which leaves room in a request for dependencies or steps. */
 export const maxValueBytes = 900_000;
+/** The maximum size of a job's trace context. */
+export const maxTraceBytes = 1_000;
 
 /**
- * Checks a job and completes it with the defaults of its queue. No I/O.
+ * Validates a job and fills in the queue's defaults. Performs no I/O.
  *
- * @throws InvalidValueError, TypeError, RangeError; ClosedError
+ * @throws InvalidValueError, TypeError, RangeError, ClosedError
  */
 export async function prepareJob(
   { layout, connection }: QueueContext,
@@ -40,7 +42,14 @@ export async function prepareJob(
 ): Promise<PreparedJob> {
   const now = connection.runtime.wallNow();
   const what = `${layout.title}: enqueue`;
-  const { id, runAt, delayMs, ...checked } = checkEnqueueOptions(options, queueOptions, now, what);
+  const {
+    id: name,
+    runAt,
+    delayMs,
+    maxWaitMs,
+    ...checked
+  } = checkEnqueueOptions(options, queueOptions, now, what);
+  const { replace = false, reuseId = false } = options;
   connection.closing.throwIfAborted();
   const snapshot = await snapshotValue(queueOptions, value, maxValueBytes, `value for ${layout.title}`);
   const { priority, attempts, backoff, group, expiresAt, timeoutMs } = checked;
@@ -53,31 +62,39 @@ export async function prepareJob(
     ...(group !== undefined && { group }),
     ...(expiresAt !== undefined && { expiresAt }),
     ...(timeoutMs !== undefined && { timeoutMs }),
-    ...(id !== undefined && { isNamed: true as const }),
+    ...(name !== undefined && { isNamed: true as const }),
   };
+  const id = name ?? connection.runtime.id().toString(16).padStart(16, '0');
   return {
-    id: id ?? connection.runtime.id().toString(16).padStart(16, '0'),
-    body,
-    runAt,
-    delayMs,
-    reusesId: options.reuseId === true || options.replace === true,
-    replaces: options.replace ?? false,
-    bytes: snapshot.bytes,
+    ...{ id, body, runAt, delayMs, maxWaitMs },
+    reusesId: reuseId || replace,
+    replaces: replace,
+    valueBytes: snapshot.bytes,
+    bytes: snapshot.bytes + overheadBytes(layout, id, group),
   };
 }
 
-/** A copy of a value, as it is after a way through JSON. */
+/**
+ * Returns an upper bound on what a job adds to a request besides its value and dependencies. With long names,
+ * the keys in its comparisons, writes and reads can outweigh the value.
+ */
+export function overheadBytes(layout: QueueLayout, id: string, group: string | undefined): number {
+  const keys = group === undefined ? 20 : 36;
+  const keyBytes =
+    Buffer.byteLength(layout.job(id)) + (group === undefined ? 0 : encodeName(group).length) + 48;
+  return keys * keyBytes + maxTraceBytes;
+}
+
+/** A copy of a value after a JSON round trip, and its size as JSON. */
 interface Snapshot {
   readonly value: unknown;
-  /** Its size as JSON. */
   readonly bytes: number;
 }
 
 /**
- * Checks a value and copies it: it is sent later, together with other jobs, and the caller may change the original
- * meanwhile.
+ * Validates a value and copies it immediately, because the caller may mutate the original before it is sent.
  *
- * @throws InvalidValueError; TypeError; RangeError if it is too large
+ * @throws InvalidValueError, TypeError; RangeError if the value is too large
  */
 export async function snapshotValue(
   { schema }: Pick<CheckedQueueOptions, 'schema'>,
@@ -88,31 +105,7 @@ export async function snapshotValue(
   const text = JSON.stringify(checkJson(value));
   const bytes = Buffer.byteLength(text);
   if (bytes > maxBytes) throw new RangeError(`${what}: ${bytes} bytes exceeds the maximum of ${maxBytes}`);
-  const copy: unknown = JSON.parse(text);
-  // The schema checks what a worker will read: a Date, for example, is a string there.
-  if (schema) await validate(schema, copy, what);
-  return { value: copy, bytes };
-}
-
-/** Splits jobs, in their order, so that each part fits into one transaction and has no id twice. */
-export function splitForTransactions<Job extends Pick<PreparedJob, 'id' | 'bytes'>>(
-  jobs: readonly Job[],
-  maxBytes: number = maxValueBytes,
-): readonly (readonly Job[])[] {
-  const all: Job[][] = [];
-  let ids = new Set<string>();
-  let bytes = 0;
-  for (const job of jobs) {
-    bytes += job.bytes;
-    const last = all.at(-1);
-    if (last && last.length < jobsPerTransaction && bytes <= maxBytes && !ids.has(job.id)) {
-      last.push(job);
-      ids.add(job.id);
-    } else {
-      all.push([job]);
-      ids = new Set([job.id]);
-      bytes = job.bytes;
-    }
-  }
-  return all;
+  // The schema sees what a worker will read, such as a string for a Date. It gets a copy of its own to mutate.
+  if (schema) await validate(schema, JSON.parse(text), what);
+  return { value: JSON.parse(text), bytes };
 }

@@ -207,7 +207,3 @@ export function deadIn(kv: KeyValue): DeadRecord | undefined {
 export function attemptOf({ failures, crashes }: JobRecord): number {
   return failures + crashes + 1;
 }
-
-export function runIn(kv: KeyValue): Partial<JobRun> {
-  return decode(kv) ?? {};
-}

@@ -1,28 +1,26 @@
 import type { ClientContext } from '../../hold/client-context.js';
-import type { QueueLayout } from './keys.js';
-import { type EndRecord, type KnownJob, type Move, toEnd, toResult } from './moves.js';
 
-/** When a lease ends, etcd deletes all its keys in one go, and nobody can write meanwhile. */
+/** etcd blocks all writes while it deletes the keys of an expired lease. */
 const keysPerLease = 1_000;
 
-/** Of each connection, by `keepMs`. */
+/** The retentions of each client, by `keepMs`. */
 const retentions = new WeakMap<ClientContext, Map<number, Retention>>();
 
 /**
- * Leases for ends of jobs that are kept for a while. Jobs that end within a tenth of `keepMs` share one, up to `keysPerLease`
- * and whichever queues they are of: leases are costly.
+ * Provides the leases that retain the outcomes of jobs. Leases are expensive, so up to `keysPerLease` jobs that
+ * finish within a tenth of `keepMs` share one, even across queues.
  */
 export class Retention {
   readonly keepMs: number;
   readonly #connection: ClientContext;
   #lease: Promise<bigint> | undefined;
-  /** How many keys it may have got. */
+  /** An upper bound on the number of keys attached to the lease. */
   #keys = 0;
   #grantedAt = -Infinity;
-  /** By the wall clock, too: the monotonic clock may stand still while the machine sleeps. */
+  /** Also by the wall clock, because the monotonic clock may stop while the machine is suspended. */
   #grantedAtWall = -Infinity;
 
-  /** The one that all queues of a connection share, also if a program makes a new `Queue` for each call. @param keepMs as for the constructor */
+  /** Returns the retention that a client's queues share, even if it creates a `Queue` for each call. */
   static of(connection: ClientContext, keepMs: number): Retention {
     const known = retentions.get(connection) ?? new Map<number, Retention>();
     retentions.set(connection, known);
@@ -31,7 +29,7 @@ export class Retention {
     return retention;
   }
 
-  /** @param keepMs 0: nothing is kept */
+  /** @param keepMs 0 to retain nothing */
   constructor(connection: ClientContext, keepMs: number) {
     this.#connection = connection;
     this.keepMs = keepMs;
@@ -42,12 +40,7 @@ export class Retention {
     return this.keepMs === 0 ? undefined : this.lease();
   }
 
-  /** Deletes the job, and keeps how it ended for `keepMs`, unless that is 0. */
-  async moveToEnd(layout: QueueLayout, job: KnownJob, end: EndRecord): Promise<Move> {
-    return this.keepMs === 0 ? toEnd(layout, job) : toResult(layout, job, end, await this.lease());
-  }
-
-  /** A lease for one key that has at least `keepMs` left, and at most a tenth more. */
+  /** Returns a lease for one key, with at least `keepMs` left and at most a tenth more. */
   lease(): Promise<bigint> {
     const { runtime, store } = this.#connection;
     const now = runtime.now();
@@ -56,7 +49,7 @@ export class Retention {
     if (this.#lease && ageMs < this.keepMs / 10 && ++this.#keys <= keysPerLease) return this.#lease;
     const ttlSeconds = Math.ceil((this.keepMs * 1.1) / 1_000);
     const lease = store.lease.grant({ ttlSeconds }).then(({ id }) => id);
-    lease.catch(() => this.forget(lease)); // the next one asks again
+    lease.catch(() => this.forget(lease)); // the next call requests a new lease
     this.#grantedAt = now;
     this.#grantedAtWall = wallNow;
     this.#lease = lease;
@@ -64,7 +57,7 @@ export class Retention {
     return lease;
   }
 
-  /** To be called when the lease was not granted, or is gone: the next call asks for a new one. */
+  /** Discards a lease that was not granted or is gone, so that the next call requests a new one. */
   forget(lease: Promise<bigint> | undefined = this.#lease): void {
     if (this.#lease === lease) this.#lease = undefined;
   }

@@ -15,59 +15,56 @@ import {
   get,
   type GetOp,
   put,
-  remove,
   type RemoveOp,
   txn,
   type TxnOp,
 } from '../../store/model/operations.js';
 import type { Reading } from '../../store/read/read-batcher.js';
 import type { GetResult, KeyValue, OpResult } from '../../store/model/results.js';
-import { encode, type JobRecord, type JobRun } from '../model/records.js';
+import type { WaitingLocation } from '../model/location.js';
+import type { CheckedQueueOptions } from '../model/options.js';
+import type { JobRun } from '../model/records.js';
 import type { QueueLayout } from '../model/keys.js';
 import type { WaitingJob } from '../model/search.js';
+import { transition } from '../model/transition.js';
+import type { OwnedJob } from './settle.js';
 
-/** A job that this session has claimed: no other worker can claim it until this claim is gone. */
-export interface ClaimedJob {
-  readonly id: string;
-  /** Its create revision is the fencing token of the delivery. */
-  readonly ticket: Ticket;
-  /** undefined if its key was deleted by other means than this library. */
+/** A job that this session has claimed, before its body is decoded. */
+export interface ClaimedJob extends Omit<OwnedJob, 'body'> {
+  /** Undefined if another application deleted it. */
   readonly body: KeyValue | undefined;
-  readonly record: JobRecord;
   readonly priority: number;
-  /** The key at which it has waited. */
-  readonly place: string;
 }
 
 export interface ClaimRequest {
   readonly session: Session;
   readonly layout: QueueLayout;
-  /** In the order in which they are to be taken, all from one read of the queue. */
+  /** The candidates in claim order, all from one read of the queue. */
   readonly jobs: readonly WaitingJob[];
-  /** How many jobs to claim. If others have taken as many already, the next ones are tried. */
+  /** The number of jobs to claim. */
   readonly count: number;
-  /** Further conditions of the transaction. */
+  /** Additional conditions of the transaction. */
   readonly if: readonly Compare[];
-  /** What this worker was told of the queue: for those who look after its jobs. */
-  readonly options: Pick<JobRun, 'maxCrashes' | 'groupConcurrency'>;
-  /** Removes the place among the waiting workers, if a job is claimed. */
+  /** The worker's queue options. Maintenance reads some of them from the running job's record. */
+  readonly options: Pick<CheckedQueueOptions, 'maxCrashes' | 'groupConcurrency' | 'strictGroupOrder'>;
+  /** Removes the worker from the wait queue of idle workers if a job is claimed. */
   readonly opsToLeave: readonly RemoveOp[];
-  /** What is read by the same transaction, after the claims. */
+  /** Reads to run after the claims, in the same transaction. */
   readonly ahead: readonly GetOp[];
-  /** Called with that, unless it is not known. */
+  /** Called with the results of `ahead`, unless the response is lost. */
   readonly onAhead: (reading: Reading) => void;
   /** Called if etcd is over quota. The claim then waits for space, because only a write can show its outcome. */
   readonly onOverQuota: (error: unknown) => void;
 }
 
 /**
- * Claims jobs in one transaction: of the first `count` jobs each that still waits where it was read; if none does, of the next
- * `count` jobs, and so on. So of two jobs that were enqueued one after the other, the first is claimed first.
+ * Claims jobs in one transaction. It claims those of the first `count` jobs that are still ready. If there are
+ * none, it tries the next `count` jobs, and so on, so an earlier job is always claimed before a later one.
  *
- * If an answer is lost, this finds out what was claimed before it returns: no job stays claimed that is not in the result.
+ * If the response is lost, it finds out what was claimed, so every claim is in the result.
  *
- * @returns an empty array if other workers have claimed the jobs already, or if the conditions did not hold
- * @throws SessionLostError; UnavailableError: nothing was claimed
+ * @returns an empty array if other workers claimed the jobs first, or if the conditions failed
+ * @throws SessionLostError or UnavailableError, in which case nothing was claimed
  */
 export async function claim(
   connection: ClientContext,
@@ -78,26 +75,27 @@ export async function claim(
     const title = `job ${JSON.stringify(job.id)} of ${layout.title}`;
     return { job, title, key: layout.claimsOf(job.id) + session.nextTicketName(title) };
   });
-  const taken = new Map<string, ClaimedJob>();
+  const claimed = new Map<string, ClaimedJob>();
   try {
     const found = await retry(session.options.runtime, () => claimOnce(request, claims), {
       backoff: fastBackoff,
     });
     for (const { key, ...seen } of found) {
-      const of = claims.find((each) => each.key === key);
-      if (of)
-        taken.set(key, {
-          id: of.job.id,
-          record: of.job.record,
-          priority: of.job.lane.priority,
-          place: of.job.key,
+      const planned = claims.find((each) => each.key === key);
+      if (planned)
+        claimed.set(key, {
+          id: planned.job.id,
+          record: planned.job.record,
+          priority: planned.job.lane.priority,
+          readyKey: planned.job.key,
+          keepsSlot: request.options.strictGroupOrder,
           body: seen.body,
-          ticket: ticketOf(connection, session, of, seen),
+          ticket: ticketOf(connection, session, planned, seen),
         });
     }
-    return [...taken.values()];
+    return [...claimed.values()];
   } finally {
-    for (const { key } of claims) if (!taken.has(key)) session.messages.end(key);
+    for (const { key } of claims) if (!claimed.has(key)) session.messages.end(key);
   }
 }
 
@@ -118,21 +116,21 @@ async function claimOnce(
   claims: readonly PlannedClaim[],
 ): Promise<readonly FoundClaim[]> {
   const { session, layout, count } = request;
-  const groups = Array.from({ length: Math.ceil(claims.length / count) }, (_, i) =>
+  const chunks = Array.from({ length: Math.ceil(claims.length / count) }, (_, i) =>
     claims.slice(i * count, (i + 1) * count),
   );
   return commitAndSettle<readonly FoundClaim[]>(session, {
     probes: ['queue.claim', 'queue.claimed'],
-    withTurn: true, // the job before may be settled just then
+    withTurn: true, // shares a request with the previous job's settlement
     if: request.if,
-    then: [...takeFirst(request, groups), ...request.ahead],
-    else: claims.map((each) => readIfTaken(layout, each)),
+    then: [...claimFirst(request, chunks), ...request.ahead],
+    else: claims.map((each) => readIfClaimed(layout, each)),
     done: ({ responses, revision }) => {
       const results = responses.slice(responses.length - request.ahead.length) as readonly GetResult[];
       request.onAhead({ revision, results });
-      return takenIn(responses, groups, revision);
+      return claimsIn(responses, chunks, revision);
     },
-    refused: ({ responses }) => claims.flatMap((each, i) => takenBefore(responses[i], each)),
+    refused: ({ responses }) => claims.flatMap((each, i) => earlierClaimIn(responses[i], each)),
     settle: (error) => {
       session.assertAlive();
       if (isSpaceExceeded(error)) request.onOverQuota(error);
@@ -141,60 +139,57 @@ async function claimOnce(
   });
 }
 
-/** Claims jobs of the first group in which any is left. */
-function takeFirst(
+/** Claims the jobs of the first chunk that has any left. */
+function claimFirst(
   request: ClaimRequest,
-  [group = [], ...others]: readonly (readonly PlannedClaim[])[],
+  [chunk = [], ...others]: readonly (readonly PlannedClaim[])[],
 ): readonly TxnOp[] {
-  const takes = group.map((each) => takeOp(request, each));
-  if (others.length === 0) return takes;
-  // Also none that an earlier copy of this request has taken: the network may deliver a request twice.
-  const areGone = group.flatMap(({ job, key }) =>
+  const claims = chunk.map((each) => claimOp(request, each));
+  if (others.length === 0) return claims;
+  // A duplicate of this request must not move on to the next chunk.
+  const areGone = chunk.flatMap(({ job, key }) =>
     [job.key, key].map((each) => compare.createRevision(each, '=', 0n)),
   );
-  return [txn({ if: areGone, then: takeFirst(request, others), else: takes })];
+  return [txn({ if: areGone, then: claimFirst(request, others), else: claims })];
 }
 
-/** What `takeFirst` has claimed. */
-function takenIn(
+/** Decodes what `claimFirst` claimed. */
+function claimsIn(
   responses: readonly OpResult[],
-  [group = [], ...others]: readonly (readonly PlannedClaim[])[],
+  [chunk = [], ...others]: readonly (readonly PlannedClaim[])[],
   revision: bigint,
 ): readonly FoundClaim[] {
-  if (others.length === 0) return group.flatMap((each, i) => takenBy(responses[i], each, revision));
+  if (others.length === 0) return chunk.flatMap((each, i) => claimIn(responses[i], each, revision));
   const [response] = responses;
   if (response?.kind !== 'txn') return [];
-  return takenIn(response.responses, response.succeeded ? others : [group], revision);
+  return claimsIn(response.responses, response.succeeded ? others : [chunk], revision);
 }
 
-/** Claims one job if it still waits where it was read. */
-function takeOp({ session, layout, options, opsToLeave }: ClaimRequest, { job, key }: PlannedClaim): TxnOp {
+/** Claims one job if it is still ready. */
+function claimOp({ session, layout, options, opsToLeave }: ClaimRequest, { job, key }: PlannedClaim): TxnOp {
   const { holder, runtime } = session.options;
   const { maxCrashes, groupConcurrency } = options;
   const run: JobRun = { holder, since: runtime.wallNow(), maxCrashes, groupConcurrency };
+  const from: WaitingLocation = { ...job, state: 'ready', routing: job.lane };
+  const claim = put(key, claimSpec.ticketValue(session), { lease: session.leaseId });
+  const move = transition(layout, { cause: 'claim', from, to: { kind: 'running', run, claim } });
   return txn({
-    if: [compare.modRevision(job.key, '=', job.modRevision)],
-    then: [
-      remove(job.key),
-      put(layout.activeOf(job.id), encode({ ...job.record, ...run })),
-      put(key, claimSpec.ticketValue(session), { lease: session.leaseId }),
-      get(layout.job(job.id)),
-      ...opsToLeave,
-    ],
-    else: [readIfTaken(layout, { job, key })],
+    if: move.if,
+    then: [...move.then, get(layout.job(job.id)), ...opsToLeave],
+    else: [readIfClaimed(layout, { job, key })],
   });
 }
 
-/** Reads what an earlier copy of the same request has claimed: the network may deliver a request twice. */
-function readIfTaken(layout: QueueLayout, { job, key }: Pick<PlannedClaim, 'job' | 'key'>): TxnOp {
+/** Reads a claim that an earlier duplicate of this request made. */
+function readIfClaimed(layout: QueueLayout, { job, key }: Pick<PlannedClaim, 'job' | 'key'>): TxnOp {
   return txn({
     if: [compare.createRevision(key, '>', 0n)],
     then: [get(key), get(layout.job(job.id))],
   });
 }
 
-/** @param response to `takeOp` */
-function takenBy(
+/** @param response the response to `claimOp` */
+function claimIn(
   response: OpResult | undefined,
   claim: PlannedClaim,
   revision: bigint,
@@ -202,21 +197,19 @@ function takenBy(
   if (response?.kind !== 'txn') return [];
   const { succeeded, responses } = response;
   if (succeeded) return [{ key: claim.key, claim: putAt(claim.key, revision), body: kvsOf(responses)[0] }];
-  return takenBefore(responses[0], claim);
+  return earlierClaimIn(responses[0], claim);
 }
 
-/** @param response to `readIfTaken` */
-function takenBefore(response: OpResult | undefined, { key }: PlannedClaim): readonly FoundClaim[] {
+/** @param response the response to `readIfClaimed` */
+function earlierClaimIn(response: OpResult | undefined, { key }: PlannedClaim): readonly FoundClaim[] {
   if (response?.kind !== 'txn' || !response.succeeded) return [];
   const [claim, body] = kvsOf(response.responses);
   return claim ? [{ key, claim, body }] : [];
 }
 
 /**
- * Finds out what was claimed when the answer is lost. Nobody else removes the claims of a live session, so after the fence
- * the claims that are there are the ones that were made.
- *
- * While the store is over its quota this waits until there is space. The claims stand meanwhile.
+ * Finds out what was claimed after a lost response. After the fence, no request can add a claim, so the claims
+ * that exist are the ones that this session owns. While etcd is over quota, the fence waits for space.
  */
 async function readClaims(
   session: Session,
@@ -231,7 +224,7 @@ async function readClaims(
   });
 }
 
-/** A claim is a ticket in a line of its own: there is at most one per job. */
+/** A claim is the only ticket in a wait queue of its own. */
 const claimSpec = ticketSpec(noOlderTicket);
 
 function ticketOf(
@@ -250,7 +243,7 @@ function ticketOf(
   return ticket;
 }
 
-/** The key that a transaction has put at this revision. Its value is left out: nobody reads it. */
+/** Describes the key that a transaction created at this revision. The value is omitted because it is never read. */
 function putAt(key: string, revision: bigint): KeyValue {
   return {
     key: toBytes(key),

@@ -10,18 +10,19 @@ import { Grant } from '../../hold/grant.js';
 import { Hold } from '../../hold/hold.js';
 import { TicketWriter } from '../../line/ticket-writer.js';
 import { encodeTicket } from '../../line/ticket-value.js';
-import { put } from '../../store/model/operations.js';
 import { isUnavailable, retry } from '../../store/request/retry.js';
-import { beginProcessing, type Processing, reportSettling, type Verdict } from './tracing.js';
-import { beginSending, withTrace } from '../enqueue/tracing.js';
-import { FailJob } from './fail-job.js';
-import { errorText } from '../model/attempts.js';
-import { afterFailure, failedRecord, type Failure } from '../model/old-attempts.js';
-import { attemptOf, encode, type JobBody } from '../model/records.js';
-import { NextJob, prepareNext, toQueues } from '../enqueue/next-job.js';
-import { type Disposition, type HeldJob, settle } from './settle.js';
+import { enqueueWith, NextJob, prepareNext, toQueues } from '../enqueue/next-job.js';
+import { storedFailure } from '../model/attempts.js';
 import type { QueueContext } from '../model/context.js';
+import { attemptOf, type JobBody } from '../model/records.js';
+import { transition } from '../model/transition.js';
+import { Decision, type SettleMethod } from './decision.js';
+import { afterFailure, completed, type Completion, type Failure } from './disposition.js';
+import { FailJob } from './fail-job.js';
+import { ProgressWriter } from './progress.js';
+import { locationOf, type OwnedJob, settle } from './settle.js';
 import { Steps } from './steps.js';
+import { beginProcessing, reportSettling, type Verdict } from './tracing.js';
 
 export interface RetryOptions {
   /**
@@ -68,40 +69,48 @@ export class Delivery<T = unknown> extends Hold {
   readonly enqueuedAt: Date;
   readonly #context: QueueContext;
   readonly #steps: Steps;
-  #job: HeldJob;
+  #job: OwnedJob;
   readonly #decision: Decision;
-  readonly #progress: TicketWriter;
-  /** Aborts when nobody wants the job done by this worker any more: it is cancelled or lost, or has taken too long. */
+  readonly #progress: ProgressWriter;
+  /** Aborts when the job is canceled, lost or timed out. */
   readonly #unwanted = new Cancellation();
-  #overdue: WaitTimeoutError | undefined;
+  /** Identifies the follow-up jobs of the `ack` that decided the delivery. */
+  #next: string | undefined;
+  #timeoutError: WaitTimeoutError | undefined;
   #timeoutMs = Infinity;
   #limit: Timer | undefined;
 
   /** @internal */
   static of<T>(
     context: QueueContext,
-    job: HeldJob,
+    job: OwnedJob,
     value: T,
     { waitedMs, timeoutMs, onEnd }: DeliveryOptions,
   ): Delivery<T> {
-    const decision = new Decision({ kind: 'returned' });
+    const decision = new Decision();
     const ended = (): void => {
       delivery.#limit?.cancel();
       onEnd();
     };
-    const giveBack = (): Promise<boolean> => {
+    const settleJob = (): Promise<boolean> => {
       decision.over.abort(undefined);
-      const verdict = decision.disposition;
-      const settled = settle(context, job, verdict, ended);
+      const { verdict } = decision;
+      const settled = settle(context, delivery.#job, verdict, ended);
       if (decision.processing) reportSettling(decision.processing, { job, verdict }, settled);
       return settled;
     };
-    const delivery = new Delivery(new Grant(job.ticket, waitedMs, giveBack), context, job, value, decision);
+    const delivery: Delivery<T> = new Delivery(
+      new Grant(job.ticket, waitedMs, settleJob),
+      context,
+      job,
+      value,
+      decision,
+    );
     delivery.#timeoutMs = timeoutMs;
     return delivery;
   }
 
-  private constructor(grant: Grant, context: QueueContext, job: HeldJob, value: T, decision: Decision) {
+  private constructor(grant: Grant, context: QueueContext, job: OwnedJob, value: T, decision: Decision) {
     super(grant);
     this.id = job.id;
     this.value = value;
@@ -109,9 +118,10 @@ export class Delivery<T = unknown> extends Hold {
     this.enqueuedAt = toDate(job.body.enqueuedAt);
     this.#context = context;
     this.#job = job;
-    this.#steps = new Steps(job.body, (steps) => this.#keepSteps(steps));
+    this.#steps = new Steps(context, job.ticket.title, job.body, (steps) => this.#saveSteps(steps));
     this.#decision = decision;
-    this.#progress = new TicketWriter(job.ticket);
+    const claim = new TicketWriter(job.ticket);
+    this.#progress = new ProgressWriter((report) => this.#writeProgress(claim, report));
     const { releaseRequested } = this;
     whenAborted(releaseRequested, () => {
       this.requestStop(releaseRequested.reason);
@@ -127,22 +137,22 @@ export class Delivery<T = unknown> extends Hold {
     return this.releaseRequested.aborted;
   }
 
-  /** Aborts when the job is lost, or its settlement begins: before the store hears of that. @internal */
+  /** Aborts when the job is lost or its settlement starts, before any request is sent. @internal */
   get over(): Cancellation {
     return this.#decision.over;
   }
 
-  /** It is over, and not by the choice of its handler: lost, cancelled, or it has taken too long. @internal */
+  /** Whether the delivery ended because the job was lost, canceled or timed out. @internal */
   get isTakenAway(): boolean {
     return this.over.aborted && !this.#decision.isByHandler;
   }
 
-  /** How long the attempt may take. @internal */
+  /** The timeout of the attempt. @internal */
   get timeoutMs(): number {
     return this.#timeoutMs;
   }
 
-  /** How long its session can be trusted without another renewal. @internal */
+  /** How long the session stays valid without another renewal. @internal */
   get remainingMs(): number {
     return this.grant.ticket.session.remainingMs;
   }
@@ -154,7 +164,8 @@ export class Delivery<T = unknown> extends Hold {
    * @param result any JSON-serializable value. It is available to `waitFor` for the queue's `keepMs`.
    * @throws HoldLostError if the delivery was already lost, in which case the job goes to another worker
    * @throws OutcomeUnknownError if the session ended before etcd responded
-   * @throws ConflictError if the delivery was already settled in another way, or released
+   * @throws ConflictError if the delivery was already settled in another way or with other follow-up jobs, or
+   *   released
    * @throws TypeError if the result is not JSON-serializable, RangeError if it exceeds 900,000 bytes, or a
    *   validation error of `enqueue` for a follow-up job. In these cases the delivery stays unsettled.
    */
@@ -162,22 +173,12 @@ export class Delivery<T = unknown> extends Hold {
     checkOptions(options, ['next'], 'ack');
     const done = completed(result);
     const { next } = options;
-    // At once: whoever does not wait for it may give the job back, or end its handler, right after this.
     if (next === undefined) return this.#settle('ack', done);
-    const prepared = await prepareNext(next instanceof NextJob ? [next] : next, this.#context, this.id);
-    const jobs = prepared.map((each) => {
-      const sending = beginSending(each.context, [each.job]);
-      return { ...each, job: withTrace(each.job, sending), sending };
-    });
-    try {
-      await this.#settle('ack', jobs.length > 0 ? { ...done, next: () => toQueues(jobs) } : done);
-    } catch (error) {
-      for (const { sending } of jobs) sending?.fail(error);
-      throw error;
-    } finally {
-      for (const { sending } of jobs) sending?.end();
-      for (const { onPut } of jobs) onPut();
-    }
+    // The caller may release the delivery or return from its handler without awaiting this call.
+    const { settled } = await this.#decision.reserve(
+      this.#ackWith(done, next instanceof NextJob ? [next] : next),
+    );
+    return settled;
   }
 
   /**
@@ -191,14 +192,13 @@ export class Delivery<T = unknown> extends Hold {
   async postpone(options: { readonly delayMs: number }): Promise<void> {
     checkOptions(options, ['delayMs'], 'postpone');
     const delayMs = checkDuration(options.delayMs, 'delayMs');
-    const record = { ...this.#job.record, because: 'returned' as const };
-    return this.#settle('postpone', { kind: 'requeue', job: { ...this.#job, record }, delayMs });
+    return this.#settle('postpone', { kind: 'requeue', delayMs });
   }
 
   /**
    * Runs a named step of the job and stores its result until the job finishes, so that later attempts skip
    * the step. If a step with this name has already completed, returns the stored result without calling
-   * `work`. Costs one round trip.
+   * `work`. Costs one round trip, which rewrites the job's value and all its steps.
    *
    * Guarantees: a stored result was produced while this process held the job.
    *
@@ -212,6 +212,7 @@ export class Delivery<T = unknown> extends Hold {
    * @throws HoldLostError if the job is lost before the result is known to be stored
    * @throws TypeError or RangeError if the result is not JSON-serializable. The step still counts as
    *   completed, and later attempts get `undefined`.
+   * @throws RangeError if the job's value and steps would exceed 1,500,000 bytes. The step is not stored.
    * @throws OutcomeUnknownError if etcd is over quota
    */
   async step<Result extends Json<Result>>(
@@ -261,47 +262,41 @@ export class Delivery<T = unknown> extends Hold {
    * @throws the same errors as `ack`
    */
   override release(): Promise<void> {
+    const { pending } = this.#decision;
+    if (pending) return pending.catch(() => {}).then(() => this.release());
     this.#decision.decide('release');
     return super.release();
   }
 
   /**
-   * Reports the job's progress to `queue.events()` and `queue.inspect()`. Costs one round trip.
+   * Reports the job's progress to `queue.events()` and `queue.inspect()`. Costs one round trip. You do not
+   * need to await it: reports that arrive while one is being written are coalesced into the latest, and a
+   * failure never causes an unhandled rejection.
    *
    * @throws HoldLostError if the job was lost, in which case `signal` has aborted
    * @throws TypeError if the value is not JSON-serializable; RangeError if it exceeds 900,000 bytes
    */
-  async progress(value: unknown): Promise<void> {
-    this.assertActive();
-    const { holder, runtime } = this.grant.ticket.session.options;
-    const ticket = encodeTicket(holder, runtime.wallNow(), { progress: checkJson(value) });
-    try {
-      await this.#progress.write(ticket);
-    } catch (error) {
-      if (isConclaveError(error, 'HOLD_LOST')) this.keyGone(this.key);
-      throw error;
-    }
+  progress(value: unknown): Promise<void> {
+    const reporting = this.#report(value);
+    reporting.catch(() => {});
+    return reporting;
   }
 
-  /**
-   * The attempt begins: its time limit counts from here.
-   *
-   * @internal
-   */
+  /** Starts the attempt and its timeout. @internal */
   begin(): void {
     this.#decision.processing = beginProcessing(this.#context, this.#job, this);
     if (this.#decision.processing) this.reportAs(this.#decision.processing);
     const timeoutMs = this.#timeoutMs;
     if (timeoutMs === Infinity || isConclaveError(this.signal.reason, 'HOLD_LOST')) return;
     const { runtime } = this.grant.ticket.session.options;
-    this.#limit = runtime.setTimer(timeoutMs, () => this.#timeIsUp(timeoutMs), { isLimit: true });
+    this.#limit = runtime.setTimer(timeoutMs, () => this.#onTimeout(timeoutMs), { isLimit: true });
   }
 
   /**
-   * Runs the handler and settles the job: acknowledged if the handler returns, tried again if it throws.
+   * Runs the handler and settles the job. It is acknowledged if the handler returns, and retried if it throws.
    *
    * @internal
-   * @returns what went wrong, if there is anything to tell
+   * @returns the error to report, if any
    */
   async handle(
     handler: (delivery: this) => unknown,
@@ -322,20 +317,24 @@ export class Delivery<T = unknown> extends Hold {
       const running = this.#run(handler, ending);
       const grace = { signal: this.#unwanted, graceMs };
       trouble = await withGrace(runtime, grace, (over) => raceSignal(running, over)).catch(() => {
-        // The handler goes on, without its job.
+        // The handler keeps running without its job.
         this.#decision.decide('cancel', { kind: 'cancelled' });
         return undefined;
       });
       onHandled();
     }, ending);
-    return this.#overdue ? { error: this.#overdue, hasFailed: true } : trouble;
+    return this.#timeoutError ? { error: this.#timeoutError, hasFailed: true } : trouble;
   }
 
-  /** Runs the handler, and decides what becomes of its job. Never rejects. */
+  /** Runs the handler and decides how to settle the job. Never rejects. */
   async #run(handler: (delivery: this) => unknown, ending: AbortSignal): Promise<Trouble | undefined> {
     try {
-      return this.#done(await handler(this));
+      const result = await handler(this);
+      // If an `ack` that the handler did not await turns out to be invalid, the attempt fails.
+      if (this.#decision.pending) await this.#decision.pending;
+      return this.#done(result);
     } catch (error) {
+      if (this.#decision.pending) await this.#decision.pending.catch(() => {});
       if (this.isCancelled) {
         this.#decision.decide('cancel', { kind: 'cancelled' });
         return undefined;
@@ -347,7 +346,7 @@ export class Delivery<T = unknown> extends Hold {
     }
   }
 
-  /** The handler has returned, so the job is done, whatever that was. @returns why the result is not kept */
+  /** Acknowledges a job whose handler returned. @returns the reason if the result cannot be stored */
   #done(result: unknown): Trouble | undefined {
     if (this.#decision.isMade) return undefined;
     try {
@@ -362,31 +361,66 @@ export class Delivery<T = unknown> extends Hold {
     }
   }
 
-  async #keepSteps(steps: NonNullable<JobBody['steps']>): Promise<void> {
-    const body: JobBody = { ...this.#job.body, steps };
+  /** Validates the follow-up jobs, and resolves as soon as the settlement has started. */
+  async #ackWith(done: Completion, next: readonly NextJob[]): Promise<{ readonly settled: Promise<void> }> {
+    const earlier = this.#decision.pending?.catch(() => {});
+    const preparing = prepareNext(next, this.#context, { id: this.id, result: done.result });
+    const prepared = await preparing.finally(() => earlier);
+    const identity = JSON.stringify(
+      prepared.map(({ context, job }) => [context.layout.prefix, job.body.value]),
+    );
+    const settled = enqueueWith(prepared, (jobs) => {
+      if (!this.#decision.isMade) this.#next = identity;
+      this.#decide('ack', jobs.length > 0 ? { ...done, next: () => toQueues(jobs) } : done);
+      if (jobs.length === 0 || identity === this.#next) return super.release();
+      throw new ConflictError(
+        `job ${JSON.stringify(this.id)} was already acknowledged without these next jobs, so they were not enqueued`,
+      );
+    });
+    settled.catch(() => {}); // until `ack` returns it
+    return { settled };
+  }
+
+  async #report(value: unknown): Promise<void> {
+    this.assertActive();
+    const { holder, runtime } = this.grant.ticket.session.options;
+    await this.#progress.write(encodeTicket(holder, runtime.wallNow(), { progress: checkJson(value) }));
+  }
+
+  async #writeProgress(claim: TicketWriter, report: string): Promise<void> {
+    try {
+      this.assertActive();
+      await claim.write(report);
+    } catch (error) {
+      if (isConclaveError(error, 'HOLD_LOST')) this.keyGone(this.key);
+      throw error;
+    }
+  }
+
+  async #saveSteps(steps: NonNullable<JobBody['steps']>): Promise<void> {
     const { session } = this.grant.ticket;
     const { signal } = session;
     this.assertActive();
-    const keep = put(this.#context.layout.job(this.id), encode(body));
-    const parts = { if: this.conditions, then: [keep] };
+    const from = locationOf(this.#context, this.#job);
+    const move = transition(this.#context.layout, { cause: 'step', from, steps });
     try {
-      // What is done must not be done again because the store was away for a moment.
+      // A brief outage must not make a completed step run again.
       const { isDone } = await retry(
         session.options.runtime,
-        () => commitExactlyOnce(session, parts, signal),
+        () => commitExactlyOnce(session, move, signal),
         { signal, shouldRetry: isUnavailable },
       );
       if (!isDone) this.keyGone(this.key);
     } catch (error) {
-      this.assertActive(); // or that is the reason
+      this.assertActive(); // prefers the loss, which may be the cause
       throw error;
     }
     this.assertActive();
-    this.#job = { ...this.#job, body };
+    this.#job = { ...this.#job, body: { ...this.#job.body, steps } };
   }
 
-  /** The attempt has failed, whatever its worker does: the job, and its group, go on at once. */
-  #timeIsUp(timeoutMs: number): void {
+  /** Fails the attempt without waiting for the handler, so that the job and its group continue. */
+  #onTimeout(timeoutMs: number): void {
     const job = `job ${JSON.stringify(this.id)}`;
     const error = new WaitTimeoutError(
       `${job} did not finish within its timeoutMs of ${timeoutMs}`,
@@ -394,7 +428,7 @@ export class Delivery<T = unknown> extends Hold {
     );
     if (this.#decision.isMade) return;
     this.#decision.decide('timeoutMs', this.#afterFailure({ error }));
-    this.#overdue = error;
+    this.#timeoutError = error;
     this.requestStop(error);
     this.#unwanted.abort(error);
     void super.release().catch(() => {});
@@ -402,86 +436,52 @@ export class Delivery<T = unknown> extends Hold {
 
   #dead(error: unknown): Verdict {
     const { runtime } = this.grant.ticket.session.options;
-    const record = failedRecord(runtime, this.#job.record, errorText(error));
-    return { kind: 'dead', job: { ...this.#job, record }, reason: 'failed', failure: { error } };
+    const counted = storedFailure(runtime, error === undefined ? 'undefined' : error);
+    return { kind: 'dead', reason: 'failed', counted, failure: { error } };
   }
 
   #afterFailure(failure: Failure): Verdict {
     return { ...afterFailure(this.grant.ticket.session.options.runtime, this.#job, failure), failure };
   }
 
-  #settle(method: SettleMethod, disposition: Verdict): Promise<void> {
-    const first = this.#decision.decide(method, disposition);
-    if (first === method) return super.release();
+  #settle(method: SettleMethod, verdict: Verdict): Promise<void> {
+    const { pending } = this.#decision;
+    if (pending) return pending.catch(() => {}).then(() => this.#settle(method, verdict));
+    this.#decide(method, verdict);
+    return super.release();
+  }
+
+  /** @throws ConflictError if the delivery was already settled by another method */
+  #decide(method: SettleMethod, verdict: Verdict): void {
+    const first = this.#decision.decide(method, verdict);
+    if (first === method) return;
     throw new ConflictError(
       `job ${JSON.stringify(this.id)} was already settled by ${first}, so this ${method} call had no effect`,
     );
   }
 }
 
-/** What a handler has done that somebody should hear of. */
+/** An error to pass to `onError`. */
 export interface Trouble {
   readonly error: unknown;
-  /** False: the job is done all the same. */
+  /** False if the job completed despite the error. */
   readonly hasFailed: boolean;
 }
 
 export interface DeliveryOptions {
-  /** How long the caller has waited for the job. */
+  /** How long the caller waited for the job. */
   readonly waitedMs: number;
-  /** How long the attempt may take. */
+  /** The timeout of the attempt. */
   readonly timeoutMs: number;
-  /** Called when the job is finished with. */
+  /** Called after the last attempt to settle the job, however it ends. */
   readonly onEnd: () => void;
 }
 
 export interface HandleOptions {
-  /** Aborts when the worker is to stop: if the handler throws after that, the job is given back. */
+  /** Aborts when the worker stops. If the handler throws after that, the job is returned to the queue. */
   readonly ending: AbortSignal;
-  /** How long to wait for a handler whose job is cancelled or lost, or has taken too long. */
+  /** How long to wait for a handler whose job is canceled, lost or timed out. */
   readonly graceMs: number;
-  /** Called when the handler has ended, and before its job is settled. */
+  /** Called when the handler has finished, before the job is settled. */
   readonly onHandled: () => void;
-}
-
-type SettleMethod = 'ack' | 'retry' | 'fail' | 'postpone' | 'cancel' | 'release' | 'timeoutMs';
-
-/** How the job is settled: the first call decides. */
-class Decision {
-  disposition: Verdict;
-  /** Is told of it, once the attempt has begun. */
-  processing: Processing | undefined;
-  /** Aborts when it is carried out. */
-  readonly over = new Cancellation();
-  #method: SettleMethod | undefined;
-
-  /** @param fallback applies if the delivery ends without a decision */
-  constructor(fallback: Disposition) {
-    this.disposition = fallback;
-  }
-
-  get isMade(): boolean {
-    return this.#method !== undefined;
-  }
-
-  get isByHandler(): boolean {
-    return this.isMade && this.#method !== 'cancel' && this.#method !== 'timeoutMs';
-  }
-
-  /** Only the first call counts. @returns its method */
-  decide(method: SettleMethod, disposition: Verdict = this.disposition): SettleMethod {
-    if (this.#method === undefined) {
-      this.#method = method;
-      this.disposition = disposition;
-    }
-    return this.#method;
-  }
-}
-
-type Completion = Extract<Disposition, { kind: 'completed' }>;
-
-/** With a copy of the result: the caller may change it before it is sent. */
-function completed(result: unknown): Completion {
-  if (result === undefined) return { kind: 'completed' };
-  return { kind: 'completed', result: JSON.parse(JSON.stringify(checkJson(result))) as unknown };
 }

@@ -1,49 +1,109 @@
 import { checkJson } from '../../base/json.js';
-import type { JobBody, Step } from '../model/records.js';
+import type { ClientContext } from '../../hold/client-context.js';
+import type { QueueContext } from '../model/context.js';
+import { maxBodyBytes } from '../model/enter.js';
+import { encode, type JobBody, type Step } from '../model/records.js';
+
+type StoredSteps = Readonly<Record<string, Step>>;
+
+/** How much the steps of one attempt may write before a warning. */
+const warningBytes = 5_000_000;
+
+/** The warnings that each client has emitted, by kind and queue. */
+const warned = new WeakMap<ClientContext, Set<string>>();
 
 /**
- * The steps of a job whose results are kept with its body: that outlives the attempt, and goes with the job, also if an older
- * version of this library ends it.
+ * Runs the steps of one attempt. Their results are stored in the job's body, which outlives the attempt and
+ * which every release deletes with the job.
  */
 export class Steps {
-  #kept: Readonly<Record<string, Step>>;
-  readonly #keep: (steps: Readonly<Record<string, Step>>) => Promise<void>;
-  readonly #running = new Map<string, Promise<unknown>>();
-  /** One after the other: each writes all. */
-  #keeping: Promise<void> = Promise.resolve();
+  readonly #context: QueueContext;
+  readonly #title: string;
+  readonly #body: JobBody;
+  readonly #save: (steps: StoredSteps) => Promise<void>;
+  readonly #started = new Map<string, Promise<unknown>>();
+  #saved: StoredSteps;
+  /** Saves are sequential, because each one writes all steps. */
+  #saving: Promise<void> = Promise.resolve();
+  #writtenBytes = 0;
 
-  constructor({ steps = {} }: JobBody, keep: (steps: Readonly<Record<string, Step>>) => Promise<void>) {
-    this.#kept = steps;
-    this.#keep = keep;
+  /** @param title the job's name for messages */
+  constructor(
+    context: QueueContext,
+    title: string,
+    body: JobBody,
+    save: (steps: StoredSteps) => Promise<void>,
+  ) {
+    this.#context = context;
+    this.#title = title;
+    this.#body = body;
+    this.#saved = body.steps ?? {};
+    this.#save = save;
   }
 
-  /** The result of a step that was done in an earlier attempt, or has begun in this one; otherwise does it. */
-  run(name: string, work: () => unknown): Promise<unknown> {
-    const running = this.#running.get(name) ?? this.#run(name, work);
-    this.#running.set(name, running);
-    running.catch(() => this.#running.delete(name)); // it may be tried again in this attempt
-    return running;
+  /** Runs a step, unless it already has a result. Resolves with a copy that the caller may mutate. */
+  async run(name: string, work: () => unknown): Promise<unknown> {
+    let result = this.#started.get(name);
+    if (result) {
+      this.#warnOnce(
+        'repeated step',
+        `step ${JSON.stringify(name)} was called twice in one attempt, so the second call returns the first result. ` +
+          'In a loop, give each step a unique name, such as `row ${id}`.',
+      );
+    } else {
+      result = this.#run(name, work);
+      this.#started.set(name, result);
+      result.catch(() => this.#started.delete(name)); // the handler may retry it
+    }
+    return structuredClone(await result);
   }
 
   async #run(name: string, work: () => unknown): Promise<unknown> {
-    const before = Object.hasOwn(this.#kept, name) ? this.#kept[name] : undefined;
-    if (before) return before.result;
+    const saved = Object.hasOwn(this.#saved, name) ? this.#saved[name] : undefined;
+    if (saved) return saved.result;
     const { problem, ...step } = stepOf(name, await work());
-    const keeping = this.#keeping.then(async () => {
-      const steps = { ...this.#kept, [name]: step };
-      await this.#keep(steps);
-      this.#kept = steps;
+    const saving = this.#saving.then(async () => {
+      const steps = { ...this.#saved, [name]: step };
+      this.#checkSize(name, steps);
+      await this.#save(steps);
+      this.#saved = steps;
     });
-    this.#keeping = keeping.catch(() => {});
-    await keeping;
+    this.#saving = saving.catch(() => {});
+    await saving;
     if (problem) throw problem;
     return step.result;
+  }
+
+  #checkSize(name: string, steps: StoredSteps): void {
+    const bytes = Buffer.byteLength(encode({ ...this.#body, steps }));
+    if (bytes > maxBodyBytes)
+      throw new RangeError(
+        `${this.#title}: step ${JSON.stringify(name)} ran but was not stored, because the job's value and steps would total ` +
+          `${bytes} bytes (maximum ${maxBodyBytes}). Store large results elsewhere, or split the job.`,
+      );
+    this.#writtenBytes += bytes;
+    if (this.#writtenBytes > warningBytes)
+      this.#warnOnce(
+        'large steps',
+        `its steps have written more than ${warningBytes / 1e6} MB to etcd, because each step rewrites the job's value and all ` +
+          'earlier steps. Use fewer steps or smaller values, or split the job.',
+      );
+  }
+
+  /** Warns once per queue, since all its jobs usually run the same code. */
+  #warnOnce(kind: string, text: string): void {
+    const { connection, layout } = this.#context;
+    const emitted = warned.get(connection) ?? new Set<string>();
+    warned.set(connection, emitted);
+    if (!emitted.has(`${kind} ${layout.prefix}`))
+      process.emitWarning(`${this.#title}: ${text}`, 'ConclaveWarning');
+    emitted.add(`${kind} ${layout.prefix}`);
   }
 }
 
 /**
- * With a copy of the result: this attempt gets what a later one would. If JSON cannot carry it, the step is done all the same,
- * and is not to be done again.
+ * Copies the result through JSON, so that this attempt gets the same value as a later one. A step whose result
+ * is not serializable still counts as completed.
  */
 function stepOf(name: string, result: unknown): Step & { readonly problem?: Error } {
   if (result === undefined) return {};

@@ -1,7 +1,8 @@
 import { type Activities, Activity, within } from '../../base/activity.js';
 import { HoldLostError } from '../../base/errors.js';
 import { attemptOf } from '../model/records.js';
-import type { Disposition, HeldJob } from './settle.js';
+import type { Disposition } from './disposition.js';
+import type { OwnedJob } from './settle.js';
 import type { QueueContext } from '../model/context.js';
 
 export type Processing = Activity<Activities['delivery']>;
@@ -9,7 +10,7 @@ export type Processing = Activity<Activities['delivery']>;
 /** The disposition of a job, and the error of its attempt if that failed. */
 export type Verdict = Disposition & { readonly failure?: { readonly error: unknown } };
 
-export function beginProcessing(context: QueueContext, job: HeldJob, hold?: object): Processing | undefined {
+export function beginProcessing(context: QueueContext, job: OwnedJob, hold?: object): Processing | undefined {
   const { id, record, body } = job;
   return Activity.start('delivery', context.connection.runtime, () => ({
     namespace: context.connection.namespace,
@@ -29,7 +30,7 @@ export function beginProcessing(context: QueueContext, job: HeldJob, hold?: obje
  */
 export function reportSettling(
   processing: Processing,
-  { job: { ticket }, verdict }: { readonly job: HeldJob; readonly verdict: Verdict },
+  { job: { ticket }, verdict }: { readonly job: OwnedJob; readonly verdict: Verdict },
   settled: Promise<boolean>,
 ): void {
   if (processing.hasEnded) return;

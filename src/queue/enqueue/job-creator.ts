@@ -1,0 +1,212 @@
+import { isConclaveError, OutcomeUnknownError, ResourceExhaustedError } from '../../base/errors.js';
+import { sleep } from '../../base/runtime.js';
+import {
+  commitExactlyOnceAcrossSessions,
+  type ExactlyOnceParts,
+  type ExactlyOnceResult,
+} from '../../hold/exactly-once.js';
+import { withStoreTimeout } from '../../hold/with-store-timeout.js';
+import type { GetResult, OpResult } from '../../store/model/results.js';
+import type { Reading } from '../../store/read/read-batcher.js';
+import { readTogether } from '../../store/read/read-together.js';
+import { backoffMs, conflictBackoff } from '../../store/request/retry.js';
+import { atomically, noMove } from '../model/batch.js';
+import type { QueueContext } from '../model/context.js';
+import { assumedFloors, floorReads, type Floors, floorsIn, lanesOf } from '../model/floors.js';
+import { type KnownJobState, knownStateIn, knownStateReads } from '../model/locate.js';
+import type { PreparedJob } from '../model/prepare-job.js';
+import type { Target } from '../model/target.js';
+import { enqueueOp, firstTarget } from './enqueue-op.js';
+import { newAmong, type QueueSize, SizeLimit } from './size-limit.js';
+
+/** What happened to one job. */
+export interface JobOutcome {
+  /** The state of the existing job with this id, or undefined if the job was created. */
+  readonly existing: KnownJobState | undefined;
+  /** The groups that may now have a free slot and a waiting job. */
+  readonly groups: readonly string[];
+  /** The job was stored as a pending next run. */
+  readonly isNextRun?: true;
+}
+
+/** The jobs of one call, which are enqueued atomically. */
+export interface CreateRequest {
+  readonly jobs: readonly PreparedJob[];
+  readonly resolve: (outcomes: readonly JobOutcome[]) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** How long a group that had other jobs is assumed to be busy. */
+const busyGroupMs = 10_000;
+/** The number of transactions that read the revision first after a conflict with another producer. */
+const readsAfterConflict = 8;
+
+/**
+ * Creates a batch of jobs exactly once, in one transaction.
+ *
+ * The keys of the jobs contain a revision. A revision that this process already knows is usually recent
+ * enough, so the batch takes one round trip. If a later job is already waiting, the comparison fails and the
+ * response supplies the current revision.
+ */
+export class JobCreator {
+  readonly #context: QueueContext;
+  readonly #limit: SizeLimit | undefined;
+  /** Ordered by time. These groups skip the check for an idle group, which makes etcd load their jobs. */
+  readonly #busyUntil = new Map<string, number>();
+  #readsFirst = 0;
+
+  constructor(context: QueueContext, maxSize: number) {
+    this.#context = context;
+    this.#limit = maxSize === Infinity ? undefined : new SizeLimit(context.layout, maxSize);
+  }
+
+  /** Settles every request, and never rejects. The jobs must fit in one transaction. */
+  async create(requests: readonly CreateRequest[]): Promise<void> {
+    try {
+      await this.#create(requests);
+    } catch (error) {
+      for (const { reject } of requests) reject(error);
+    }
+  }
+
+  #create(requests: readonly CreateRequest[]): Promise<void> {
+    const { connection, layout } = this.#context;
+    const { runtime, store } = connection;
+    const bodies = jobsOf(requests).map(({ body }) => body);
+    const lanes = lanesOf(layout, bodies);
+    const reads = [...floorReads(lanes), ...(this.#limit?.readsFor(jobsOf(requests)) ?? [])];
+    return withStoreTimeout(connection, `${layout.title}: enqueue`, async (wait) => {
+      const { signal } = wait;
+      const read = (): Promise<Reading> => readTogether(store, reads, { signal });
+      let seen = this.#limit || this.#readsFirst > 0 ? await read() : undefined;
+      if (this.#readsFirst > 0) this.#readsFirst--;
+      let admitted = requests;
+      for (let conflicts = 1; ; conflicts++) {
+        const size = seen && this.#limit?.sizeIn(seen.results.slice(lanes.length));
+        if (size) admitted = this.#rejectOverLimit(admitted, size);
+        if (admitted.length === 0) return;
+        const jobs = jobsOf(admitted);
+        const room = (size && this.#limit?.guard(size, jobs)) ?? noMove;
+        const readFloors = seen && floorsIn(lanes, seen.results, seen.revision);
+        let targets: readonly Target[] = [];
+        const request = (reached: bigint): ExactlyOnceParts => {
+          const floors = readFloors ?? assumedFloors(layout, bodies, reached);
+          targets = this.#targets(jobs, floors);
+          const then = jobs.flatMap((job, i) =>
+            targets[i] ? [enqueueOp(this.#context, job, targets[i])] : [],
+          );
+          return { ...atomically([{ if: [], then }, floors, room]), else: reads };
+        };
+        const result = await commitExactlyOnceAcrossSessions(connection, request, signal);
+        if (result.isDone) {
+          const existing = await this.#existing(jobs, result);
+          const outcomes = jobs.map((job, i) => ({
+            existing: existing[i],
+            groups: this.#groupsToPromote(job, targets[i], result.responses?.[i]),
+          }));
+          for (const each of admitted) each.resolve(outcomes.splice(0, each.jobs.length));
+          return;
+        }
+        // Another producer enqueued jobs, a floor moved, or a lane has no floor yet.
+        seen = { revision: result.revision, results: result.responses as readonly GetResult[] };
+        const hadFloors = seen.results.slice(0, lanes.length).every(({ kvs }) => kvs.length > 0);
+        if (hadFloors) this.#readsFirst = readsAfterConflict;
+        if (conflicts === 1) continue;
+        wait.waitReason =
+          ': concurrent enqueues from other processes kept conflicting with this one. Nothing was enqueued. Retry the call.';
+        await sleep(runtime, backoffMs(runtime, conflicts, conflictBackoff), { signal });
+        seen = await read();
+      }
+    });
+  }
+
+  /** Rejects the requests for which the queue has no room, and returns the others. */
+  #rejectOverLimit(requests: readonly CreateRequest[], size: QueueSize): readonly CreateRequest[] {
+    const { maxSize = Infinity } = this.#limit ?? {};
+    let free = maxSize - size.jobs;
+    return requests.filter(({ jobs, reject }) => {
+      const more = newAmong(jobs, size);
+      if (more <= free) {
+        free -= more;
+        return true;
+      }
+      reject(
+        new ResourceExhaustedError(
+          `${this.#context.layout.title} is full: ${size.jobs} jobs are waiting or running, and ${more} more would exceed its maxSize of ${maxSize}. ` +
+            'Nothing was enqueued. Retry after some jobs have finished.',
+        ),
+      );
+      return false;
+    });
+  }
+
+  /** Lets the first job of each group that may be idle take a slot immediately. */
+  #targets(jobs: readonly PreparedJob[], floors: Floors): readonly Target[] {
+    const now = this.#context.connection.runtime.now();
+    for (const [group, until] of this.#busyUntil) {
+      if (until > now) break;
+      this.#busyUntil.delete(group);
+    }
+    const seen = new Set<string>();
+    return jobs.map((job, index) => {
+      const to = firstTarget(this.#context, job, floors.at(index));
+      const { group } = job.body;
+      if (group === undefined || to.kind !== 'lane' || seen.has(group)) return to;
+      seen.add(group);
+      return this.#busyUntil.has(group) ? to : { ...to, slot: 'if idle' };
+    });
+  }
+
+  /** @param response undefined if it was lost */
+  #groupsToPromote(
+    { body: { group } }: PreparedJob,
+    to: Target | undefined,
+    response: OpResult | undefined,
+  ): readonly string[] {
+    if (group === undefined || to?.kind !== 'lane') return [];
+    const choice =
+      response?.kind === 'txn' ? response.responses.find((each) => each.kind === 'txn') : undefined;
+    if (choice?.succeeded) return [];
+    if (choice) {
+      this.#busyUntil.delete(group);
+      this.#busyUntil.set(group, this.#context.connection.runtime.now() + busyGroupMs);
+    }
+    return [group];
+  }
+
+  /**
+   * Returns, for each job, the state of the job that already had its id. If the response was lost, the jobs
+   * that this transaction created are identified by their create revision.
+   */
+  async #existing(
+    jobs: readonly PreparedJob[],
+    { revision, responses }: ExactlyOnceResult,
+  ): Promise<readonly (KnownJobState | undefined)[]> {
+    const { connection, layout } = this.#context;
+    if (responses) return jobs.map((_, i) => existingIn(responses[i]));
+    if (!jobs.some(({ body }) => body.isNamed)) return jobs.map(() => undefined);
+    const reads = jobs.map(({ id }) => readTogether(connection.store, knownStateReads(layout, id, revision)));
+    const past = await Promise.all(reads).catch((error: unknown) => {
+      // Any other error would imply that nothing was enqueued.
+      const why = isConclaveError(error, 'COMPACTED') ? 'the revision was compacted' : String(error);
+      throw new OutcomeUnknownError(
+        `${layout.title}: enqueue: the jobs were enqueued, ` +
+          `but it is unknown whether this call or an earlier one created them: ${why}`,
+        { cause: error },
+      );
+    });
+    return past.map(({ results }) =>
+      results[0]?.kvs[0]?.createRevision === revision ? undefined : knownStateIn(results),
+    );
+  }
+}
+
+/** @param response the response to `enqueueOp` */
+function existingIn(response: OpResult | undefined): KnownJobState | undefined {
+  if (response?.kind !== 'txn' || response.succeeded) return undefined;
+  return knownStateIn(response.responses as readonly GetResult[]);
+}
+
+function jobsOf(requests: readonly CreateRequest[]): readonly PreparedJob[] {
+  return requests.flatMap(({ jobs }) => jobs);
+}

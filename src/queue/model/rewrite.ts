@@ -1,0 +1,61 @@
+import { ConflictError } from '../../base/errors.js';
+import { commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
+import { atomically } from './batch.js';
+import type { QueueContext } from './context.js';
+import { lanesOf, type Position, readFloors } from './floors.js';
+import type { AtRevision } from './locate.js';
+import type { WaitingLocation } from './location.js';
+import type { HeldRecord, Routing } from './records.js';
+import { type Target, whenDue } from './target.js';
+import { type Transition, transition } from './transition.js';
+
+/** A `replace` or `change` of a waiting job. */
+export interface Rewrite extends Pick<Transition, 'cause' | 'body' | 'update'> {
+  /** The job's priority and group afterward. */
+  readonly routing: Routing;
+  /** The new due time, or undefined to keep the current one. */
+  readonly runAt: number | undefined;
+  readonly delayMs: number | undefined;
+}
+
+/**
+ * Rewrites a waiting job exactly once, and moves it if its due time, priority or group requires that. The job
+ * keeps its dependencies.
+ *
+ * @returns the groups that may now have a free slot and a waiting job, or undefined if the job has changed
+ *   since it was located
+ */
+export async function rewriteWaiting(
+  context: QueueContext,
+  { location: from, revision }: AtRevision<WaitingLocation>,
+  { routing, runAt, delayMs, ...rewrite }: Rewrite,
+  signal: AbortSignal,
+): Promise<readonly string[] | undefined> {
+  const { connection, layout } = context;
+  const targetAt = (position: Position): Target => {
+    if (from.state === 'held') return heldTarget(context, from, runAt);
+    if (runAt === undefined && from.runAt !== undefined) return { kind: 'delayed', runAt: from.runAt };
+    return whenDue({ runAt, delayMs }, connection.runtime.wallNow(), position);
+  };
+  // A lane that the job is not in may have no floor yet.
+  const isRerouted = routing.priority !== from.routing.priority || routing.group !== from.routing.group;
+  const joinsGroup =
+    from.state === 'delayed' && routing.group !== undefined && targetAt({ revision }).kind === 'lane';
+  const floors =
+    isRerouted || joinsGroup
+      ? [await readFloors(connection.store, lanesOf(layout, [routing]), { signal })]
+      : [];
+  const move = transition(layout, { ...rewrite, from, to: targetAt(floors[0]?.at(0) ?? { revision }) });
+  const { isDone } = await commitExactlyOnceAcrossSessions(connection, atomically([move, ...floors]), signal);
+  return isDone
+    ? [...new Set([from.routing.group, routing.group])].flatMap((group) => group ?? [])
+    : undefined;
+}
+
+function heldTarget({ layout }: QueueContext, from: WaitingLocation, runAt: number | undefined): Target {
+  const { after, index = 0 }: Partial<HeldRecord> = from.record;
+  if (after) return { kind: 'held', after, runAt: runAt ?? from.runAt, index };
+  throw new ConflictError(
+    `${layout.title}: another application overwrote the dependencies of job ${JSON.stringify(from.id)}. Nothing was changed. Cancel the job.`,
+  );
+}

@@ -1,0 +1,55 @@
+import { checkJson } from '../../base/json.js';
+import type { Runtime } from '../../base/runtime.js';
+import { backoffMs } from '../../store/request/retry.js';
+import { type StoredFailure, storedFailure } from '../model/attempts.js';
+import type { Move } from '../model/batch.js';
+import type { DeadReason, JobBody, JobRecord } from '../model/records.js';
+
+/** How a delivery is settled. `counted` is set if the attempt counts as failed. */
+export type Disposition =
+  | Completion
+  | { readonly kind: 'requeue'; readonly delayMs: number; readonly counted?: StoredFailure }
+  /** The job goes back to the front of its lane. */
+  | { readonly kind: 'returned' }
+  | {
+      readonly kind: 'dead';
+      readonly reason: DeadReason;
+      readonly counted?: StoredFailure;
+      /** The error to record if no attempt failed. */
+      readonly error?: string;
+    }
+  | { readonly kind: 'cancelled' };
+
+export interface Completion {
+  readonly kind: 'completed';
+  readonly result?: unknown;
+  /** Builds the move that enqueues the follow-up jobs. */
+  readonly next?: () => Promise<Move>;
+}
+
+/** Copies the result, because the caller may mutate it before it is sent. @throws TypeError, RangeError */
+export function completed(result: unknown): Completion {
+  if (result === undefined) return { kind: 'completed' };
+  return { kind: 'completed', result: JSON.parse(JSON.stringify(checkJson(result))) as unknown };
+}
+
+export interface Failure {
+  /** Undefined if the worker gave no reason, in which case the job keeps its previous error. */
+  readonly error: unknown;
+  /** The delay before the next attempt. @default computed from the job's `backoff` */
+  readonly delayMs?: number | undefined;
+  /** The reason to record if this was the last attempt. @default 'failed' */
+  readonly reason?: DeadReason;
+}
+
+/** Decides whether a job whose attempt failed is retried or dead-lettered. */
+export function afterFailure(
+  runtime: Runtime,
+  { body, record }: { readonly body: JobBody; readonly record: JobRecord },
+  { error, delayMs, reason = 'failed' }: Failure,
+): Disposition {
+  const counted = storedFailure(runtime, error);
+  if (record.failures + 1 >= body.attempts) return { kind: 'dead', reason, counted };
+  const backoff = { ...body.backoff, jitter: 'half' } as const;
+  return { kind: 'requeue', counted, delayMs: delayMs ?? backoffMs(runtime, record.failures, backoff) };
+}

@@ -1,0 +1,33 @@
+/**
+ * Coalesces progress reports. One write is in flight at a time, and only the latest report waits for the next.
+ */
+export class ProgressWriter {
+  readonly #write: (report: string) => Promise<void>;
+  #inFlight: Promise<void> | undefined;
+  #next: { report: string; readonly written: Promise<void> } | undefined;
+
+  constructor(write: (report: string) => Promise<void>) {
+    this.#write = write;
+  }
+
+  /** Resolves when this report or a later one is stored. */
+  write(report: string): Promise<void> {
+    if (this.#next) {
+      this.#next.report = report;
+      return this.#next.written;
+    }
+    if (!this.#inFlight) return this.#start(report);
+    const start = (): Promise<void> => {
+      this.#next = undefined;
+      return this.#start(next.report);
+    };
+    const next = { report, written: this.#inFlight.then(start, start) };
+    this.#next = next;
+    return next.written;
+  }
+
+  #start(report: string): Promise<void> {
+    this.#inFlight = this.#write(report).finally(() => (this.#inFlight = undefined));
+    return this.#inFlight;
+  }
+}

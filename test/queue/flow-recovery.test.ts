@@ -1,0 +1,46 @@
+import { expect, it } from 'vitest';
+import { World } from '../../src/testing/index.js';
+
+it('the ack of a dependency waits for space, so its flow survives a compaction #flow-over-quota', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueueFlow([
+    { id: 'charge', value: 0 },
+    { id: 'unrelated', value: 0 },
+    { id: 'ship', value: 0, after: ['charge'] },
+  ]);
+  await queue.enqueue(1, { id: 'charge', replace: true });
+  const [charge, unrelated] = [await queue.receive(), await queue.receive()];
+  world.engine.noSpace = true;
+
+  await world.run(unrelated.ack());
+  await expect(world.run(charge.ack())).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+
+  await world.advance(5_000);
+  world.compact();
+  world.engine.noSpace = false;
+  expect((await world.run(queue.receive())).id).toBe('ship');
+});
+
+it.each([
+  ['before', ['ship', 'charge']],
+  ['after', ['charge', 'ship']],
+])('a dependent that is retried %s its dependency keeps the policy `fail`', async (_name, order) => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueueFlow([
+    { id: 'charge', value: 0, dependentsIfFailed: 'fail' },
+    { id: 'ship', value: 0, after: ['charge'] },
+  ]);
+  await (await queue.receive()).fail('declined');
+  await world.run(queue.waitFor('ship'));
+
+  for (const id of order) {
+    await queue.deadLetters.retry(id);
+    await world.advance(1_000);
+  }
+  expect(await queue.get('ship')).toMatchObject({ state: 'held' });
+  await (await queue.receive()).fail('declined again');
+
+  expect(await world.run(queue.waitFor('ship'))).toMatchObject({ state: 'dead' });
+});
