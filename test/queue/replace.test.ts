@@ -30,6 +30,7 @@ async function leaveNextRunPending(world: World, queue: Queue): Promise<void> {
   expect(await queue.inspect()).toMatchObject({ held: 1, ready: 0, running: [] });
 }
 
+// guarantees.md: latest-replace-wins
 describe('the latest replace wins', () => {
   it('over a next run that has not been started yet #replace-pending', async () => {
     await using world = await World.open();

@@ -11,7 +11,8 @@ import {
   waitingAt,
   type WaitingLocation,
 } from '../model/location.js';
-import { attemptOf, bodyIn, type DeadReason, recordIn, runIn } from '../model/records.js';
+import { runningAt } from '../model/location.js';
+import { attemptOf, bodyIn, type DeadReason, recordIn } from '../model/records.js';
 import { outcomeOf } from './job-info.js';
 
 /**
@@ -107,7 +108,13 @@ function eventIn(id: string, changes: Changes): JobEvent | undefined {
   if (running?.type === 'put') {
     const { kv } = running;
     const attempt = attemptOf(recordIn(kv));
-    return { id, kind: 'started', attempt, holder: runIn(kv).holder, fencingToken: kv.modRevision };
+    return {
+      id,
+      kind: 'started',
+      attempt,
+      holder: runningAt(kv, undefined).record.holder,
+      fencingToken: kv.modRevision,
+    };
   }
   if (dead?.type === 'put') return finishEvent(deadAt(dead.kv));
   if (result?.type === 'put') return finishEvent(outcomeAt(result.kv));

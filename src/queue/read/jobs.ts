@@ -15,8 +15,6 @@ import { type DeadLetter, letterIn } from './dead-letter.js';
 import { infoOf, type JobInfo, nextRunInfo } from './job-info.js';
 import { listKeys, parseCursor } from './list-keys.js';
 
-export { findJob } from './old-find-job.js';
-
 /** What `Queue.jobs` lists for each state. `waiting` stands for `ready`, `grouped`, `delayed` and `held`. */
 export interface JobsByState extends Readonly<Record<JobState | 'waiting', JobInfo>> {
   readonly dead: DeadLetter & { readonly state: 'dead' };
