@@ -97,7 +97,7 @@ it('a worker whose watch lags requests only one token for a job that is gone', a
   const worker = await world.client();
   const queue = (await world.client()).queue('q');
   world.latency(worker, { replyMs: 1 });
-  void worker.queue('q').work(() => {}, { rate: { max: 1, perMs: 1_000 } });
+  void worker.queue('q').work(() => {}, { rate: { max: 5, perMs: 1_000 } });
   await world.advance(100);
   world.lagWatches(worker, 500);
   await queue.enqueue(0);

@@ -13,16 +13,17 @@ describe('the mixed queue workload', () => {
     expect(missing()).toEqual([]);
   });
 
-  it.each([
-    ['a mutated value that is stored', 4, 'table', 'wrong value'],
-    ['an older replace that wins', 4, 'replace', 'after that of'],
-    ['a replace that ignores its options', 1, 'table', 'as replace, it has the wrong options'],
-    ['an un-awaited ack that drops its next job', 1, 'ack', 'next job'],
-  ])('finds %s in eed2243', async (_, seed, rule, text) => {
-    const findings = await survey(mixedQueueOf(['eed2243']), seed, seed);
-    expect(findings.filter((finding) => finding.rule === rule && finding.what.includes(text))).not.toEqual(
-      [],
-    );
+  it('finds known bugs of eed2243', async () => {
+    const bugs = {
+      'a value that a handler mutated is stored': /^table .*wrong value$/,
+      'an older replace wins': /^replace .*after that of/,
+      'a replace ignores its options': /^table .*as replace, it has the wrong options/,
+      'an un-awaited ack drops its next job': /^ack .*next job/,
+    };
+    const findings = await survey(mixedQueueOf(['eed2243']), 1, 10);
+    const isFound = (pattern: RegExp): boolean =>
+      findings.some(({ rule, what }) => pattern.test(`${rule} ${what}`));
+    expect(Object.entries(bugs).filter(([, pattern]) => !isFound(pattern))).toEqual([]);
   });
 
   // guarantees.md: no-job-lost

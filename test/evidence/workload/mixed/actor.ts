@@ -99,10 +99,9 @@ export class Actor {
     const queue = this.desk.conclave.queue(queueName, {
       maxCrashes: 2,
       backoff: { minMs: 40, maxMs: 200 },
-      ...(this.library.isCurrent && NEW.strict && { strictGroupOrder: this.chance(0.5) }),
+      ...(this.library.isCurrent && { strictGroupOrder: this.chance(0.5) }),
     });
     queues.set(this.desk.conclave, queue);
     return queue;
   }
 }
-export const NEW = { strict: false, maxWait: false, priority: false, states: false };

@@ -1,7 +1,7 @@
 import type { JobsOptions } from '../../../../src/index.js';
 import type { Payload } from '../../history/jobs/payload.js';
 import type { Facts } from '../../history/record.js';
-import { type Actor, NEW, sharedFlow, sharedIds } from './actor.js';
+import { type Actor, sharedFlow, sharedIds } from './actor.js';
 
 type Listable = NonNullable<JobsOptions['state']>;
 
@@ -18,7 +18,7 @@ export async function change(actor: Actor): Promise<void> {
   const changes = {
     ...(value && { value }),
     ...((!value || actor.chance(0.3)) && { delayMs: actor.pick([0, 200]) }),
-    ...(actor.library.isCurrent && NEW.priority && actor.chance(0.4) && { priority: actor.pick([0, 5, 9]) }),
+    ...(actor.library.isCurrent && actor.chance(0.4) && { priority: actor.pick([0, 5, 9]) }),
   };
   await actor.call(
     'change',

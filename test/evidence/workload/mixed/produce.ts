@@ -1,6 +1,6 @@
 import type { Enqueued, EnqueueOptions } from '../../../../src/index.js';
 import type { Payload } from '../../history/jobs/payload.js';
-import { type Actor, NEW, sharedFlow, sharedIds } from './actor.js';
+import { type Actor, sharedFlow, sharedIds } from './actor.js';
 import { clear } from './operate.js';
 
 /** Slightly below the largest value that `enqueue` accepts. */
@@ -48,7 +48,7 @@ export async function replace(
   const results = await Promise.all(
     values.map((value) => {
       const delay = delayOf(actor);
-      const hasMaxWait = actor.library.isCurrent && NEW.maxWait && 'delayMs' in delay && actor.chance(0.5);
+      const hasMaxWait = actor.library.isCurrent && 'delayMs' in delay && actor.chance(0.5);
       return enqueueOne(actor, value, { id, replace: true, ...delay, ...(hasMaxWait && { maxWaitMs: 500 }) });
     }),
   );
