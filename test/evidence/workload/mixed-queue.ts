@@ -35,7 +35,7 @@ export function mixedQueueOn(libraries: readonly Library[]): Workload {
   return {
     name: 'mixed-queue',
     libraries,
-    weight: 5,
+    weight: 10,
     sometimes: expectedRows,
     turn: (desk) => playRound(actorOf(desk)),
     finish: (desk) => drain(actorOf(desk)),
