@@ -43,7 +43,12 @@ describe('dead-letter jobs', () => {
       error: 'Error: broken',
       errors: [
         { attempt: 1, failedAt: new Date(start), error: 'Error: at first' },
-        { attempt: 2, failedAt: new Date(start + 5_000), error: 'Error: broken' },
+        {
+          attempt: 2,
+          failedAt: new Date(start + 5_000),
+          error: 'Error: broken',
+          stack: expect.stringContaining('dead-letters.test') as string,
+        },
       ],
       attempts: 2,
       enqueuedAt: new Date(start),
@@ -305,4 +310,24 @@ it('a dead-letter job from a newer version is not dropped by age, because its ag
 
   expect(await deadLetters.dropAll({ olderThanMs: 60_000 })).toBe(0);
   expect(await deadLetters.dropAll()).toBe(1);
+});
+
+it('dropAll with olderThanMs keeps a job that fails again during the call #drop-only-old', async () => {
+  await using world = await World.open();
+  const operator = await world.client();
+  const queue = (await world.client()).queue('q');
+  for (const id of ['again', 'old']) {
+    await queue.enqueue(0, { id });
+    await (await queue.receive()).fail('first');
+  }
+  await world.advance(60_000);
+  world.latency(operator, { replyMs: 100 });
+
+  const dropping = operator.queue('q').deadLetters.dropAll({ olderThanMs: 30_000 });
+  await world.advance(50);
+  await queue.deadLetters.retry('again');
+  await (await queue.receive()).fail('second');
+
+  expect(await world.run(dropping)).toBe(1);
+  expect(await queue.deadLetters.get('again')).toMatchObject({ error: 'second' });
 });

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
+import { isRelease } from './requests.js';
 
 it('the ack of a dependency waits for space, so its flow survives a compaction #flow-over-quota', async () => {
   await using world = await World.open();
@@ -43,4 +44,47 @@ it.each([
   await (await queue.receive()).fail('declined again');
 
   expect(await world.run(queue.waitFor('ship'))).toMatchObject({ state: 'dead' });
+});
+
+it('the ack of the next run of a dependency also waits for space #next-run-over-quota', async () => {
+  await using world = await World.open();
+  const queue = (await world.client()).queue('q');
+  await queue.enqueueFlow([
+    { id: 'charge', value: 0 },
+    { id: 'ship', value: 0, after: ['charge'] },
+  ]);
+  const first = await queue.receive();
+  await queue.enqueue(1, { id: 'charge', replace: true });
+  await first.ack();
+  const second = await world.run(queue.receive());
+  world.engine.noSpace = true;
+
+  await expect(world.run(second.ack())).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+
+  world.compact();
+  world.engine.noSpace = false;
+  expect((await world.run(queue.receive())).id).toBe('ship');
+});
+
+it('a retried dependent waits for the pending next run of its dependency #retry-after-next-run', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const queue = client.queue('q');
+  await queue.enqueueFlow([
+    { id: 'charge', value: 0, dependentsIfFailed: 'fail' },
+    { id: 'ship', value: 0, after: ['charge'] },
+  ]);
+  await (await queue.receive()).fail('declined');
+  await world.run(queue.waitFor('ship'));
+  await queue.deadLetters.retry('charge');
+  const charge = await queue.receive();
+  await queue.enqueue(1, { id: 'charge', replace: true });
+  world.dropRequest(client, { method: 'txn', where: isRelease, isSilent: true });
+  await charge.ack();
+  await world.advance(100);
+  expect(await queue.get('charge')).toMatchObject({ state: 'held' });
+
+  await queue.deadLetters.retry('ship');
+
+  expect(await queue.get('ship')).toMatchObject({ state: 'held' });
 });

@@ -58,3 +58,14 @@ it('an enqueue fails with UNAVAILABLE if other producers always win the race', a
   expect(refused).toMatchObject({ code: 'UNAVAILABLE' });
   expect(await queue.inspect()).toMatchObject({ ready: 0 });
 });
+
+it('a queue that is over its limit accepts calls that add no job', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  await client.queue('q').enqueueAll(['a', 'b'].map((id) => ({ id, value: 0 })));
+  const queue = client.queue('q', { maxSize: 1 });
+
+  expect(await world.run(queue.enqueue(1, { id: 'a', replace: true }))).toMatchObject({ reason: 'waiting' });
+  expect(await world.run(queue.enqueue(1, { id: 'b' }))).toMatchObject({ reason: 'waiting' });
+  await expect(queue.enqueue(1)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+});

@@ -109,3 +109,18 @@ it('a next job with the id of the previous job is rejected before any request', 
   await expect(delivery.ack(undefined, { next })).rejects.toThrow(errorMatching(TypeError, '"a"'));
   await delivery.ack();
 });
+
+it.each([{ id: 'other' }, { group: 'other' }])(
+  'a second ack rejects if its next job differs only by %j',
+  async (options) => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+    await queue.enqueue(0);
+    const delivery = await queue.receive();
+    await delivery.ack(0, { next: queue.nextJob(1) });
+
+    const again = delivery.ack(0, { next: queue.nextJob(1, options) });
+
+    await expect(again).rejects.toMatchObject({ code: 'CONFLICT' });
+  },
+);

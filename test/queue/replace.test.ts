@@ -88,6 +88,15 @@ describe('the latest replace wins', () => {
     expect(await queue.get(id)).toMatchObject({ value: 1 });
   });
 
+  it('without letting a later enqueue overtake a new job', async () => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+
+    await Promise.all([queue.enqueue('first', latest), queue.enqueue('second')]);
+
+    expect((await queue.receive()).value).toBe('first');
+  });
+
   it('without delaying the enqueues of other jobs', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');
@@ -240,6 +249,22 @@ describe('a replaced job', () => {
     expect((await world.run(received)).id).toBe(id);
     const claims = world.calls(worker).filter((call) => call.method === 'txn' && isClaim(call.request));
     expect(claims).toHaveLength(1);
+  });
+
+  it('starts once it is due, even if maintenance is slower than the replacements', async () => {
+    await using world = await World.open({ trace: false });
+    const [producer, worker] = [await world.client(), await world.client()];
+    const queue = producer.queue('q');
+    await queue.enqueue(0, { id, delayMs: 1_000 });
+    world.latency(worker, { requestMs: 50 });
+    const started = recordRuns(world, worker);
+
+    for (let value = 1; value <= 150; value++) {
+      await queue.enqueue(value, latest);
+      await world.advance(20);
+    }
+
+    expect(started).not.toEqual([]);
   });
 });
 

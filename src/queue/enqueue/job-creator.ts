@@ -123,7 +123,7 @@ export class JobCreator {
   /** Rejects the requests for which the queue has no room, and returns the others. */
   #rejectOverLimit(requests: readonly CreateRequest[], size: QueueSize): readonly CreateRequest[] {
     const { maxSize = Infinity } = this.#limit ?? {};
-    let free = maxSize - size.jobs;
+    let free = size.free;
     return requests.filter(({ jobs, reject }) => {
       const more = newAmong(jobs, size);
       if (more <= free) {

@@ -54,7 +54,7 @@ export class Producer {
     const turn = this.#takeTurn(jobs.map(([, options]) => options));
     try {
       const prepared = await Promise.all(preparing);
-      if (turn) await turn.earlier;
+      if (turn?.earlier) await turn.earlier;
       return await this.send(prepared, turn?.end);
     } finally {
       turn?.end();
@@ -94,7 +94,8 @@ export class Producer {
     if (keys.length === 0) return undefined;
     const latest = submitting.get(connection) ?? new Map<string, Promise<unknown>>();
     submitting.set(connection, latest);
-    const earlier = Promise.all(keys.flatMap((key) => latest.get(key) ?? []));
+    const pending = keys.flatMap((key) => latest.get(key) ?? []);
+    const earlier = pending.length > 0 ? Promise.all(pending) : undefined;
     let end = (): void => {};
     const submitted = Promise.all([earlier, new Promise<void>((resolve) => (end = resolve))]);
     for (const key of keys) latest.set(key, submitted);
@@ -106,6 +107,7 @@ export class Producer {
 }
 
 interface Turn {
-  readonly earlier: Promise<unknown>;
+  /** Undefined if there is no earlier call, because even a needless `await` would let later calls overtake. */
+  readonly earlier: Promise<unknown> | undefined;
   readonly end: () => void;
 }

@@ -63,7 +63,10 @@ async function setNextRun(
   signal: AbortSignal,
 ): Promise<JobOutcome | undefined> {
   const { body, runAt } = debounced(job, from.nextRun?.body);
-  const nextRun = { next: body, ...(runAt !== undefined && { runAt }) };
+  // The job's dependents also wait for its next run.
+  const hasDependents = (from.state === 'running' ? from.body : from.nextRun?.body)?.hasDependents;
+  const next = { ...body, ...(hasDependents && { hasDependents }) };
+  const nextRun = { next, ...(runAt !== undefined && { runAt }) };
   const move = transition(layout, { cause: 'setNextRun', from, nextRun });
   const { isDone } = await commitExactlyOnceAcrossSessions(connection, move, signal);
   if (!isDone) return undefined;

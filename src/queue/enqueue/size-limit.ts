@@ -10,6 +10,8 @@ import type { PreparedJob } from '../model/prepare-job.js';
 export interface QueueSize {
   /** The number of waiting and running jobs. */
   readonly jobs: number;
+  /** The room for new jobs. It is 0 if the queue is over its limit. */
+  readonly free: number;
   /** The number of transactions so far by producers that have a limit. */
   readonly puts: bigint;
   /** The ids in the batch that are already in the queue. */
@@ -44,8 +46,10 @@ export class SizeLimit {
 
   /** @param results the responses to `readsFor` */
   sizeIn([count, puts, ...named]: readonly GetResult[]): QueueSize {
+    const jobs = count?.count ?? 0;
     return {
-      jobs: count?.count ?? 0,
+      jobs,
+      free: Math.max(0, this.maxSize - jobs),
       puts: puts?.kvs[0]?.version ?? 0n,
       existing: new Set(named.flatMap(({ kvs }) => kvs.map(({ key }) => idIn(toText(key))))),
     };
@@ -53,7 +57,7 @@ export class SizeLimit {
 
   /** Returns a move that fails if other producers may have used the room for these jobs since the count. */
   guard(size: QueueSize, jobs: readonly PreparedJob[]): Move {
-    const free = this.maxSize - size.jobs - newAmong(jobs, size);
+    const free = size.free - newAmong(jobs, size);
     const others = BigInt(Math.floor(free / jobsPerTransaction));
     return {
       if: [compare.version(this.#layout.puts, '<', size.puts + others + 1n)],

@@ -60,7 +60,9 @@ export class DependencyCheck {
     if (ifFailed === 'run') return true;
     const outcome = progress.outcome();
     if (outcome.state === 'dead') {
-      if (ifFailed !== 'fail' || failsAfter === String(outcome.modRevision)) return false;
+      const fails =
+        failsAfter === undefined ? ifFailed === 'fail' : failsAfter !== String(outcome.modRevision);
+      if (!fails) return false;
       return `failed permanently: ${await cached(this.#errors, id, () => this.#errorOf(id))}`;
     }
     // An outcome that is no longer retained does not undo a note, unless the job has finished again since.

@@ -32,7 +32,7 @@ export interface DropOptions {
 
 /** The number of dead letters per read. It is small because values can be large. */
 const pageSize = 16;
-const dependenciesPerRead = 50;
+const dependenciesPerRead = 40;
 
 /**
  * The dead-letter queue, which holds the jobs that failed permanently. A job stays here until it is retried
@@ -118,7 +118,7 @@ export class DeadLetters {
       });
       for (const batch of splitForTransactions(jobs)) {
         const isDone = await this.#withStoreTimeout('retryAll', (signal) => this.#retry(batch, signal));
-        count += isDone ? batch.length : await oneByOne(batch, (id) => this.retry(id));
+        count += isDone ? batch.length : await oneByOne(batch, ({ id }) => this.retry(id));
       }
     }
     return count;
@@ -153,12 +153,13 @@ export class DeadLetters {
     checkOptions(options, ['olderThanMs'], what);
     const olderThanMs = checkDuration(options.olderThanMs ?? 0, `${what}: olderThanMs`);
     const latest = olderThanMs === 0 ? Infinity : connection.runtime.wallNow() - olderThanMs;
+    const drop = (jobs: readonly DeadLocation[]): Promise<boolean> =>
+      this.#withStoreTimeout('dropAll', (signal) => this.#drop(jobs, signal));
     let count = 0;
     for await (const page of this.#pages()) {
       const old = page.map(leniently).filter(({ letter }) => (letter?.at ?? Infinity) <= latest);
       if (old.length === 0) continue;
-      const isDone = await this.#withStoreTimeout('dropAll', (signal) => this.#drop(old, signal));
-      count += isDone ? old.length : await oneByOne(old, (id) => this.drop(id));
+      count += (await drop(old)) ? old.length : await oneByOne(old, (job) => drop([job]));
     }
     return count;
   }
@@ -202,14 +203,14 @@ export class DeadLetters {
     const unresolved: Prerequisite[] = [];
     for (let start = 0; start < after.length; start += dependenciesPerRead) {
       const some = after.slice(start, start + dependenciesPerRead);
-      const keys = some.flatMap(({ id }) => [layout.job(id), layout.deadOf(id)]);
+      const keys = some.flatMap(({ id }) => [layout.job(id), layout.heldOf(id), layout.deadOf(id)]);
       const reads = keys.map((key) => get(key, { keysOnly: true }));
       const { results } = await readTogether(connection.store, reads, { signal });
       for (const [i, { id, ifFailed, failsAfter }] of some.entries()) {
-        const [body, dead] = results.slice(2 * i, 2 * i + 2).map(({ kvs }) => kvs[0]);
+        const [body, nextRun, dead] = results.slice(3 * i, 3 * i + 3).map(({ kvs }) => kvs[0]);
         const policy = failsAfter === undefined ? ifFailed : 'fail';
         if (dead && policy === 'fail') unresolved.push({ id, failsAfter: String(dead.modRevision) });
-        else if (body ?? dead) unresolved.push(policy ? { id, ifFailed: policy } : { id });
+        else if (body ?? nextRun ?? dead) unresolved.push(policy ? { id, ifFailed: policy } : { id });
       }
     }
     return unresolved;
@@ -248,9 +249,9 @@ function leniently(kv: KeyValue): DeadLocation {
 /** The fallback for a batch in which a job has changed. @returns the number of jobs for which `act` succeeded */
 async function oneByOne(
   jobs: readonly DeadLocation[],
-  act: (id: string) => Promise<boolean>,
+  act: (job: DeadLocation) => Promise<boolean>,
 ): Promise<number> {
   let count = 0;
-  for (const { id } of jobs) if (await act(id)) count++;
+  for (const job of jobs) if (await act(job)) count++;
   return count;
 }

@@ -221,9 +221,8 @@ class Mover {
   #store(key: string, record: JobRecord): readonly Op[] {
     const { from } = this.#job;
     const hasMoved = isUnfinished(from) && from.key !== key;
-    // Claims compare the record, so rewriting it needlessly would let frequent replacements starve them.
-    if (from.state === 'ready' && !hasMoved && isDeepStrictEqual(record, from.record))
-      return this.#storeBody(key);
+    // Claims and promotions compare the record, so frequent replacements that rewrote it would starve them.
+    if (isWaiting(from) && !hasMoved && isDeepStrictEqual(record, from.record)) return this.#storeBody(key);
     return [...this.#storeBody(key), put(key, encode(record)), ...(hasMoved ? [this.#pointTo(key)] : [])];
   }
 

@@ -367,7 +367,12 @@ export class Delivery<T = unknown> extends Hold {
     const preparing = prepareNext(next, this.#context, { id: this.id, result: done.result });
     const prepared = await preparing.finally(() => earlier);
     const identity = JSON.stringify(
-      prepared.map(({ context, job }) => [context.layout.prefix, job.body.value]),
+      prepared.map(({ context, job: { id, body } }) => [
+        context.layout.prefix,
+        body.isNamed && id,
+        body.group,
+        body.value,
+      ]),
     );
     const settled = enqueueWith(prepared, (jobs) => {
       if (!this.#decision.isMade) this.#next = identity;

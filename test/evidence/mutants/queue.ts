@@ -165,7 +165,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a slow schema reorders replacements',
     file: 'src/queue/enqueue/producer.ts',
-    find: 'if (turn) await turn.earlier;',
+    find: 'if (turn?.earlier) await turn.earlier;',
     replace: '',
     test: 'replace-call-order',
   },
@@ -177,6 +177,27 @@ export const queueMutants: readonly Mutant[] = [
     test: 'replace-fresh',
   },
   {
+    name: 'queue: the next run of a dependency may complete without an outcome',
+    file: 'src/queue/enqueue/replace.ts',
+    find: '{ ...body, ...(hasDependents && { hasDependents }) }',
+    replace: 'body',
+    test: 'next-run-over-quota',
+  },
+  {
+    name: 'queue: a retried dependent ignores the next run of its dependency',
+    file: 'src/queue/manage/dead-letters.ts',
+    find: 'body ?? nextRun ?? dead',
+    replace: 'body ?? dead',
+    test: 'retry-after-next-run',
+  },
+  {
+    name: 'queue: dropAll deletes a dead-letter job that is newer than the one it read',
+    file: 'src/queue/manage/dead-letters.ts',
+    find: '(job) => drop([job])',
+    replace: '(job) => this.drop(job.id)',
+    test: 'drop-only-old',
+  },
+  {
     name: 'queue: a job keeps its slot when its group changes',
     file: 'src/queue/model/enter.ts',
     find: 'before?.group === this.#routing.group ? slotAt(from) : undefined',
@@ -186,7 +207,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: replacements starve the claim of their job',
     file: 'src/queue/model/enter.ts',
-    find: "from.state === 'ready' && !hasMoved &&",
+    find: 'isWaiting(from) && !hasMoved &&',
     replace: 'false &&',
     test: 'replace-keeps-record',
   },
@@ -311,8 +332,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a retried dependent fails on the dead letter that it waits for',
     file: 'src/queue/maintenance/check-dependencies.ts',
-    find: ' || failsAfter === String(outcome.modRevision)',
-    replace: '',
+    find: 'failsAfter !== String(outcome.modRevision)',
+    replace: 'true',
     test: 'queue-fails-after',
   },
   {
