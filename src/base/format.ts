@@ -43,3 +43,20 @@ export function plural(count: number, one: string, many: string = `${one}s`): st
 export function counted(count: number, one: string, many?: string): string {
   return `${numberText(count)} ${plural(count, one, many)}`;
 }
+
+interface ErrorDetails {
+  readonly code?: string;
+  readonly causes?: readonly { readonly error: string; readonly code?: string }[];
+  readonly stack?: string;
+}
+
+/** Formats the code, causes and stack frames of an error as lines. */
+export function errorDetailLines({ code, causes = [], stack }: ErrorDetails): readonly string[] {
+  return [
+    ...(code === undefined ? [] : [`code: ${code}`]),
+    ...causes.map(
+      (cause) => `caused by: ${cause.error}${cause.code === undefined ? '' : ` (${cause.code})`}`,
+    ),
+    ...(stack?.split('\n').map((frame) => frame.trim()) ?? []),
+  ];
+}

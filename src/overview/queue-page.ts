@@ -1,9 +1,8 @@
 import { isConclaveError } from '../base/errors.js';
-import { exactDurationText } from '../base/format.js';
+import { errorDetailLines, exactDurationText } from '../base/format.js';
 import type { Conclave } from '../conclave.js';
 import type { DeadLetter } from '../queue/read/dead-letter.js';
 import type { FailedAttempt } from '../queue/model/attempts.js';
-import { detailsOf } from '../queue/read/error-details.js';
 import type { JobInfo } from '../queue/read/job-info.js';
 import { type ListedJob, listJobs, type ValueReader } from '../queue/read/jobs.js';
 import { QueueLayout } from '../queue/model/keys.js';
@@ -84,7 +83,7 @@ function deadView({ id, value, reason, error, errors, attempts, enqueuedAt, died
 
 function errorView(failure: FailedAttempt): JobView['errors'][number] {
   const { attempt, failedAt, error = 'no reason given' } = failure;
-  const details = detailsOf(failure).join('\n');
+  const details = errorDetailLines(failure).join('\n');
   return { attempt, ...timeOf('at', failedAt), error, ...(details !== '' && { details }) };
 }
 

@@ -243,8 +243,8 @@ describe('a receive', () => {
 
 describe('a job from a newer version', () => {
   /** Rewrites a job as if a newer version had enqueued it. */
-  async function renew(world: World, id: string): Promise<void> {
-    const key = `conclave/queue/q/job/${id}`;
+  async function renew(world: World, id: string, under = 'job'): Promise<void> {
+    const key = `conclave/queue/q/${under}/${id}`;
     const { kvs } = await world.store.get(key);
     await world.store.put(key, toText((kvs[0] as KeyValue).value).replace('"v":1', '"v":2'));
   }
@@ -256,6 +256,7 @@ describe('a job from a newer version', () => {
     for (let i = 0; i < 30; i++) {
       await queue.enqueue('new', { id: `a${i}`, runAt });
       await renew(world, `a${i}`);
+      await renew(world, `a${i}`, `delayed/${runAt.toString(16).padStart(16, '0')}`);
     }
     await queue.enqueue('old', { id: 'b', runAt: runAt + 1_000 });
 

@@ -48,7 +48,7 @@ export interface JobPage<Job = JobInfo> {
 export type ListedState = keyof JobsByState;
 export type ListedJob = JobsByState[ListedState];
 
-export const listedStates: readonly ListedState[] = [
+const listedStates: readonly ListedState[] = [
   ...(['ready', 'grouped', 'delayed', 'held', 'running'] as const),
   ...(['waiting', 'completed', 'cancelled', 'dead'] as const),
 ];

@@ -1,6 +1,5 @@
-import type { JobInfo } from '../../../index.js';
-import { detailsOf } from '../../../queue/read/error-details.js';
-import { type ListedJob, listedStates } from '../../../queue/read/jobs.js';
+import { errorDetailLines } from '../../../base/format.js';
+import type { JobInfo, JobsByState } from '../../../index.js';
 import { deadColumns, deadCells } from './dead.js';
 import { type Command, command } from '../../command.js';
 import { oneLine } from '../../failure.js';
@@ -10,6 +9,19 @@ import { notFoundFailure } from '../../hints/other-namespaces.js';
 import { remaining } from './observe-state.js';
 import { summary } from './stat.js';
 
+type ListedJob = JobsByState[keyof JobsByState];
+
+const listedStates: readonly (keyof JobsByState)[] = [
+  'ready',
+  'grouped',
+  'delayed',
+  'held',
+  'running',
+  'waiting',
+  'completed',
+  'cancelled',
+  'dead',
+];
 const parseState = oneOf(listedStates);
 
 export const queueJobs: Command = command({
@@ -86,7 +98,7 @@ stack. For a finished job, shows the outcome for as long as it is retained.`,
     for (const failure of errors) {
       const { attempt, failedAt, error = 'no reason given' } = failure;
       printLine(`attempt ${attempt} failed at ${failedAt.toISOString()}: ${oneLine(error)}`);
-      for (const line of detailsOf(failure)) printLine(`  ${oneLine(line)}`);
+      for (const line of errorDetailLines(failure)) printLine(`  ${oneLine(line)}`);
     }
   },
 });
