@@ -25,7 +25,7 @@ export const rules: Readonly<Record<string, string>> = {
   leftover: 'a drained queue contains only retained outcomes',
   result: 'the result of a queue call matches what etcd stored',
   replace: 'the latest replace wins, and waitFor waits for its run',
-  value: 'a handler gets the value as it was enqueued, and only the steps of that value',
+  value: 'a handler gets the value as it was enqueued, and exactly the resolved steps of that value',
   ack: 'an ack resolves only if it was applied, and its next jobs exist exactly if it was',
   start: 'no handler starts after a pause, cancel, clear or expiry, or above the rate',
   dependency: 'a dependent is released only after its prerequisites, and fails only if one of them did',

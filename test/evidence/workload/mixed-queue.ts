@@ -3,7 +3,13 @@ import { checkDependencies } from '../history/jobs/check-dependencies.js';
 import { checkDrained, checkEffects, checkListings, checkWaits } from '../history/jobs/check-operators.js';
 import { checkEnqueues, checkLatestWins, checkOutbox } from '../history/jobs/check-producers.js';
 import { checkTable, rowsReached } from '../history/jobs/check-table.js';
-import { checkAcks, checkDeliveries, checkRate, checkStarts } from '../history/jobs/check-workers.js';
+import {
+  checkAcks,
+  checkDeliveries,
+  checkRate,
+  checkStarts,
+  checkSteps,
+} from '../history/jobs/check-workers.js';
 import { JobHistory } from '../history/jobs/job-history.js';
 import type { Violation } from '../history/record.js';
 import { Actor, queueName } from './mixed/actor.js';
@@ -64,6 +70,7 @@ function check(history: JobHistory): Violation[] {
     ...checkLatestWins(history),
     ...checkOutbox(history, rowPrefix),
     ...checkDeliveries(history),
+    ...checkSteps(history),
     ...checkAcks(history),
     ...checkStarts(history, undisturbedUntil),
     ...checkRate(history, rate, undisturbedUntil),

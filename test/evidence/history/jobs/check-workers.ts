@@ -1,15 +1,15 @@
 import { numberOf, textOf } from '../facts.js';
-import type { Note, Violation } from '../record.js';
+import type { Facts, Note, Violation } from '../record.js';
 import { describe, type JobHistory } from './job-history.js';
 import type { Transition } from './timeline.js';
 
 /** The tolerance for events at the same virtual time. */
 const instantMs = 1;
 
-/** Checks that each handler runs under a claim of its own, and gets the value and steps of that job. */
+/** Checks that each handler runs under a claim of its own, and gets the value as it was enqueued. */
 export function checkDeliveries(history: JobHistory): Violation[] {
   const seen = new Set<Transition>();
-  const starts = history.notes('started').flatMap((start) => {
+  return history.notes('started').flatMap((start) => {
     const claim = claimOf(history, start);
     if (!claim || seen.has(claim))
       return [{ rule: 'exclusive', what: `a handler has no claim of its own: ${JSON.stringify(start)}` }];
@@ -21,14 +21,23 @@ export function checkDeliveries(history: JobHistory): Violation[] {
     if (isAsEnqueued && claim.after.content?.fingerprint === start.facts['value']) return [];
     return [{ rule: 'value', what: `${describe(claim)} was delivered as ${textOf(start.facts, 'value')}` }];
   });
-  const steps = history
-    .notes('step')
-    .filter(({ facts }) => facts['tag'] !== facts['computedFrom'])
-    .map(({ facts }) => ({
-      rule: 'value',
-      what: `a step of another value was reused: ${JSON.stringify(facts)}`,
-    }));
-  return [...starts, ...steps];
+}
+
+/** Checks that a step returns a result of the job's own value, and does not run again once it has resolved. */
+export function checkSteps(history: JobHistory): Violation[] {
+  const steps = history.notes('step').map(({ facts }) => facts);
+  return steps.flatMap((step) => {
+    const isEarlier = (other: Facts): boolean =>
+      other['tag'] === step['tag'] &&
+      other['name'] === step['name'] &&
+      numberOf(other, 'token') < numberOf(step, 'token');
+    const what = JSON.stringify(step);
+    if (step['computedFrom'] !== step['tag'])
+      return [{ rule: 'value', what: `a step of another value was reused: ${what}` }];
+    return step['hasRun'] && steps.some(isEarlier)
+      ? [{ rule: 'value', what: `a resolved step ran again: ${what}` }]
+      : [];
+  });
 }
 
 /** Checks that an ack resolves only if it was applied, and that its next job is stored in the same transaction. */

@@ -21,7 +21,7 @@ export function violatedColumns(rule: Rule, transition: Transition): string[] {
     ...(content && {
       value: valueHolds(rule, before.content, content),
       options: optionsHold(rule, before.content, content),
-      steps: stepsHold(rule, before.content, content),
+      steps: stepsHold(rule, before.content, content) || lacksLatestStep(transition),
       failures: failuresHold(rule, transition),
       because: !rule.because || after.state === 'dead' || after.record.because === rule.because,
     }),
@@ -53,6 +53,15 @@ function stepsHold({ steps }: Rule, before: Content | undefined, after: Content)
   const isNewValue = before?.payload.tag !== after.payload.tag;
   if (steps === 'add') return after.steps.length > old.length && old.every((s) => after.steps.includes(s));
   return isEqual(after.steps, steps === 'drop' || (steps === 'follow value' && isNewValue) ? [] : old);
+}
+
+/**
+ * A worker writes the dead letter from its own copy of the job, which lacks a step whose response has not
+ * arrived. `checkSteps` ensures that the handler never saw that step resolve.
+ */
+function lacksLatestStep({ before, after }: Transition): boolean {
+  const isByWorker = before.token !== undefined && after.state === 'dead';
+  return isByWorker && isEqual(after.content?.steps, before.content?.steps.slice(0, -1));
 }
 
 function failuresHold(rule: Rule, { before, after }: Transition): boolean {

@@ -45,6 +45,7 @@ export interface Content {
   readonly payload: Payload;
   readonly fingerprint: string;
   readonly options: Partial<Omit<StoredBody, 'value' | 'place' | 'steps'>>;
+  /** The names, in the order in which the steps were stored. */
   readonly steps: readonly string[];
 }
 
@@ -106,6 +107,6 @@ function contentOf(body: StoredJson | undefined): Content | undefined {
     payload: value,
     fingerprint: fingerprint(value),
     options: Object.fromEntries(names.filter((name) => name in body).map((name) => [name, body[name]])),
-    steps: Object.keys(steps).sort(),
+    steps: Object.keys(steps),
   };
 }

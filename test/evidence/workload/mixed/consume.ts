@@ -11,7 +11,7 @@ export function work(actor: Actor, signal: AbortSignal): Promise<void> {
   const options = { signal, concurrency: actor.integer(1, 3), drainTimeoutMs: 300, ...(hasRate && { rate }) };
   const handler = async (delivery: Delivery): Promise<unknown> => {
     const tag = start(actor, delivery, hasRate);
-    await process(actor, delivery, tag);
+    await perform(actor, delivery, tag);
     return settle(actor, delivery, tag);
   };
   return actor.call('work', {}, () => actor.queue.work(handler, options));
@@ -37,20 +37,28 @@ function start(actor: Actor, delivery: Delivery, hasRate: boolean): string {
   return tag;
 }
 
-async function process(actor: Actor, delivery: Delivery, tag: string): Promise<void> {
+async function perform(actor: Actor, delivery: Delivery, tag: string): Promise<void> {
   const payload = delivery.value as Payload;
   // JSON cannot represent a bigint.
   if (actor.isCareless && actor.chance(0.1))
     Object.assign(payload, { mutated: actor.pick([true, true, 1n]) });
   if (sharedIds.includes(delivery.id) && actor.chance(0.2)) void replace(actor, delivery.id);
-  if (actor.chance(0.4)) {
-    const computedFrom = await delivery.step(actor.pick(['a', 'b']), () => tag);
-    actor.note('step', { tag, computedFrom });
-  }
+  if (actor.chance(0.4)) await step(actor, delivery, tag);
   if (payload.padding !== undefined)
-    for (const bytes of [500_000, 150_000, 20_000]) await delivery.step(`${bytes}`, () => 'x'.repeat(bytes));
+    for (const bytes of [500_000, 150_000, 20_000])
+      await delivery.step(`${bytes} bytes`, () => 'x'.repeat(bytes));
   if (actor.chance(0.6)) await actor.desk.pause(actor.integer(0, 250));
   if (actor.isCareless && actor.chance(0.1)) for (const percent of [50, 100]) void delivery.progress(percent);
+}
+
+async function step(actor: Actor, delivery: Delivery, tag: string): Promise<void> {
+  const name = actor.pick(['a', 'b']);
+  let hasRun = false;
+  const computedFrom = await delivery.step(name, () => {
+    hasRun = true;
+    return tag;
+  });
+  actor.note('step', { ...factsOf(delivery), name, tag, computedFrom, hasRun });
 }
 
 async function settle(actor: Actor, delivery: Delivery, tag: string): Promise<unknown> {
