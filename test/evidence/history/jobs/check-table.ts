@@ -9,14 +9,12 @@ const causes = Object.keys(table) as Cause[];
 /** Checks that a row of the transition table explains every transition: its edge, its cause and its columns. */
 export function checkTable(history: JobHistory): Violation[] {
   return history.timeline.transitions.flatMap((transition) => {
-    if (isExpiry(transition)) return [];
-    const rows = candidates(history, transition).map((cause) => ({
-      cause,
-      violated: violatedColumns(table[cause], transition),
-    }));
-    if (rows.some(({ violated }) => violated.length === 0)) return [];
-    const reasons = rows.map(({ cause, violated }) => `as ${cause}, it has the wrong ${violated.join(', ')}`);
-    const rule = rows.length === 0 && isRemoval(transition) ? 'lost' : 'table';
+    const isExplained = (each: Transition): boolean => rowsOf(history, each).length > 0;
+    if (isExpiry(transition) || isExplained(transition) || split(transition).every(isExplained)) return [];
+    const reasons = candidates(history, transition).map(
+      (cause) => `as ${cause}, it has the wrong ${violatedColumns(table[cause], transition).join(', ')}`,
+    );
+    const rule = reasons.length === 0 && isRemoval(transition) ? 'lost' : 'table';
     return [{ rule, what: `${describe(transition)}: ${reasons.join('; ') || 'nothing caused it'}` }];
   });
 }
@@ -24,9 +22,7 @@ export function checkTable(history: JobHistory): Violation[] {
 /** Returns the row of each transition that exactly one row explains. */
 export function rowsReached(history: JobHistory): Cause[] {
   return history.timeline.transitions.flatMap((transition) => {
-    const rows = candidates(history, transition).filter(
-      (cause) => violatedColumns(table[cause], transition).length === 0,
-    );
+    const rows = rowsOf(history, transition);
     return rows.length === 1 ? rows : [];
   });
 }
@@ -35,6 +31,26 @@ export function rowsReached(history: JobHistory): Cause[] {
 export function isExpiry({ before, after }: Transition): boolean {
   const isRetained = before.state === 'completed' || before.state === 'cancelled';
   return isRetained && after.state === 'absent' && before.nextRun?.fingerprint === after.nextRun?.fingerprint;
+}
+
+/**
+ * A process sends concurrent requests in one transaction, so a job may move in the same revision in which it
+ * gets or loses a next run or a cancellation request. Returns these two parts.
+ */
+function split(transition: Transition): Transition[] {
+  const { before, after } = transition;
+  const isCancelRequested = before.isCancelRequested || after.isCancelRequested;
+  const between = { ...before, nextRun: after.nextRun, isCancelRequested };
+  return [
+    { ...transition, after: between },
+    { ...transition, before: between },
+  ];
+}
+
+function rowsOf(history: JobHistory, transition: Transition): Cause[] {
+  return candidates(history, transition).filter(
+    (cause) => violatedColumns(table[cause], transition).length === 0,
+  );
 }
 
 function isRemoval({ before, after }: Transition): boolean {

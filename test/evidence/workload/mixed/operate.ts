@@ -1,9 +1,9 @@
-import type { JobsOptions } from '../../../../src/index.js';
+import type { JobsByState } from '../../../../src/index.js';
 import type { Payload } from '../../history/jobs/payload.js';
 import type { Facts } from '../../history/record.js';
 import { type Actor, sharedFlow, sharedIds } from './actor.js';
 
-type Listable = NonNullable<JobsOptions['state']>;
+type Listable = keyof JobsByState;
 
 const unfinished: readonly Listable[] = ['ready', 'grouped', 'delayed', 'held', 'running'];
 
