@@ -25,8 +25,9 @@ export interface OutboxOptions<T = unknown, Id extends OutboxId = OutboxId> {
   readonly queue: Queue<T>;
   /**
    * Returns the first `limit` committed rows, in the order in which they should be enqueued. It must not
-   * return rows that `remove` has removed, so read from the primary. `signal` aborts when the relay stops
-   * waiting for the result. A row's `value`, `options.id` and `options.group` must be the same in every read.
+   * return rows that `remove` has removed, so read from the primary, and it must not skip locked rows.
+   * `signal` aborts when the relay stops waiting for the result. A row's `value`, `options.id` and
+   * `options.group` must be the same in every read.
    */
   readonly read: (
     limit: number,

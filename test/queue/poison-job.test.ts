@@ -118,6 +118,23 @@ it('another process takes the suspect that a busy process cannot start, and the 
   await world.advance(60_000);
 });
 
+it('a process that cannot start a suspect does not keep its permit from other processes #poison-permit', async () => {
+  await using world = await World.open();
+  await crashWith(world, ['suspect']);
+  const [busy, idle] = [await world.client(), await world.client()];
+  const [one, other] = [recorder(world, busy, 50_000), recorder(world, idle, 50_000)];
+  const options = { maxCrashes: 2, maxRunning: 2 };
+  await busy.queue('q').enqueue(null, { id: 'before' });
+  void busy.queue('q', options).work(one.handler, { concurrency: 2 });
+  await world.advance(10_000);
+
+  void idle.queue('q', options).work(other.handler, { concurrency: 2 });
+  await world.advance(2_000);
+
+  expect([one.seen, other.seen]).toEqual([['before'], ['suspect']]);
+  await world.advance(60_000);
+});
+
 it('a suspect that waits for another job of its queue is delayed by a minute #poison-deadlock', async () => {
   await using world = await World.open();
   await crashWith(world, ['parent']);

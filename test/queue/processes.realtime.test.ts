@@ -1,4 +1,4 @@
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
@@ -11,6 +11,7 @@ import {
   type ProcessHandler,
   type ProcessWorkOptions,
   type QueueOptions,
+  type StandardSchema,
 } from '../../src/index.js';
 import { Pool } from '../../src/queue/worker/processes/pool.js';
 import { VirtualClock } from '../../src/testing/index.js';
@@ -349,6 +350,29 @@ describe('a handler process is replaced', () => {
       expect(warn.mock.calls).toEqual([[expect.stringContaining(module.href), 'ConclaveWarning']]);
     },
   );
+
+  it('with an error report if it keeps dying before it gets a job #process-dies-idle', async () => {
+    const pidFile = join(folder, 'dying');
+    const module = moduleOf(`import { writeFileSync } from 'node:fs';
+      writeFileSync(${JSON.stringify(pidFile)}, String(process.pid));
+      ${interpreter}`);
+    let deaths = 0;
+    // The schema runs after the process has loaded, and before it gets the job.
+    const validate = async (value: unknown): Promise<{ value: unknown }> => {
+      if (deaths === 3) return { value };
+      deaths++;
+      const child = Number(readFileSync(pidFile, 'utf8'));
+      process.kill(child, 'SIGKILL');
+      await vi.waitFor(() => expect(() => process.kill(child, 0)).toThrow(), patiently);
+      return { value };
+    };
+    const schema: StandardSchema = { '~standard': { version: 1, vendor: 'test', validate } };
+    const { conclave, queue, errors } = await start({}, module, { schema });
+    await conclave.queue('q').enqueue('return delivery.attempt', { id: 'a' });
+
+    expect(await queue.waitFor('a')).toMatchObject({ result: 1 });
+    expect(errors.map(String)).toEqual(Array(2).fill(expect.stringContaining('before they get a job')));
+  });
 
   it('only until work stops, if the module never loads again', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();

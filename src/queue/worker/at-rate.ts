@@ -70,6 +70,7 @@ export class StartToken {
   spend(): boolean {
     const isReserved = this.tryReserve();
     this.#reservation?.spend();
+    this.#reservation = undefined;
     this.#expiries = isReserved ? 0 : this.#expiries + 1;
     return isReserved;
   }

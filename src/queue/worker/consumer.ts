@@ -224,6 +224,9 @@ export class Consumer {
     this.#refundTokens();
     const { runtime } = this.#context.connection;
     await sleep(runtime, quarantinePollMs, { signal: this.#changed }).catch(() => {});
+    if (this.#changed.aborted) return;
+    // Queue for the last permit again, because a process that could start the job may be waiting for it.
+    for (const receive of this.#pending.filter(({ permit }) => permit)) this.#reject(receive, permitSpare);
   }
 
   /**
@@ -464,7 +467,7 @@ export class Consumer {
 /** Rejects a call whose permit was lost before it got a job. */
 export const permitLost: Error = new Error('the permit to run a job was lost before a job was available');
 
-/** Rejects a call that would wait with a permit although another call already does. */
-export const permitSpare: Error = new Error('another call in this process is already waiting with a permit');
+/** Rejects a call that cannot use its permit now. The call then waits for a new one. */
+export const permitSpare: Error = new Error('the permit to run a job cannot be used now');
 
 const nothingPending = new Error('no receive is pending');

@@ -65,6 +65,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'poison-deadlock',
   },
   {
+    name: 'queue: a process that cannot start a suspect keeps its permit',
+    file: 'src/queue/worker/consumer.ts',
+    find: 'if (this.#changed.aborted) return;',
+    replace: 'if (this.#isRunning) return;',
+    test: 'poison-permit',
+  },
+  {
     name: 'queue: an async context leaks into the next job',
     file: 'src/queue/worker/work.ts',
     find: 'inOwnContext(() => handler(delivery))',
@@ -489,6 +496,13 @@ export const queueMutants: readonly Mutant[] = [
     find: 'const isReplacement = this.#hasLoaded;',
     replace: 'const isReplacement = false;',
     test: 'process-reload',
+  },
+  {
+    name: 'queue: processes that keep dying while idle are replaced silently',
+    file: 'src/queue/worker/processes/work-in-processes.ts',
+    find: 'if (deaths === 0) continue;',
+    replace: 'if (deaths >= 0) continue;',
+    test: 'process-dies-idle',
   },
   {
     name: 'queue: a job is given to a process that died while idle',

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Delivery, isConclaveError, type Queue } from '../../../index.js';
+import { type Delivery, isConclaveError } from '../../../index.js';
+import { Queue } from '../../../queue/queue.js';
 import { runChild } from '../../exec/child.js';
 import { type Command, command } from '../../command.js';
 import { exitStatus, Failure, oneLine } from '../../failure.js';
@@ -74,6 +75,9 @@ interface WorkOptions {
   readonly isUntilEmpty: boolean;
 }
 
+/** The minimum interval between warnings that no job can be claimed, because every retry reports it. */
+const warningIntervalMs = 60_000;
+
 /** One invocation of `conclave queue work`. */
 class Work {
   readonly #queue: Queue;
@@ -85,6 +89,7 @@ class Work {
   /** The first signal received. */
   #signal: NodeJS.Signals | undefined;
   #failure: Failure | undefined;
+  #warnedAt = -Infinity;
 
   constructor(queue: Queue, options: WorkOptions) {
     this.#queue = queue;
@@ -128,7 +133,9 @@ class Work {
     let failures = 0;
     while (!isDraining()) {
       try {
-        const delivery = await this.#queue.receive({ signal });
+        const delivery = await Queue.receiveAsWorker(this.#queue, { signal }, (error) =>
+          this.#warnWhileWaiting(error),
+        );
         failures = 0;
         await this.#workOn(delivery);
       } catch (error) {
@@ -139,6 +146,12 @@ class Work {
         await delay(Math.min(30_000, 500 * 2 ** failures++), undefined, { signal }).catch(() => {});
       }
     }
+  }
+
+  #warnWhileWaiting(error: unknown): void {
+    if (performance.now() - this.#warnedAt < warningIntervalMs) return;
+    this.#warnedAt = performance.now();
+    warn(error);
   }
 
   /** Runs and settles one job. Never rejects, because the failure of one job must not stop the worker. */

@@ -1,6 +1,8 @@
 import { checkIntegerRange } from '../../../base/numbers.js';
+import { sleep } from '../../../base/runtime.js';
 import { checkOptions, settledWithin } from '../../../base/wait.js';
 import { whenAborted } from '../../../base/when-aborted.js';
+import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
 import { defaultDrainTimeoutMs, knownOptions, type Receive, work } from '../work.js';
@@ -49,7 +51,7 @@ export async function workInProcesses<T>(
 
   /** Acquires a process before claiming, so that loading uses up neither an attempt nor `timeoutMs`. */
   const receiveWithProcess: Receive<T> = async (wait, slot) => {
-    for (;;) {
+    for (let deaths = 0; ; deaths++) {
       const child = await pool.acquire(wait.signal, slot.onError);
       const delivery = await receive(wait, slot).catch((error: unknown) => {
         pool.release(child);
@@ -58,6 +60,10 @@ export async function workInProcesses<T>(
       if (child.isReusable) return reserve(delivery, child);
       // The process died while it was idle. Replacing it may take long, so let any worker have the job.
       await delivery[Symbol.asyncDispose]();
+      if (deaths === 0) continue;
+      const text = `the processes of ${module.href} keep exiting before they get a job; check their stderr`;
+      slot.onError(new Error(`${title} will retry because ${text}`));
+      await sleep(runtime, backoffMs(runtime, deaths - 1, restartBackoff), wait);
     }
   };
 
