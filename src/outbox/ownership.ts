@@ -4,10 +4,15 @@ import { digestOf } from './digest.js';
 import type { OutboxId, OutboxRow } from './options.js';
 
 /**
- * The maximum number of unverified entries in a checkpoint. Each leader change during a backlog can add one
+ * The maximum number of unverified entries in a checkpoint. Each leader change can add one
  * batch, so without a limit the checkpoint could outgrow a request.
  */
 const maxUnverified = 120;
+/**
+ * How long an unverified entry is kept although its row is not in the table. `read` may be hiding the row, for
+ * example with `skip locked` while a lost leader's transaction is still open.
+ */
+const keepUnverifiedMs = 600_000;
 
 /** Reports that a row differs from the row that was enqueued with its id. Retrying cannot fix this. */
 export class RowMismatchError extends ConflictError {
@@ -25,6 +30,8 @@ export class Ownership {
   readonly #title: string;
   /** The digests of the verified entries. */
   #verified = new Set<string | undefined>();
+  /** When the row of each unverified entry was first missing from a drained table, by digest. */
+  #missingSince = new Map<string | undefined, number>();
 
   constructor(title: string) {
     this.#title = title;
@@ -44,6 +51,13 @@ export class Ownership {
     const unverified = entries.filter((entry) => !isOwn(entry));
     this.#verified = new Set(own.map(({ digest }) => digest));
     return { own, unverified };
+  }
+
+  /** Returns the unverified entries to keep, given that the drained table has none of their rows. */
+  keepMissing<Id extends OutboxId>(unverified: readonly Entry<Id>[], now: number): readonly Entry<Id>[] {
+    const sinceOf = ({ digest }: Entry<Id>): number => this.#missingSince.get(digest) ?? now;
+    this.#missingSince = new Map(unverified.map((entry) => [entry.digest, sinceOf(entry)]));
+    return unverified.filter((entry) => now - sinceOf(entry) < keepUnverifiedMs);
   }
 
   /**

@@ -37,7 +37,8 @@ const maxConflictBackoffMs = 50;
  * checkpoint shows what was committed.
  *
  * Step 1 skips entries that another relay wrote until a read shows that they belong to this table (see
- * `Ownership`). Their rows may be behind a backlog, so step 3 keeps them until the table has been drained.
+ * `Ownership`). Their rows may be behind a backlog or hidden by a row lock, so step 3 keeps them until
+ * they have been missing from the drained table for a while.
  *
  * Alternatives not chosen:
  * - Using the row id as the job id, which deduplicates only while the queue retains the id.
@@ -89,9 +90,10 @@ export class Relay<T, Id extends OutboxId> {
     if (this.#ownership.verify(unverified, rows)) return checkpoint;
     const batch = await this.#prepare(rows, signal);
     const isDrained = batch.length === 0 && rows.length < limit;
-    const kept = isDrained ? [] : unverified;
+    const now = this.#connection.runtime.now();
+    const kept = isDrained ? this.#ownership.keepMissing(unverified, now) : unverified;
     const admitted = await this.#admit(batch, signal);
-    // With no jobs, this clears the checkpoint, so an idle relay leaves no ids for the next leader to remove.
+    // With no jobs, this shrinks the checkpoint, so an idle relay leaves no ids for the next leader.
     if (admitted.jobs.length > 0 || kept.length < checkpoint.entries.length)
       return this.#commit(admitted, kept, checkpoint, leadership);
     await sleep(this.#connection.runtime, this.#options.pollMs, { signal });

@@ -247,7 +247,10 @@ describe('relayOutbox', () => {
     shop.insert(2);
     await shop.relay(() => ({
       read: (limit) => (enter(), shop.read(limit)),
-      remove: (ids) => (enter(), shop.remove(ids)),
+      remove: (ids) => {
+        enter();
+        return shop.remove(ids);
+      },
       onError: enter,
     }));
     await shop.world.advance(2_000);

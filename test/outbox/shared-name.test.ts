@@ -88,6 +88,23 @@ describe('a relay that finds the checkpoint of its own table', () => {
     expect([await shop.sentAfter(1_000), shop.rows, shop.errors]).toEqual([[], [], []]);
   });
 
+  it('does not enqueue a row again that `read` hides for a while #outbox-hidden-row', async () => {
+    await using shop = await Shop.open();
+    await crashAfterEnqueuing(shop, [
+      { id: 1, value: 1 },
+      { id: 2, value: 2 },
+    ]);
+    await shop.relay();
+    await shop.world.advance(60_000);
+
+    shop.insert(1);
+
+    expect(await shop.sentAfter(5_000)).toEqual([]);
+    expect(shop.rows).toEqual([]);
+    await shop.world.advance(600_000);
+    expect(await checkpointIds(shop)).toEqual([]);
+  });
+
   it('removes the rows of a checkpoint that has no digests', async () => {
     await using shop = await Shop.open();
     await shop.world.store.put(checkpointKey, '{"v":1,"ids":[1,2]}');

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { FailJob, type FailedAttempt, prefix } from '../../src/index.js';
-import { detailsOf } from '../../src/queue/read/error-details.js';
+import { errorDetailLines } from '../../src/base/format.js';
 import { packError, unpackError } from '../../src/queue/worker/processes/packed-error.js';
 import { World } from '../../src/testing/index.js';
 
@@ -40,7 +40,7 @@ describe('the details of a failed attempt', () => {
       code: 'ECONNREFUSED',
     });
     expect(last).toMatchObject({ error: 'TypeError: fetch failed', causes });
-    expect(detailsOf(last!).slice(1, 3)).toEqual([
+    expect(errorDetailLines(last!).slice(1, 3)).toEqual([
       'caused by: Error: connect failed (ECONNREFUSED)',
       expect.stringMatching(/^at .*error-details/),
     ]);

@@ -24,7 +24,9 @@ describe('while etcd is over quota', () => {
       const errors: unknown[] = [];
       let started = 0;
       const options = { ...setup.work, concurrency: 8, onError: (error: unknown) => errors.push(error) };
-      void client.queue('q', setup.queue).work(() => void started++, options);
+      void client.queue('q', setup.queue).work(() => {
+        started++;
+      }, options);
 
       await world.advance(100);
       expect(errors).toEqual([errorMatching(ResourceExhaustedError, /alarm disarm/)]);

@@ -262,7 +262,7 @@ export class Consumer {
       );
       // `close` waits until each claimed job is delivered or returned to the queue.
       this.#delivering = claiming.then(
-        async (deliveries) => void (await Promise.all(deliveries)),
+        (deliveries) => Promise.all(deliveries).then(() => {}),
         () => {},
       );
       session.runInBackground(this.#delivering);

@@ -74,9 +74,16 @@ export const outboxMutants: readonly Mutant[] = [
   {
     name: 'outbox: an entry whose row is behind a backlog is dropped',
     file: 'src/outbox/relay.ts',
-    find: 'isDrained ? [] : unverified',
-    replace: 'isDrained ? [] : unverified.slice(0, 0)',
+    find: 'keepMissing(unverified, now) : unverified',
+    replace: 'keepMissing(unverified, now) : []',
     test: 'outbox-overtaken',
+  },
+  {
+    name: 'outbox: an entry whose row is locked is dropped',
+    file: 'src/outbox/ownership.ts',
+    find: 'now - sinceOf(entry) < keepUnverifiedMs',
+    replace: 'now - sinceOf(entry) < 0',
+    test: 'outbox-hidden-row',
   },
   {
     name: 'outbox: rejected rows make the table look drained',
