@@ -1,4 +1,5 @@
-import { describe, expect, it, vi } from 'vitest';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Conclave, type FlowJob, prefix, type Queue, toText } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { isForgetting, isRelease } from './requests.js';
@@ -73,7 +74,89 @@ describe('one bad job', () => {
 
     expect(await queue.inspect()).toMatchObject({ ready: 3, held: 1, dead: 1 });
   });
+
+  it.each([
+    ['fits in no request', { value: 'x'.repeat(1_572_600) }, /^queue "q": maintenance of job "a".*too large/],
+    ['has a newer format', { v: 2 }, /job\/a.*newer/],
+  ])('is reported at every resync if it %s', async (_, fields, message) => {
+    await using world = await World.open({ trace: false });
+    const { queue } = await start(world);
+    const worker = await world.client({ sessionTtlMs: 3_000 });
+    await queue.enqueue(0, { id: 'a' });
+    await worker.queue('q', { maxCrashes: 1 }).receive();
+    await edit(world, 'job/a', fields);
+    const errors: string[] = [];
+    const onRetry = (event: unknown): void => {
+      const { what, error } = event as { what: string; error: Error };
+      if (what.includes('maintenance')) errors.push(`${what}: ${error.message}`);
+    };
+    subscribe('conclave:retry', onRetry);
+    onTestFinished(() => void unsubscribe('conclave:retry', onRetry));
+    world.crash(worker);
+
+    await world.advance(90_000);
+
+    expect(errors).toEqual([expect.stringMatching(message), expect.stringMatching(message)]);
+    await world.store.remove(prefix(`${base}active/`));
+  });
 });
+
+it('the result of a job is decoded once for all of its dependents', async () => {
+  await using world = await World.open({ trace: false });
+  const { queue } = await start(world);
+  await queue.enqueueFlow([{ id: 'a', value: 0 }, ...ids(100).map((id) => ({ id, value: 0, after: ['a'] }))]);
+  const delivery = await queue.receive();
+  await world.advance(1_000);
+  const parse = vi.spyOn(JSON, 'parse');
+  onTestFinished(() => parse.mockRestore());
+
+  await delivery.ack('large result');
+  await world.advance(1_000);
+
+  expect(await count(world, 'ready/')).toBe(100);
+  expect(parse.mock.calls.filter(([text]) => text.includes('large result')).length).toBeLessThan(5);
+});
+
+it('an error does not grow along a chain of dependents, and keeps its root cause', async () => {
+  await using world = await World.open({ trace: false });
+  const { queue } = await start(world);
+  const chain = ids(100).map((id) => id.padEnd(300, 'x'));
+  await queue.enqueueFlow(
+    chain.map((id, i) => ({ id, value: 0, dependentsIfFailed: 'fail', after: i > 0 ? [chain[i - 1]!] : [] })),
+  );
+
+  await (await queue.receive()).fail('root cause');
+  await world.advance(10_000);
+
+  const { error } = (await queue.get(chain.at(-1)!)) as { error: string };
+  expect(error.length).toBeLessThan(5_000);
+  expect(error).toContain(chain.at(-2));
+  expect(error).toMatch(/root cause$/);
+});
+
+it.each([0, 1_001])(
+  'a group keeps its floor if a delayed job joins it during its removal, with %d other delayed jobs #queue-floor-regrouped',
+  async (others) => {
+    await using world = await World.open({ trace: false });
+    const { keeper, queue } = await start(world);
+    await queue.enqueueAll(reminders(others));
+    await queue.enqueue(0, { id: 'a', delayMs: 86_400_000 });
+    await queue.enqueue(0, { group: 'g' });
+    await (await queue.receive()).ack();
+    const fault = world.delayRequest(keeper, {
+      method: 'txn',
+      where: isForgetting,
+      ms: 1_000,
+      isSilent: true,
+    });
+    for (let i = 0; i < 200 && !fault.hasFired; i++) await world.advance(500);
+
+    await queue.enqueue(1, { id: 'a', group: 'g', replace: true });
+    await world.advance(130_000);
+
+    expect([await count(world, 'delayed/'), await count(world, 'floor/group/')]).toEqual([others + 1, 1]);
+  },
+);
 
 it('large dependents are dead-lettered in requests that etcd accepts', async () => {
   await using world = await World.open({ trace: false });

@@ -13,6 +13,9 @@ export interface Failure {
   readonly error: string;
 }
 
+/** The most characters that a dependent quotes from an error, which would otherwise grow along a chain. */
+const maxQuoted = 2_000;
+
 /** Evaluates dependencies during one pass. It reads each job once, however many jobs depend on it. */
 export class DependencyCheck {
   readonly failed: Map<Dependent, Failure> = new Map();
@@ -35,10 +38,11 @@ export class DependencyCheck {
       for (const [id, progress] of await readProgress(context, ids, context.signal))
         this.#progress.set(id, progress);
     for (const [job, ids] of edges) {
+      const skip = skipBadJob(context, `job ${JSON.stringify(job.location.id)}`);
       if (job.isCorrupt)
         this.failed.set(job, { error: "another application overwrote the job's list of dependencies" });
       for (const id of ids) {
-        const verdict = await this.#evaluate(job, id).catch((error: unknown) => skipBadJob(context, error));
+        const verdict = await this.#evaluate(job, id).catch(skip);
         if (verdict === true) job.satisfied.add(id);
         else job.satisfied.delete(id);
         if (typeof verdict === 'string')
@@ -58,7 +62,8 @@ export class DependencyCheck {
     if (progress.isUnfinished) return false;
     const { ifFailed = 'hold', failsAfter } = job.after.get(id) ?? {};
     if (ifFailed === 'run') return true;
-    const outcome = progress.outcome();
+    const { outcome } = progress;
+    if (outcome instanceof Error) throw outcome;
     if (outcome.state === 'dead') {
       const fails =
         failsAfter === undefined ? ifFailed === 'fail' : failsAfter !== String(outcome.modRevision);
@@ -89,7 +94,8 @@ export class DependencyCheck {
   async #errorOf(id: string): Promise<string> {
     const { location } = await locate(this.#context, id, { signal: this.#context.signal });
     const letter = location.state === 'dead' ? location.letter : undefined;
-    return letter?.record.error ?? letter?.reason ?? 'unreadable';
+    const error = letter?.record.error ?? letter?.reason ?? 'unreadable';
+    return error.length > maxQuoted ? `...${error.slice(-maxQuoted)}` : error; // The root cause comes last.
   }
 }
 

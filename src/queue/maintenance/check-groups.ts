@@ -140,7 +140,8 @@ async function removeFloors(
   const { layout, signal } = context;
   const { runtime, store } = context.connection;
   const isCompared = delayed <= maxCompared;
-  const noNewDelayed = isCompared ? [compare.createRevision(prefix(layout.delayed), '<', revision + 1n)] : [];
+  // By mod revision, because `replace` can move a delayed job to another group without changing its key.
+  const noNewDelayed = isCompared ? [compare.modRevision(prefix(layout.delayed), '<', revision + 1n)] : [];
   const removal = ({ group, lane, floor, floorRevision }: GroupLane): TxnOp =>
     txn({
       if: [
@@ -174,7 +175,7 @@ async function restoreFloors(
   const rewrite = ({ lane: { floorKey }, floor, floorRevision }: GroupLane): TxnOp =>
     txn({ if: [compare.modRevision(floorKey, '=', floorRevision)], then: [put(floorKey, hex16(floor))] });
   for (const chunk of chunks(lanes, perRequest)) await store.txn({ then: chunk.map(rewrite) });
-  const { kvs } = await store.get(prefix(layout.delayed), { minCreateRevision: revision + 1n });
+  const { kvs } = await store.get(prefix(layout.delayed), { minModRevision: revision + 1n });
   const delays = kvs.map((kv) => delayIn(layout, kv));
   const groups = new Set(delays.map((delay) => delay?.group));
   const needed = delays.includes(undefined) ? lanes : lanes.filter(({ group }) => groups.has(group));

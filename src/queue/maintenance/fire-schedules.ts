@@ -15,7 +15,7 @@ import {
   type ScheduleRecord,
 } from '../schedule/schedule.js';
 import { skipBadJob } from './move-jobs.js';
-import type { Loop, MaintenanceContext, Pass } from './reconcile.js';
+import { type Loop, type MaintenanceContext, type Pass, reportRetry } from './reconcile.js';
 
 /** The limits on the missed occurrences that one transaction enqueues. */
 const jobsPerTransaction = 25;
@@ -43,8 +43,7 @@ export async function fireSchedules(loop: Loop): Promise<Pass> {
   const update = async (key: string, kv: KeyValue | undefined): Promise<void> => {
     const known = schedules.get(key);
     if (kv && known && kv.modRevision <= known.kv.modRevision) return; // This process fired it.
-    const schedule =
-      kv && (await decode(context, kv, known).catch((error: unknown) => skipBadJob(context, error)));
+    const schedule = kv && (await decode(context, kv, known).catch(skipBadJob(context, key)));
     if (schedule) schedules.set(key, schedule);
     else schedules.delete(key);
   };
@@ -61,7 +60,9 @@ export async function fireSchedules(loop: Loop): Promise<Pass> {
     for (const [key, schedule] of schedules) {
       if (schedule.next <= runtime.wallNow()) {
         // Any failure is retried with a backoff, and does not delay the other schedules.
-        const fired = await fire(context, schedule).catch(() => context.signal.throwIfAborted());
+        const fired = await fire(context, schedule).catch((error: unknown) =>
+          reportRetry(context, key, error),
+        );
         if (!fired) {
           loop.retry();
           continue;

@@ -1,3 +1,4 @@
+import { report } from '../../base/diagnostics.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
@@ -8,7 +9,7 @@ import type { QueueLayout } from '../model/keys.js';
 import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';
 import type { Routing } from '../model/records.js';
 import { transition } from '../model/transition.js';
-import type { MaintenanceContext } from './reconcile.js';
+import { type MaintenanceContext, reportRetry } from './reconcile.js';
 
 /** A move that is built once its batch is known. */
 export interface PlannedMove extends Sized {
@@ -22,7 +23,7 @@ export const bodiesPerRead = 10;
 
 /**
  * Commits moves in order, in batches. Each move succeeds or fails independently. A move that cannot be built,
- * or that etcd rejects as invalid, is skipped.
+ * or that etcd rejects as invalid, is reported and skipped.
  *
  * @returns the ids of the moves whose comparisons failed
  */
@@ -32,7 +33,8 @@ export async function moveJobs(
 ): Promise<ReadonlySet<string>> {
   const conflicts = new Set<string>();
   const commitOrSplit = async (batch: readonly PlannedMove[]): Promise<void> => {
-    const outcomes = await commit(context, batch).catch((error: unknown) => skipBadJob(context, error));
+    const suspect = batch.length === 1 ? `job ${JSON.stringify(batch[0]?.id)}` : 'a batch of jobs';
+    const outcomes = await commit(context, batch).catch(skipBadJob(context, suspect));
     if (outcomes?.length !== batch.length && batch.length > 1) {
       for (const half of chunks(batch, Math.ceil(batch.length / 2))) await commitOrSplit(half);
     } else if (outcomes) {
@@ -94,20 +96,22 @@ export function bytesOf(...data: readonly unknown[]): number {
   return 2_000 + Buffer.byteLength(JSON.stringify(data));
 }
 
-/** Returns undefined if decoding throws, because a newer version or another application wrote the data. */
+/** Reports data that a newer version or another application wrote, and returns undefined for it. */
 export function ifReadable<T>(decode: () => T): T | undefined {
   try {
     return decode();
-  } catch {
+  } catch (error) {
+    report('conclave:retry', () => ({ what: 'queue maintenance: decoding a key', attempt: 1, error }));
     return undefined;
   }
 }
 
-/** Ignores an error that the data of a job caused, and rethrows one that would affect any job. */
-export function skipBadJob({ signal }: MaintenanceContext, error: unknown): undefined {
-  signal.throwIfAborted();
-  if (isConclaveError(error) && !isConclaveError(error, 'CONFLICT', 'INVALID_REQUEST')) throw error;
-  return undefined;
+/** Returns a handler that reports an error that a job's data caused, and rethrows one that affects any job. */
+export function skipBadJob(context: MaintenanceContext, subject: string): (error: unknown) => undefined {
+  return (error) => {
+    if (isConclaveError(error) && !isConclaveError(error, 'CONFLICT', 'INVALID_REQUEST')) throw error;
+    return reportRetry(context, subject, error);
+  };
 }
 
 export function chunks<T>(items: readonly T[], size: number): readonly (readonly T[])[] {

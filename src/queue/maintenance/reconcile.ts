@@ -1,5 +1,7 @@
 import { toText } from '../../base/bytes.js';
+import { report } from '../../base/diagnostics.js';
 import { sleep, type Timer } from '../../base/runtime.js';
+import { whenAborted } from '../../base/when-aborted.js';
 import { prefix } from '../../store/model/operations.js';
 import type { KeyValue, StoreEvent } from '../../store/model/results.js';
 import { scan } from '../../store/read/scan.js';
@@ -62,11 +64,25 @@ export async function reconcile(context: MaintenanceContext, task: Task): Promis
   let failures = 0;
   while (!signal.aborted) {
     const startedAt = runtime.now();
-    await new Loop(context).run(task).catch(() => {});
+    await new Loop(context).run(task).catch((error: unknown) => {
+      if (!signal.aborted) reportRetry(context, 'the queue', error, failures + 1);
+    });
     if (runtime.now() - startedAt > retryBackoff.maxMs) failures = 0;
     const options = { signal, background: true };
     await sleep(runtime, backoffMs(runtime, failures++, retryBackoff), options).catch(() => {});
   }
+}
+
+/** Publishes an error after which maintenance continues. @throws the signal's reason if it has aborted */
+export function reportRetry(
+  { layout, signal }: MaintenanceContext,
+  subject: string,
+  error: unknown,
+  attempt = 1,
+): undefined {
+  signal.throwIfAborted();
+  report('conclave:retry', () => ({ what: `${layout.title}: maintenance of ${subject}`, attempt, error }));
+  return undefined;
 }
 
 /** The watches and the timer of a task, from one start to the next. */
@@ -155,8 +171,7 @@ export class Loop {
   /** Settles when the task has to restart, or the signal has aborted. */
   async run(task: Task): Promise<void> {
     const { connection, signal } = this.context;
-    const end = (): void => this.#end();
-    signal.addEventListener('abort', end);
+    const stopListening = whenAborted(signal, () => this.#end());
     try {
       const pass = await task(this);
       while (!this.#hasEnded) {
@@ -171,7 +186,7 @@ export class Loop {
         await this.#sleep(startedAt);
       }
     } finally {
-      signal.removeEventListener('abort', end);
+      stopListening();
       for (const cancel of this.#watches) cancel();
     }
   }

@@ -1,8 +1,9 @@
 import { compare, type Compare, get } from '../../store/model/operations.js';
+import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { QueueContext } from './context.js';
 import type { QueueLayout } from './keys.js';
-import { deadAt, type JobLocation, outcomeAt } from './location.js';
+import { outcomeAt } from './location.js';
 
 /** What a dependent needs to know about a job, without its value, options or errors. */
 export interface Progress {
@@ -11,12 +12,11 @@ export interface Progress {
   readonly isQueued: boolean;
   /** The job is waiting or running, or it has a pending next run. */
   readonly isUnfinished: boolean;
-  /**
-   * Decodes how a finished job finished. A dead job has no `letter`.
-   *
-   * @throws ConflictError if a newer version of Conclave wrote the outcome
-   */
-  readonly outcome: () => JobLocation;
+  /** How a finished job finished, or a ConflictError if a newer version of Conclave wrote its result. */
+  readonly outcome:
+    | { readonly state: 'dead'; readonly modRevision: bigint }
+    | { readonly state: 'completed' | 'cancelled' | 'absent' }
+    | Error;
 }
 
 /** The maximum number of ids per `readProgress` call, given etcd's limit on operations. */
@@ -38,14 +38,24 @@ export async function readProgress(
   return new Map(
     ids.map((id, i) => {
       const [body, held, dead, cancelled, result] = results.slice(5 * i, 5 * i + 5).map(({ kvs }) => kvs[0]);
-      const outcome = (): JobLocation =>
-        dead ? deadAt(dead) : result ? outcomeAt(result) : { id, state: cancelled ? 'cancelled' : 'absent' };
+      const outcome: Progress['outcome'] = dead
+        ? { state: 'dead', modRevision: dead.modRevision }
+        : ((result && withoutResult(result)) ?? { state: cancelled ? 'cancelled' : 'absent' });
       return [
         id,
         { revision, isQueued: body !== undefined, isUnfinished: (body ?? held) !== undefined, outcome },
       ];
     }),
   );
+}
+
+/** A result can be large, so it is decoded once for all dependents and is not kept. */
+function withoutResult(kv: KeyValue): Progress['outcome'] {
+  try {
+    return { state: outcomeAt(kv).state };
+  } catch (error) {
+    return error as Error;
+  }
 }
 
 /** Returns the two comparisons that hold unless a job is waiting, running or has a pending next run. */

@@ -786,6 +786,20 @@ export const queueMutants: readonly Mutant[] = [
     test: 'queue-3',
   },
   {
+    name: 'queue: a group is removed even though a delayed job has just been moved into it',
+    file: 'src/queue/maintenance/check-groups.ts',
+    find: 'compare.modRevision(prefix(layout.delayed)',
+    replace: 'compare.createRevision(prefix(layout.delayed)',
+    test: 'queue-floor-regrouped',
+  },
+  {
+    name: 'queue: the floor of a group is not restored for a delayed job that has just been moved into it',
+    file: 'src/queue/maintenance/check-groups.ts',
+    find: 'minModRevision',
+    replace: 'minCreateRevision',
+    test: 'queue-floor-regrouped',
+  },
+  {
     name: 'queue: an enqueue ignores that another job of the group has a slot',
     file: 'src/queue/model/enter.ts',
     find: "compare.createRevision(prefix(layout.slotsOf(group)), '=', 0n),",
