@@ -259,7 +259,9 @@ it('the dependency notes of a canceled job do not apply to a later job with the 
   expect((await world.store.get(prefix('conclave/queue/q/ended/'))).count).toBe(1);
   world.lagWatches(keeper, 5_000); // so that the keeper cannot delete the notes in between
   await queue.cancel('c');
+  await world.store.put('conclave/queue/q/ended/c/a', ''); // as the cancel of an older release leaves it
   await queue.enqueueFlow(flow);
+  expect((await world.store.get(prefix('conclave/queue/q/ended/'))).count).toBe(0);
   world.crash(keeper);
   await world.advance(20_000);
 

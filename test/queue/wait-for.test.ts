@@ -348,3 +348,22 @@ describe('waitFor', () => {
     expect(world.calls(producer).length - before).toBeLessThan(40);
   });
 });
+
+it('waitFor reports the run that it waited for, even if the id is reused during an outage', async () => {
+  await using world = await World.open();
+  const [queue, reader] = [(await world.client()).queue('q'), await world.client()];
+  await queue.enqueue(1, { id: 'x' });
+  const outcome = reader.queue('q').waitFor('x');
+  await world.settle();
+  world.partition(reader);
+  await (await queue.receive()).ack('first');
+  await queue.enqueue(2, { id: 'x', reuseId: true });
+  for (let i = 0; i < 50; i++) await world.store.put('unrelated', '');
+  await world.store.remove('unrelated');
+  await (await queue.receive()).ack('second');
+  await queue.enqueue(3, { id: 'x', reuseId: true });
+
+  world.heal(reader);
+
+  expect(await world.run(outcome)).toEqual({ state: 'completed', result: 'first' });
+});

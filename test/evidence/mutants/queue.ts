@@ -894,7 +894,7 @@ export const queueMutants: readonly Mutant[] = [
     file: 'src/queue/model/history.ts',
     find: 'createRevision > from',
     replace: 'createRevision < 0n',
-    test: 'queue-wait-next-run',
+    test: 'deletion-before-reuse',
   },
   {
     name: 'queue: waitFor reports the current run if the next run is dropped',
