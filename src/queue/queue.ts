@@ -100,20 +100,6 @@ export class Queue<T = unknown> {
     return { ...queue.#context, maxSize: queue.#options.maxSize };
   }
 
-  /**
-   * @internal For the CLI, which has its own work loop. Like `receive`, but as in `work`, suspects run alone
-   * and `onError` gets the errors after which the call keeps waiting.
-   */
-  static async receiveAsWorker(
-    queue: Queue,
-    options: WaitOptions,
-    onError: WorkerSlot['onError'],
-  ): Promise<Delivery> {
-    const delivery = await queue.#receive(options, { token: undefined, onError });
-    delivery.begin();
-    return delivery;
-  }
-
   /** @internal Performs no I/O. @throws TypeError or RangeError for an invalid name or option */
   constructor(connection: ClientContext, name: string, options: QueueOptions = {}) {
     const layout = new QueueLayout(connection.namespace, name);
@@ -210,6 +196,21 @@ export class Queue<T = unknown> {
    */
   async receive(options: WaitOptions = {}): Promise<Delivery<OutputOf<T>>> {
     const delivery = await this.#receive(options, undefined);
+    delivery.begin();
+    return delivery;
+  }
+
+  /**
+   * Like `receive`, for the CLI's own work loop. As in `work`, a job that keeps crashing runs alone, and
+   * `onError` gets the errors after which the call keeps waiting.
+   *
+   * @internal
+   */
+  async receiveAsWorker(
+    options: WaitOptions,
+    onError: WorkerSlot['onError'],
+  ): Promise<Delivery<OutputOf<T>>> {
+    const delivery = await this.#receive(options, { token: undefined, onError });
     delivery.begin();
     return delivery;
   }

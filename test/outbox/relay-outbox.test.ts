@@ -249,7 +249,7 @@ describe('relayOutbox', () => {
       read: (limit) => (enter(), shop.read(limit)),
       remove: (ids) => {
         enter();
-        return shop.remove(ids);
+        shop.remove(ids);
       },
       onError: enter,
     }));

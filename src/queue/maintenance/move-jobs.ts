@@ -110,7 +110,7 @@ export function ifReadable<T>(decode: () => T): T | undefined {
 export function skipBadJob(context: MaintenanceContext, subject: string): (error: unknown) => undefined {
   return (error) => {
     if (isConclaveError(error) && !isConclaveError(error, 'CONFLICT', 'INVALID_REQUEST')) throw error;
-    return reportRetry(context, subject, error);
+    reportRetry(context, subject, error);
   };
 }
 

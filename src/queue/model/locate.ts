@@ -1,7 +1,7 @@
 import { toText } from '../../base/bytes.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
-import type { GetResult } from '../../store/model/results.js';
+import type { GetResult, KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import type { QueueContext } from './context.js';
 import type { QueueLayout } from './keys.js';
@@ -67,35 +67,21 @@ export async function locate(
   }
 }
 
-/** What `locateFinished` found for one id. */
-export interface FinishedLookup {
-  /** The key of the body, without its value, if the job is unfinished. */
-  readonly body: GetResult['kvs'][number] | undefined;
-  /**
-   * Decodes where the job is, provided that `body` is undefined.
-   *
-   * @throws ConflictError if a newer version of Conclave wrote the job
-   */
-  readonly location: () => FinishedLocation | AbsentLocation;
+/** What `locateFinished` found. */
+export interface FinishedLookup extends AtRevision<FinishedLocation | AbsentLocation> {
+  /** The key of the body, without its value, if the job is unfinished. Only `location.nextRun` applies then. */
+  readonly body: KeyValue | undefined;
 }
 
-/** The maximum number of ids per `locateFinished` call, given etcd's limit on operations. */
-export const maxLookups = 25;
-
-/** Finds out which jobs have finished, and how, in one read that transfers no bodies of unfinished jobs. */
+/** Finds out whether a job has finished, and how, in one read that does not transfer its body. */
 export async function locateFinished(
   { connection, layout }: QueueContext,
-  ids: readonly string[],
+  id: string,
   signal: AbortSignal,
-): Promise<{ readonly revision: bigint; readonly jobs: readonly FinishedLookup[] }> {
-  const reads = ids.map((id) => [get(layout.job(id), { keysOnly: true }), ...finishedReads(layout, id)]);
-  const { revision, results } = await readTogether(connection.store, reads.flat(), { signal });
-  const width = reads[0]?.length ?? 0;
-  const jobs = ids.map((id, i): FinishedLookup => {
-    const [body, ...rest] = results.slice(i * width, (i + 1) * width);
-    return { body: body?.kvs[0], location: () => finishedIn(id, rest) };
-  });
-  return { revision, jobs };
+): Promise<FinishedLookup> {
+  const reads = [get(layout.job(id), { keysOnly: true }), ...finishedReads(layout, id)];
+  const { revision, results } = await readTogether(connection.store, reads, { signal });
+  return { revision, body: results[0]?.kvs[0], location: finishedIn(id, results.slice(1)) };
 }
 
 function finishedReads(layout: QueueLayout, id: string): readonly GetOp[] {

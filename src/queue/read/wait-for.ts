@@ -8,21 +8,13 @@ import { mirror } from '../../store/read/mirror.js';
 import { isUnavailable, retry } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { deletionOf, finishedAt, readHistory } from '../model/history.js';
-import { locateFinished } from '../model/locate.js';
-import type { AbsentLocation, FinishedLocation } from '../model/location.js';
+import { type FinishedLookup, locateFinished } from '../model/locate.js';
 import { type JobEnd, outcomeOf } from './job-info.js';
 
 /** A key that existed at a revision. */
 interface Seen {
   readonly revision: bigint;
   readonly kv: Pick<KeyValue, 'createRevision' | 'modRevision'>;
-}
-
-/** The body of an unfinished job, or else its outcome. `location` has the pending next run in either case. */
-interface Lookup {
-  readonly revision: bigint;
-  readonly body: KeyValue | undefined;
-  readonly location: FinishedLocation | AbsentLocation;
 }
 
 /**
@@ -57,21 +49,23 @@ export async function waitFor(context: QueueContext, id: string, options: WaitOp
   });
 }
 
-async function find(context: QueueContext, id: string, wait: Wait): Promise<Lookup> {
-  const { signal } = wait;
-  const { revision, jobs } = await retry(
-    context.connection.runtime,
-    () => locateFinished(context, [id], signal),
-    { signal, shouldRetry: (error) => !wait.immediate && !signal.aborted && isUnavailable(error) },
-  );
-  return { revision, body: jobs[0]?.body, location: jobs[0]?.location() ?? { id, state: 'absent' } };
+function find(context: QueueContext, id: string, { signal, immediate }: Wait): Promise<FinishedLookup> {
+  return retry(context.connection.runtime, () => locateFinished(context, id, signal), {
+    signal,
+    shouldRetry: (error) => !immediate && !signal.aborted && isUnavailable(error),
+  });
 }
 
 /**
  * Waits until a pending next run is enqueued or dropped. It was enqueued, or superseded by a later value, if
  * the transaction that deleted its key also wrote the job's body.
  */
-async function waitForNextRun(context: QueueContext, id: string, seen: Seen, wait: Wait): Promise<Lookup> {
+async function waitForNextRun(
+  context: QueueContext,
+  id: string,
+  seen: Seen,
+  wait: Wait,
+): Promise<FinishedLookup> {
   const { layout } = context;
   const revision = await waitForDeletion(context, layout.heldOf(id), seen, wait.signal);
   // The previous revision is read too: if it is compacted, the deletion may have been earlier.

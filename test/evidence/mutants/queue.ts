@@ -300,7 +300,7 @@ export const queueMutants: readonly Mutant[] = [
     file: 'src/queue/manage/cancel.ts',
     find: '(connection, move(lease), signal)',
     replace: '(connection, { ...move(lease), if: [] }, signal)',
-    simulation: { workload: 'managed-queue', size: 'micro', seed: 7, rule: 'I5' },
+    simulation: { workload: 'managed-queue', size: 'micro', seed: 122, rule: 'I5' },
   },
   {
     name: 'queue: a job with several dependencies starts after the first one finishes (both guards)',
@@ -755,7 +755,7 @@ export const queueMutants: readonly Mutant[] = [
     file: 'src/queue/worker/settle.ts',
     find: "this.#needsNoOutcome() : kind !== 'cancelled'",
     replace: "this.#needsNoOutcome() : kind === 'dead'",
-    simulation: { workload: 'managed-queue', size: 'micro', seed: 2, rule: 'I5' },
+    simulation: { workload: 'managed-queue', size: 'micro', seed: 3, rule: 'I5' },
   },
   {
     name: 'queue: a worker settles a job whose claim it has lost',

@@ -1,6 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Delivery, isConclaveError } from '../../../index.js';
-import { Queue } from '../../../queue/queue.js';
+import { type Delivery, isConclaveError, type Queue } from '../../../index.js';
 import { runChild } from '../../exec/child.js';
 import { type Command, command } from '../../command.js';
 import { exitStatus, Failure, oneLine } from '../../failure.js';
@@ -133,7 +132,7 @@ class Work {
     let failures = 0;
     while (!isDraining()) {
       try {
-        const delivery = await Queue.receiveAsWorker(this.#queue, { signal }, (error) =>
+        const delivery = await this.#queue.receiveAsWorker({ signal }, (error) =>
           this.#warnWhileWaiting(error),
         );
         failures = 0;

@@ -1,7 +1,7 @@
 import type { Runtime } from '../../../../base/runtime.js';
 
-const maxUnanswered = 100;
-/** Between two reports beyond those. */
+const maxInFlight = 100;
+/** The minimum interval between reports once `maxInFlight` is reached. */
 const intervalMs = 100;
 
 interface Report<T> {
@@ -11,14 +11,15 @@ interface Report<T> {
 }
 
 /**
- * Merges reports of progress that come faster than they are answered: each is a write, and takes memory in both processes until then.
+ * Coalesces the reports that a child sends faster than its parent responds, because each takes memory in both
+ * processes until then.
  *
- * Rejected: one at a time. A loop that computes sees no answer, so it would report only once.
+ * Alternative not chosen: one report at a time. A CPU-bound loop never sees a response, so it would report once.
  */
 export class ProgressReporter<T> {
   readonly #clock: Pick<Runtime, 'now'>;
   readonly #send: (value: T) => Promise<void>;
-  #unanswered = 0;
+  #inFlight = 0;
   #sentAt = -Infinity;
   #next: Report<T> | undefined;
 
@@ -38,13 +39,13 @@ export class ProgressReporter<T> {
   #sendIfDue(): void {
     const next = this.#next;
     const now = this.#clock.now();
-    if (!next || (this.#unanswered >= maxUnanswered && now - this.#sentAt < intervalMs)) return;
+    if (!next || (this.#inFlight >= maxInFlight && now - this.#sentAt < intervalMs)) return;
     this.#next = undefined;
     this.#sentAt = now;
-    this.#unanswered++;
+    this.#inFlight++;
     next.settleAs(
       this.#send(next.value).finally(() => {
-        this.#unanswered--;
+        this.#inFlight--;
         this.#sendIfDue();
       }),
     );
@@ -54,6 +55,6 @@ export class ProgressReporter<T> {
 function reportOf<T>(value: T): Report<T> {
   let settleAs: Report<T>['settleAs'] = () => {};
   const done = new Promise<void>((resolve) => (settleAs = resolve));
-  done.catch(() => {}); // a loop that computes does not await it, and the refusal may come during the next job
+  done.catch(() => {}); // a CPU-bound loop does not await it, and it may reject during the next job
   return { value, done, settleAs };
 }
