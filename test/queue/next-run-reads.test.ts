@@ -42,7 +42,7 @@ describe('a pending next run', () => {
   });
 
   it.each([false, true])(
-    'is the run that waitFor waits for, whatever follows it (partitioned: %s) #queue-wait-next-run',
+    'is the run that waitFor waits for, whatever follows it (partitioned: %s)',
     async (isPartitioned) => {
       await using world = await World.open();
       const [queue, reader] = [(await world.client()).queue('q'), await world.client()];
