@@ -59,7 +59,8 @@ export function judgeJobs(
 function understood(operation: Operation, tags: ReadonlyMap<string, readonly StoredJob[]>): Operation {
   const { call, input, output, error } = operation;
   // The request is retried in the background until etcd is no longer over quota.
-  if (call === 'nack' && error === 'RESOURCE_EXHAUSTED') return { ...operation, outcome: 'unknown' };
+  if ((call === 'ack' || call === 'nack') && error === 'RESOURCE_EXHAUSTED')
+    return { ...operation, outcome: 'unknown' };
   if (call !== 'enqueue') return operation;
   // A client that passed no id may never have learned the id of its job.
   const tag = textOf(input, 'id');
