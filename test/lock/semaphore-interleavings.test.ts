@@ -388,12 +388,21 @@ describe('permits while etcd is over quota', () => {
       await client.semaphore('s').resize(2);
       await using hold = await client.semaphore('s', options).acquire();
       world.engine.noSpace = true;
+      const before = world.calls(client).length;
 
       for (const method of ['acquire', 'tryAcquire'] as const)
         expect(await outcome(client.semaphore('s', options)[method]())).toMatchObject({
           code: 'RESOURCE_EXHAUSTED',
         });
 
+      // etcd before 3.5.33 and 3.6.14 checks only top-level puts against the quota.
+      const isPut = ({ kind }: { kind: string }): boolean => kind === 'put';
+      for (const call of world.calls(client).slice(before)) {
+        if (call.method !== 'txn') continue;
+        const ops = [...call.request.then, ...call.request.else];
+        const hasNestedPut = ops.some((op) => op.kind === 'txn' && op.then.some(isPut));
+        if (hasNestedPut) expect(ops.some(isPut)).toBe(true);
+      }
       expect(await weights(world)).toEqual([1]);
       expect(hold.isHeld()).toBe(true);
       world.engine.noSpace = false;

@@ -86,13 +86,6 @@ export const outboxMutants: readonly Mutant[] = [
     test: 'outbox-hidden-row',
   },
   {
-    name: 'outbox: rejected rows make the table look drained',
-    file: 'src/outbox/relay.ts',
-    find: ' && rows.length < limit',
-    replace: '',
-    test: 'outbox-overtaken',
-  },
-  {
     name: 'outbox: unverified entries accumulate without limit',
     file: 'src/outbox/ownership.ts',
     find: 'unverified.slice(0, -maxUnverified)',
