@@ -104,7 +104,7 @@ export class Recorder implements AsyncDisposable {
       try {
         for await (const notice of store.watch(prefix(''), { startRevision: next, signal })) {
           if (notice.kind !== 'events') continue;
-          this.#add(notice.events);
+          this.#add(notice.events, Number(store.context.highWater.latest.raftTerm));
           next = notice.revision + 1n;
         }
       } catch (error) {
@@ -114,9 +114,9 @@ export class Recorder implements AsyncDisposable {
     }
   }
 
-  #add(events: readonly StoreEvent[]): void {
+  #add(events: readonly StoreEvent[], term: number): void {
     const at = monotonicMs();
-    const changes = events.map((event) => changeOf(event, at));
+    const changes = events.map((event) => ({ ...changeOf(event, at), term }));
     const revision = changes[0]?.revision;
     if (revision === undefined || this.#byRevision.has(revision)) return;
     this.#byRevision.set(revision, changes);

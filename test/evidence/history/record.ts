@@ -73,6 +73,8 @@ export interface Change {
   readonly version: number;
   /** The lease ID in hexadecimal, or '0' if there is none. */
   readonly lease: string;
+  /** The Raft term in which the change was observed. Recorded only on a real cluster. */
+  readonly term?: number;
 }
 
 export function changeOf({ type, kv }: StoreEvent, at: number): Change {

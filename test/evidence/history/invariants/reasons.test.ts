@@ -50,6 +50,18 @@ describe('I10, reasons', () => {
   });
 
   it.each([
+    ['no election', [2, 2, 2, 2], 1],
+    ['an election before the ticket was created', [2, 3, 3, 3], 1],
+    ['an election while the ticket existed', [2, 2, 3, 3], 0],
+    ['an election after the release', [2, 2, 2, 3], 0],
+  ])('a lost session outlives its TTL with %s', (_, terms, count) => {
+    const changes = changesOf('s/1', 't/1', '-t/1', '-s/1').map((each, i) => {
+      return { ...each, at: i === 3 ? 500 : each.at, term: terms[i] ?? 0 };
+    });
+    expect(judgeReasons([lost], livesOf(changes), { ...options, changes })).toHaveLength(count);
+  });
+
+  it.each([
     ['a', 105, 125, 0],
     ['b', 105, 125, 1],
     ['a', 105, 110, 1],

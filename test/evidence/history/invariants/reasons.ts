@@ -1,6 +1,6 @@
 import { textOf } from '../facts.js';
 import type { Life } from '../lives.js';
-import type { Operation, Violation } from '../record.js';
+import type { Change, Operation, Violation } from '../record.js';
 
 /**
  * Errors that only a lost session explains, because the workloads delete nothing manually and request only
@@ -34,6 +34,11 @@ interface ReasonOptions {
    * lease that a late renewal has extended.
    */
   readonly stalls?: readonly Stall[];
+  /**
+   * The changes, for their Raft terms. A lost session may outlive its TTL if etcd elects a leader: the client
+   * cannot revoke the lease during the election, and the new leader restarts the TTL.
+   */
+  readonly changes?: readonly Change[];
 }
 
 /**
@@ -43,13 +48,15 @@ interface ReasonOptions {
 export function judgeReasons(
   operations: readonly Operation[],
   lives: readonly Life[],
-  { sessions, ttlMs, stalls = [] }: ReasonOptions,
+  { sessions, ttlMs, stalls = [], changes = [] }: ReasonOptions,
 ): Violation[] {
   const own = lives.filter(({ key }) => key.startsWith(sessions) && !key.includes('/', sessions.length));
   const firstEnd = Math.min(...own.map(({ deletedAt }) => deletedAt));
   // A duplicate of the request that opened the session may re-create its key long after the session ended.
-  const endOf = ({ lease, createdAt }: Life): number =>
-    own.find((each) => each.lease === lease && each.deletedAt >= createdAt)?.deletedAt ?? 0;
+  const sessionOf = ({ lease, createdAt }: Life): Life | undefined =>
+    own.find((each) => each.lease === lease && each.deletedAt >= createdAt);
+  const termAt = (revision: number): number | undefined =>
+    changes.findLast((change) => change.revision <= revision)?.term;
   const tickets = new Map(lives.map((life) => [life.key, life]));
   return operations.flatMap(({ call, client, error = '', input, returnedAt }) => {
     const complain = (what: string): Violation[] => [
@@ -59,13 +66,16 @@ export function judgeReasons(
     if (error !== 'HOLD_LOST' || !['release', 'resign'].includes(call)) return [];
     const ticket = tickets.get(textOf(input, 'key'));
     if (!ticket || ticket.deletedAt > returnedAt) return [];
+    const session = sessionOf(ticket);
+    if (!session || termAt(session.deleteRevision) !== termAt(ticket.createRevision)) return [];
     const revokedBy = stalls
       .filter((stall) => stall.client === client && stall.to > returnedAt)
       .reduce(
         (by, { from, to }) => (from < by ? by + to - Math.max(from, returnedAt) : by),
         returnedAt + ttlMs,
       );
-    return endOf(ticket) > revokedBy ? complain(`${ticket.key} was given back, and is called lost`) : [];
+    if (session.deletedAt <= revokedBy) return [];
+    return complain(`${ticket.key} was reported lost on release, but its session stayed alive`);
   });
 }
 
