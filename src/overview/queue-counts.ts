@@ -2,7 +2,6 @@ import { toText } from '../base/bytes.js';
 import type { Runtime } from '../base/runtime.js';
 import { bodyIn } from '../queue/model/records.js';
 import { QueueLayout } from '../queue/model/keys.js';
-import { idIn } from '../queue/model/lane.js';
 import { countReads, countsIn } from '../queue/read/counts.js';
 import { get, type GetOp, prefix } from '../store/model/operations.js';
 import type { GetResult, KeyValue } from '../store/model/results.js';
@@ -84,7 +83,7 @@ export class CountedQueue {
     const key = this.#oldestIn(results);
     if (key === undefined || key === this.#oldest?.key) return undefined;
     // At the revision of the results: in a busy queue it has ended since.
-    return get(this.layout.job(idIn(key)), { revision });
+    return get(this.layout.relatedTo(key).body, { revision });
   }
 
   /** @param results of `reads` @param body what `readOfOldest` has found */

@@ -405,8 +405,8 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Lists the jobs in one state, one page at a time. Each page is a snapshot at one revision. Waiting jobs are
-   * listed in queue order, and other jobs by id.
+   * Lists the jobs in one state, one page at a time. Each page is a snapshot at one revision. Ready jobs
+   * are listed in queue order, delayed jobs by due time, and dead-letter jobs by id.
    *
    * @throws TypeError or RangeError for invalid options, before any I/O
    * @throws the same errors as `get`

@@ -159,6 +159,13 @@ describe('lists', () => {
     },
   );
 
+  it('count the other queues if the first ready key of a queue has no valid id', async () => {
+    await scene.plant(['conclave/queue/mails/ready/0/']);
+    await scene.api.queue('other').enqueue('x');
+
+    expect((await scene.queues()).map(({ jobs }) => jobs.ready)).toEqual([1, 1]);
+  });
+
   it('reject an invalid request before any I/O', async () => {
     const bad: readonly (readonly [unknown, string])[] = [
       [null, 'view'],

@@ -67,6 +67,27 @@ describe('queue events', () => {
     expect(stage.events.told).toEqual(['watching', 'enqueued a']);
   });
 
+  it('report a cancellation that shares its revision with a step', async () => {
+    await using stage = await Stage.open();
+    const { world, client, events } = stage;
+    const queue = client.queue('q');
+    await queue.enqueue('x', { id: 'a' });
+    const delivery = await queue.receive();
+    await world.settle();
+    world.latency(client, { replyMs: 10 });
+
+    // The cancellation reads first. Both writes then wait for the pause, and are sent together.
+    const cancelled = queue.cancel('a');
+    await world.advance(5);
+    const paused = client.queue('other').pause();
+    await world.advance(1);
+    await world.run(Promise.allSettled([cancelled, paused, delivery.step('one', () => 1)]));
+
+    const { kvs } = await world.store.get('conclave/queue/q/job/a');
+    expect(events.last('cancelling')?.revision).toBe(kvs[0]?.modRevision);
+    await world.run(delivery.release());
+  });
+
   it('report a job from enqueue to completion', async () => {
     await using stage = await Stage.open();
     const { world, client, events } = stage;

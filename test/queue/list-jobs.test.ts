@@ -3,6 +3,7 @@ import type { Delivery, JobPage, JobsByState, JobsOptions, Queue } from '../../s
 import { JobValueCache } from '../../src/overview/job-value-cache.js';
 import { readQueuePage } from '../../src/overview/queue-page.js';
 import { World } from '../../src/testing/index.js';
+import { mentioning } from '../support/mentioning.js';
 
 async function idsIn(queue: Queue, state: keyof JobsByState, limit: number): Promise<string[]> {
   const ids: string[] = [];
@@ -67,6 +68,48 @@ describe('jobs', () => {
       world.mend();
     },
   );
+
+  it.each(['ready', 'delayed', 'running', 'dead'] as const)(
+    'rejects an invalid group before any I/O: %s',
+    async (state) => {
+      await using world = await World.open();
+      const client = await world.client();
+      const calls = world.calls(client).length;
+
+      for (const group of ['', 7 as never])
+        await expect(client.queue('q').jobs({ state, group })).rejects.toThrow(mentioning('group'));
+
+      expect(world.calls(client)).toHaveLength(calls);
+    },
+  );
+
+  it.each([
+    ['ready', 'ready/0/'],
+    ['held', 'held/'],
+    ['running', 'active/'],
+    ['completed', 'result/'],
+  ] as const)('lists keys of another application that are not valid ids: %s', async (state, start) => {
+    await using world = await World.open();
+    const queue = (await world.client()).queue('q');
+    const ids = ['', 'x'.repeat(600)];
+    world.allowKeys('conclave/queue/q/');
+    for (const id of ids) await world.store.put(`conclave/queue/q/${start}${id}`, '');
+
+    expect(await idsIn(queue, state, 1)).toEqual(ids);
+    expect(await idsIn(queue, 'cancelled', 1)).toEqual([]);
+  });
+
+  it('needs few requests even if the number in a cursor was altered', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const queue = client.queue('q');
+    for (const id of ['a', 'b']) await queue.enqueue(0, { id });
+    const { next = '' } = await queue.jobs({ limit: 1 });
+    const get = vi.spyOn(client.store, 'get');
+
+    expect((await queue.jobs({ after: `${next} 9999` })).jobs).toMatchObject([{ id: 'b' }]);
+    expect(get.mock.calls.length).toBeLessThan(next.length);
+  });
 
   it('does not make etcd visit all remaining jobs for each page', async () => {
     await using world = await World.open();

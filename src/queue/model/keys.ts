@@ -142,6 +142,12 @@ export class QueueLayout {
       : { priority: Number(first) };
   }
 
+  /** Returns the other keys of the job at a key, even if another application wrote it with an invalid id. */
+  relatedTo(key: string): { readonly body: string; readonly held: string; readonly claims: string } {
+    const name = key.slice(key.lastIndexOf('/') + 1);
+    return { body: this.jobs + name, held: this.held + name, claims: `${this.active}${name}/` };
+  }
+
   job(id: string): string {
     return this.jobs + encodeName(id);
   }

@@ -268,7 +268,7 @@ function checkTimeLimit(timeoutMs: number, what: string): number {
   return checkTimeout(timeoutMs, `${what}: timeoutMs`);
 }
 
-function checkName(name: string, what: string): void {
+export function checkName(name: string, what: string): void {
   try {
     encodeName(name);
   } catch (error) {

@@ -8,11 +8,11 @@ import {
   deadAt,
   type FinishedLocation,
   outcomeAt,
+  runningAt,
   waitingAt,
   type WaitingLocation,
 } from '../model/location.js';
-import { runningAt } from '../model/location.js';
-import { attemptOf, bodyIn, type DeadReason, recordIn } from '../model/records.js';
+import { attemptOf, bodyIn, type DeadReason } from '../model/records.js';
 import { outcomeOf } from './job-info.js';
 
 /**
@@ -70,9 +70,9 @@ interface Changes extends Partial<Record<KeyRole, StoreEvent>> {
 }
 
 /**
- * Turns the changes of one revision into events. A transaction applies at most one transition to a job, and
- * the keys that it writes and deletes identify that transition. There is no event for a move between waiting
- * states, a change to a waiting job, a step, or the expiry of an outcome.
+ * Turns the changes of one revision into events. A revision has at most one event per job, and the keys that
+ * it writes and deletes identify that event. There is no event for a move between waiting states, a change to
+ * a waiting job, a step, or the expiry of an outcome.
  *
  * @throws ConflictError if a newer version of Conclave wrote a job
  */
@@ -99,6 +99,8 @@ export function eventsIn(layout: QueueLayout, events: readonly StoreEvent[]): re
 
 function eventIn(id: string, changes: Changes): JobEvent | undefined {
   const { body, running, claim, dead, result, cancel, entered } = changes;
+  // Checked first, because a batch can write the marker and a step in the same revision.
+  if (cancel?.type === 'put' && cancel.kv.version === 1n) return { id, kind: 'cancelling' };
   if (body?.type === 'put') {
     if (body.kv.version > 1n) return undefined;
     if (entered?.record.because === 'retried') return { id, kind: 'retried' };
@@ -106,15 +108,8 @@ function eventIn(id: string, changes: Changes): JobEvent | undefined {
     return { id, kind: 'enqueued', priority, group, until: dueTime(entered) };
   }
   if (running?.type === 'put') {
-    const { kv } = running;
-    const attempt = attemptOf(recordIn(kv));
-    return {
-      id,
-      kind: 'started',
-      attempt,
-      holder: runningAt(kv, undefined).record.holder,
-      fencingToken: kv.modRevision,
-    };
+    const { record, modRevision: fencingToken } = runningAt(running.kv, undefined);
+    return { id, kind: 'started', attempt: attemptOf(record), holder: record.holder, fencingToken };
   }
   if (dead?.type === 'put') return finishEvent(deadAt(dead.kv));
   if (result?.type === 'put') return finishEvent(outcomeAt(result.kv));
@@ -122,7 +117,6 @@ function eventIn(id: string, changes: Changes): JobEvent | undefined {
   if (running && entered) return requeueEvent(entered);
   if (claim?.type === 'put' && claim.kv.version > 1n)
     return { id, kind: 'progress', value: readContent(claim.kv)?.progress };
-  if (cancel?.type === 'put' && cancel.kv.version === 1n) return { id, kind: 'cancelling' };
   return dead && { id, kind: 'dropped' };
 }
 

@@ -9,6 +9,7 @@ import type { Store } from '../../store/store.js';
 import type { QueueLayout } from '../model/keys.js';
 import { idIn } from '../model/lane.js';
 import { nextRunIn, outcomeAt, runningAt, waitingAt, withBody } from '../model/location.js';
+import { checkName } from '../model/options.js';
 import { deadIn } from '../model/records.js';
 import type { JobState } from '../model/state.js';
 import { type DeadLetter, letterIn } from './dead-letter.js';
@@ -81,6 +82,7 @@ export async function listJobs(
     );
   if (group !== undefined && (state === 'completed' || state === 'cancelled'))
     throw new RangeError(`${what}: ${state} jobs do not record their group, so omit the group option`);
+  if (group !== undefined) checkName(group, `${what}: group`);
   checkIntegerRange(limit, `${what}: limit`, { max: 100 });
   const start = parseCursor(after, rangesOf(layout, state, group), what);
   try {
@@ -119,14 +121,14 @@ function rangesOf(layout: QueueLayout, state: ListedState, group: string | undef
 
 /** Returns the reads that describe the job at a key, in the order that `jobIn` expects. */
 function readsOf(layout: QueueLayout, key: string, revision: bigint): readonly GetOp[] {
-  const id = idIn(key);
+  const { body, held, claims } = layout.relatedTo(key);
   const role = layout.parse(key)?.role;
   const isFinished = role === 'dead' || role === 'result' || role === 'cancelled';
   return [
     key,
-    ...(isFinished ? [] : [layout.job(id)]),
-    ...(isFinished || role === 'held' ? [] : [layout.heldOf(id)]),
-    ...(role === 'running' ? [prefix(layout.claimsOf(id))] : []),
+    ...(isFinished ? [] : [body]),
+    ...(isFinished || role === 'held' ? [] : [held]),
+    ...(role === 'running' ? [prefix(claims)] : []),
   ].map((target) => get(target, { revision }));
 }
 
@@ -140,6 +142,7 @@ function jobIn(
   if (!kv) return undefined;
   const key = toText(kv.key);
   const id = idIn(key);
+  const role = layout.parse(key)?.role;
   if (state === 'dead') {
     const letter = letterIn(kv);
     // An unreadable dead letter has neither a time nor a group.
@@ -148,10 +151,10 @@ function jobIn(
   }
   if (state === 'completed' || state === 'cancelled') {
     const { state: stored, result } = outcomeAt(kv);
-    if (stored !== state && key !== layout.cancelledOf(id)) return undefined;
+    if (role === 'result' && stored !== state) return undefined;
     return state === 'completed' ? { id, state, result } : { id, state };
   }
-  const pending = key === layout.heldOf(id) && nextRunIn(kv);
+  const pending = role === 'held' && nextRunIn(kv);
   const location = waitingAt(layout, key, kv) ?? runningAt(kv, claim);
   const job = pending
     ? nextRunInfo(id, pending)

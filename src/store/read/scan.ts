@@ -60,7 +60,7 @@ export async function scanPage(
   { from, depth }: ScanPosition,
   { pageSize, ...options }: ScanOptions,
 ): Promise<ScanPage> {
-  const length = depth ?? sharedLength(keys);
+  const length = Math.min(depth ?? sharedLength(keys), from.length);
   const end = depth === undefined ? undefined : endWithin(keys, from.subarray(0, depth));
   const window = { ...keys, key: from, ...(end && { end }) };
   const { header, kvs, more, count } = await store.get(window, { ...options, limit: pageSize });

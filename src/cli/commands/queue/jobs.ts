@@ -28,8 +28,8 @@ export const queueJobs: Command = command({
   name: 'queue jobs',
   description: `List the jobs in one state.
 
-Waiting jobs are listed in queue order, and other jobs by ID. The state waiting stands for ready, grouped, delayed and
-held together. Completed and cancelled jobs are listed for as long as their outcome is retained.`,
+Ready jobs are listed in queue order, and delayed jobs by due time. The state waiting stands for ready, grouped, delayed
+and held together. Completed and cancelled jobs are listed for as long as their outcome is retained.`,
   examples: ['conclave queue jobs mails', 'conclave queue jobs mails --state delayed --limit 100 --json'],
   operands: ['NAME'],
   options: {
