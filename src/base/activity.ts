@@ -102,6 +102,10 @@ export class Activity<Facts extends object> {
     return activity;
   }
 
+  static hasSubscribers(name: keyof Activities): boolean {
+    return starts[name].hasSubscribers;
+  }
+
   private constructor(facts: Facts, runtime: Runtime) {
     this.facts = facts;
     this.#runtime = runtime;

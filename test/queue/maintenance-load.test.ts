@@ -344,6 +344,23 @@ describe('the slot of a delayed job', () => {
   });
 });
 
+it('a lost slot is freed even if the number of keys stays the same #slot-rotation', async () => {
+  await using world = await World.open({ trace: false });
+  const { queue } = await start(world);
+  const groups = Array.from({ length: 25 }, (_, i) => `g${i}`);
+  await queue.enqueueAll(groups.map((group) => ({ id: group, value: 0, group })));
+  await queue.enqueue(0, { id: 'blocked', group: 'g7' });
+  await world.advance(130_000);
+
+  // Another application deletes the job that occupies a slot, and an enqueue makes up for the missing key.
+  const { kvs } = await world.store.get(prefix(`${base}ready/`));
+  await world.store.remove(kvs.find(({ key }) => toText(key).endsWith('/g7'))!.key);
+  await queue.enqueue(0);
+  await world.advance(240_000);
+
+  expect(await queue.get('blocked')).toMatchObject({ state: 'ready' });
+});
+
 describe('with more than 1,000 delayed jobs, a group that gets a delayed job during its removal', () => {
   it.each([
     ['slow', true],

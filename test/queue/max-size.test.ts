@@ -69,3 +69,19 @@ it('a queue that is over its limit accepts calls that add no job', async () => {
   expect(await world.run(queue.enqueue(1, { id: 'b' }))).toMatchObject({ reason: 'waiting' });
   await expect(queue.enqueue(1)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
 });
+
+it('concurrent calls keep the limits of their own Queue objects #own-max-size', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  const [limited, unlimited] = [client.queue('q', { maxSize: 1 }), client.queue('q')];
+  const latest = { id: 'a', replace: true };
+
+  const calls = [
+    unlimited.enqueue(0),
+    limited.enqueue(1),
+    limited.enqueue(2, latest),
+    unlimited.enqueue(3, latest),
+  ];
+
+  expect((await world.run(Promise.all(calls.map(outcome)))).map(isDone)).toEqual([true, false, false, true]);
+});

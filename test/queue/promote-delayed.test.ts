@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { isCorrection, isPromotion } from './requests.js';
 
@@ -112,4 +113,29 @@ it('a delay is correct despite clock skew, even if the request that corrects it 
   expect(world.now() - putAt).toBeGreaterThanOrEqual(9_000);
   expect(world.now() - putAt).toBeLessThan(20_000);
   await world.run(delivery.ack());
+});
+
+describe.each([300_000, -300_000])('just before a skew of %i ms is corrected', (byMs) => {
+  it.each<[string, (queue: Queue) => Promise<unknown>, number]>([
+    ['a new value keeps the delay #skew-after-change', (queue) => queue.change('a', { value: 1 }), 20_000],
+    ['a new priority keeps the delay', (queue) => queue.change('a', { priority: 1 }), 20_000],
+    ['a replacement keeps the delay', (queue) => queue.enqueue(1, { id: 'a', replace: true }), 20_000],
+    ['a new delay applies', (queue) => queue.change('a', { delayMs: 40_000 }), 40_000],
+  ])('%s', async (_, change, delayMs) => {
+    await using world = await World.open();
+    const [keeper, producer] = [await world.client(), await world.client()];
+    const receiving = keeper.queue('q').receive();
+    await world.advance(2_000);
+    world.jumpWall(producer, byMs);
+    world.latency(keeper, { requestMs: 50 });
+    const startedAt = world.now();
+    await producer.queue('q').enqueue(0, { id: 'a', delayMs: 20_000 });
+    await world.advance(10);
+
+    await change(producer.queue('q'));
+
+    const delivery = await world.run(receiving, { limitMs: 400_000 });
+    expect(world.now() - startedAt).toBeCloseTo(delayMs, -3);
+    await world.run(delivery.ack());
+  });
 });

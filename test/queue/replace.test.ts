@@ -88,6 +88,18 @@ describe('the latest replace wins', () => {
     expect(await queue.get(id)).toMatchObject({ value: 1 });
   });
 
+  it('among Queue objects with different size limits', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const [limited, unlimited] = [client.queue('q', { maxSize: 10 }), client.queue('q')];
+    await unlimited.enqueue(0, latest);
+    world.latency(client, { requestMs: 5, replyMs: 5 });
+
+    await world.run(Promise.all([limited.enqueue(1, latest), unlimited.enqueue(2, latest)]));
+
+    expect(await world.run(unlimited.get(id))).toMatchObject({ value: 2 });
+  });
+
   it('without letting a later enqueue overtake a new job', async () => {
     await using world = await World.open();
     const queue = (await world.client()).queue('q');

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { World } from '../../src/testing/index.js';
 
 const text = (length: number): string => 'x'.repeat(length);
@@ -31,6 +31,47 @@ it.each([
     expect(await concurrent.inspect()).toMatchObject({ ready: count + 1 });
   },
 );
+
+describe('an ack with 40 next jobs, each in a new group of a new queue,', () => {
+  async function ackWith(world: World, sizes: { name: number; result: number; value: number }) {
+    const client = await world.client();
+    const name = (n: number): string => text(sizes.name) + String(n);
+    await client.queue(name(40)).enqueue(0, { id: name(40), group: name(40) });
+    const delivery = await client.queue(name(40)).receive();
+    const queues = Array.from({ length: 40 }, (_, n) => client.queue(name(n)));
+    const next = queues.map((queue, n) =>
+      queue.nextJob(text(sizes.value), { id: name(n), group: name(n), reuseId: n % 2 === 0 }),
+    );
+    const error = await delivery.ack(text(sizes.result), { next }).catch((error: unknown) => error);
+    const jobs = await Promise.all(queues.map((queue, n) => queue.get(name(n))));
+    if (error instanceof RangeError) await delivery.ack();
+    return { error, enqueued: jobs.filter(Boolean).length };
+  }
+
+  it.each([
+    ['short names #next-operations', { name: 1, result: 0, value: 0 }],
+    ['the longest names', { name: 510, result: 0, value: 0 }],
+    ['the longest names and a large result', { name: 510, result: 899_000, value: 2_000 }],
+    ['the largest values and result', { name: 100, result: 899_000, value: 12_400 }],
+  ])('succeeds with %s', async (_, sizes) => {
+    await using world = await World.open({ trace: false });
+
+    expect(await ackWith(world, sizes)).toMatchObject({ error: undefined, enqueued: 40 });
+  });
+
+  it('either succeeds or leaves the delivery unsettled, at every size around the limit #next-bytes', async () => {
+    const outcomes = new Set<number>();
+    for (let value = 2_500; value <= 5_000; value += 250) {
+      await using world = await World.open({ trace: false });
+
+      const { error, enqueued } = await ackWith(world, { name: 510, result: 899_000, value });
+
+      outcomes.add(enqueued);
+      expect(error).toEqual(enqueued > 0 ? undefined : expect.any(RangeError));
+    }
+    expect([...outcomes]).toEqual([40, 0]);
+  });
+});
 
 it('a step that would leave no room for the dead letter is rejected #step-budget', async () => {
   await using world = await World.open({ trace: false });

@@ -1,7 +1,6 @@
-import { txn, type TxnOp } from '../../store/model/operations.js';
+import type { Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import type { Position } from '../model/floors.js';
-import { knownStateReads } from '../model/locate.js';
 import type { PreparedJob } from '../model/prepare-job.js';
 import { type Target, whenDue } from '../model/target.js';
 import { transition } from '../model/transition.js';
@@ -13,9 +12,8 @@ export function firstTarget({ connection }: QueueContext, job: PreparedJob, posi
   return whenDue(job, connection.runtime.wallNow(), position);
 }
 
-/** Returns a nested transaction that creates the job, or runs `knownStateReads` if its id is taken. */
-export function enqueueOp({ layout }: QueueContext, { id, body, reusesId }: PreparedJob, to: Target): TxnOp {
+/** Returns the move that creates the job unless its id is taken. */
+export function enqueueMove({ layout }: QueueContext, { id, body, reusesId }: PreparedJob, to: Target): Move {
   const cause = reusesId ? 'reuseId' : 'enqueue';
-  const move = transition(layout, { cause, from: { id, state: 'absent' }, to, body });
-  return txn({ ...move, else: knownStateReads(layout, id) });
+  return transition(layout, { cause, from: { id, state: 'absent' }, to, body });
 }

@@ -8,24 +8,25 @@ import { replaceJob } from './replace.js';
 /** A call that is waiting for a transaction. */
 interface Call {
   jobs: readonly PreparedJob[];
+  /** Applies the size limit of the caller's `Queue` object. */
+  readonly creator: JobCreator;
   readonly result: Promise<readonly JobOutcome[]>;
   readonly resolve: CreateRequest['resolve'];
   readonly reject: CreateRequest['reject'];
 }
 
-/** The enqueuers that have pending calls, by size limit and queue. */
+/** The enqueuers that have pending calls, by the prefix of the queue. */
 const active = new WeakMap<ClientContext, Map<string, Enqueuer>>();
 
 /**
- * Orders and batches the enqueues of one process. Concurrent calls share a transaction, and transactions are
- * sent one at a time, so jobs keep their order.
+ * Orders and batches the enqueues of one process. Consecutive calls with the same size limit share a
+ * transaction, and transactions are sent one at a time, so jobs keep their order.
  *
  * Replacing an existing job takes further requests. They delay only later calls for the same id, and those
  * that also replace the job are coalesced into the latest one.
  */
 export class Enqueuer {
   readonly #context: QueueContext;
-  readonly #key: string;
   readonly #creator: JobCreator;
   readonly #calls: Call[] = [];
   /** The last call in `#calls` for each caller-supplied id. */
@@ -36,7 +37,6 @@ export class Enqueuer {
 
   constructor(context: QueueContext, maxSize: number) {
     this.#context = context;
-    this.#key = `${maxSize} ${context.layout.prefix}`;
     this.#creator = new JobCreator(context, maxSize);
   }
 
@@ -45,29 +45,32 @@ export class Enqueuer {
    * enqueuer while it has pending calls, because their transactions would otherwise conflict.
    */
   enqueue(jobs: readonly PreparedJob[]): Promise<readonly JobOutcome[]> {
-    const { connection } = this.#context;
+    const { connection, layout } = this.#context;
     const enqueuers = active.get(connection) ?? new Map<string, Enqueuer>();
     active.set(connection, enqueuers);
-    const shared = enqueuers.get(this.#key) ?? this;
-    enqueuers.set(this.#key, shared);
-    return shared.#coalesce(jobs) ?? shared.#add(jobs);
+    const shared = enqueuers.get(layout.prefix) ?? this;
+    enqueuers.set(layout.prefix, shared);
+    return shared.#coalesce(jobs, this.#creator) ?? shared.#add(jobs, this.#creator);
   }
 
   /** Merges a replacement into the pending replacement of the same job, if there is one. */
-  #coalesce(jobs: readonly PreparedJob[]): Promise<readonly JobOutcome[]> | undefined {
+  #coalesce(
+    jobs: readonly PreparedJob[],
+    { maxSize }: JobCreator,
+  ): Promise<readonly JobOutcome[]> | undefined {
     const job = soleReplacement(jobs);
     const call = job && this.#lastCallFor.get(job.id);
     const earlier = call && soleReplacement(call.jobs);
-    if (!job || !call || !earlier) return undefined;
+    if (!job || !earlier || call.creator.maxSize !== maxSize) return undefined;
     // A replacement without a due time keeps the previous one.
     call.jobs = [job.runAt === undefined ? { ...job, runAt: earlier.runAt, delayMs: earlier.delayMs } : job];
     return call.result.then(([outcome]) => [{ existing: outcome?.existing ?? 'waiting', groups: [] }]);
   }
 
-  #add(jobs: readonly PreparedJob[]): Promise<readonly JobOutcome[]> {
+  #add(jobs: readonly PreparedJob[], creator: JobCreator): Promise<readonly JobOutcome[]> {
     let settlers: Pick<Call, 'resolve' | 'reject'> = { resolve: () => {}, reject: () => {} };
     const result = new Promise<readonly JobOutcome[]>((resolve, reject) => (settlers = { resolve, reject }));
-    const call = { jobs, result, ...settlers };
+    const call = { jobs, creator, result, ...settlers };
     this.#calls.push(call);
     for (const { id, body } of jobs) if (body.isNamed) this.#lastCallFor.set(id, call);
     void this.#send();
@@ -79,12 +82,12 @@ export class Enqueuer {
     if (this.#isSending) return;
     this.#isSending = true;
     await Promise.resolve(); // lets the calls that follow immediately join the first transaction
-    for (let calls = this.#nextBatch(); calls.length > 0; calls = this.#nextBatch())
-      await this.#creator.create(
+    for (let calls = this.#nextBatch(); calls[0]; calls = this.#nextBatch())
+      await calls[0].creator.create(
         calls.map((call) => ({ ...call, resolve: (all) => this.#onCreated(call, all) })),
       );
     this.#isSending = false;
-    if (this.#replacing.size === 0) active.get(this.#context.connection)?.delete(this.#key);
+    if (this.#replacing.size === 0) active.get(this.#context.connection)?.delete(this.#context.layout.prefix);
   }
 
   /** Removes the first calls that fit in one transaction, except those that must wait for a replacement. */
@@ -100,7 +103,7 @@ export class Enqueuer {
         for (const { id } of jobs) blocked.add(id);
         continue;
       }
-      if (!budget.add(jobs)) break;
+      if ((batch[0] ?? call).creator.maxSize !== call.creator.maxSize || !budget.add(jobs)) break;
       batch.push(call);
       for (const { id } of jobs) if (this.#lastCallFor.get(id) === call) this.#lastCallFor.delete(id);
     }
@@ -109,17 +112,17 @@ export class Enqueuer {
     return batch;
   }
 
-  #onCreated({ jobs, resolve, reject }: Call, outcomes: readonly JobOutcome[]): void {
+  #onCreated({ jobs, creator, resolve, reject }: Call, outcomes: readonly JobOutcome[]): void {
     const replacing = outcomes.map(async (outcome, i) => {
       const job = jobs[i];
-      return job?.replaces && outcome.existing ? this.#replace(job) : outcome;
+      return job?.replaces && outcome.existing ? this.#replace(job, creator) : outcome;
     });
     Promise.all(replacing).then(resolve, reject);
   }
 
-  async #replace(job: PreparedJob): Promise<JobOutcome> {
+  async #replace(job: PreparedJob, creator: JobCreator): Promise<JobOutcome> {
     const create = (): Promise<readonly JobOutcome[]> =>
-      new Promise((resolve, reject) => void this.#creator.create([{ jobs: [job], resolve, reject }]));
+      new Promise((resolve, reject) => void creator.create([{ jobs: [job], resolve, reject }]));
     this.#replacing.add(job.id);
     try {
       return await replaceJob(this.#context, job, create);

@@ -6,6 +6,7 @@ import {
   type ExactlyOnceResult,
 } from '../../hold/exactly-once.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
+import { txn, type TxnOp } from '../../store/model/operations.js';
 import type { GetResult, OpResult } from '../../store/model/results.js';
 import type { Reading } from '../../store/read/read-batcher.js';
 import { readTogether } from '../../store/read/read-together.js';
@@ -16,7 +17,7 @@ import { assumedFloors, floorReads, type Floors, floorsIn, lanesOf } from '../mo
 import { type KnownJobState, knownStateIn, knownStateReads } from '../model/locate.js';
 import type { PreparedJob } from '../model/prepare-job.js';
 import type { Target } from '../model/target.js';
-import { enqueueOp, firstTarget } from './enqueue-op.js';
+import { enqueueMove, firstTarget } from './enqueue-op.js';
 import { newAmong, type QueueSize, SizeLimit } from './size-limit.js';
 
 /** What happened to one job. */
@@ -49,6 +50,7 @@ const readsAfterConflict = 8;
  * response supplies the current revision.
  */
 export class JobCreator {
+  readonly maxSize: number;
   readonly #context: QueueContext;
   readonly #limit: SizeLimit | undefined;
   /** Ordered by time. These groups skip the check for an idle group, which makes etcd load their jobs. */
@@ -56,6 +58,7 @@ export class JobCreator {
   #readsFirst = 0;
 
   constructor(context: QueueContext, maxSize: number) {
+    this.maxSize = maxSize;
     this.#context = context;
     this.#limit = maxSize === Infinity ? undefined : new SizeLimit(context.layout, maxSize);
   }
@@ -122,7 +125,6 @@ export class JobCreator {
 
   /** Rejects the requests for which the queue has no room, and returns the others. */
   #rejectOverLimit(requests: readonly CreateRequest[], size: QueueSize): readonly CreateRequest[] {
-    const { maxSize = Infinity } = this.#limit ?? {};
     let free = size.free;
     return requests.filter(({ jobs, reject }) => {
       const more = newAmong(jobs, size);
@@ -132,7 +134,7 @@ export class JobCreator {
       }
       reject(
         new ResourceExhaustedError(
-          `${this.#context.layout.title} is full: ${size.jobs} jobs are waiting or running, and ${more} more would exceed its maxSize of ${maxSize}. ` +
+          `${this.#context.layout.title} is full: ${size.jobs} jobs are waiting or running, and ${more} more would exceed its maxSize of ${this.maxSize}. ` +
             'Nothing was enqueued. Retry after some jobs have finished.',
         ),
       );
@@ -199,6 +201,11 @@ export class JobCreator {
       results[0]?.kvs[0]?.createRevision === revision ? undefined : knownStateIn(results),
     );
   }
+}
+
+/** Returns a nested transaction that creates the job, or runs `knownStateReads` if its id is taken. */
+function enqueueOp(context: QueueContext, job: PreparedJob, to: Target): TxnOp {
+  return txn({ ...enqueueMove(context, job, to), else: knownStateReads(context.layout, job.id) });
 }
 
 /** @param response the response to `enqueueOp` */

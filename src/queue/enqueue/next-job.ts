@@ -1,8 +1,12 @@
-import { atomically, jobsPerTransaction, maxRequestBytes, type Move, noMove } from '../model/batch.js';
+import { Activity } from '../../base/activity.js';
+import { txn } from '../../store/model/operations.js';
+import { Footprint } from '../../store/request/footprint.js';
+import { chunks, jobsPerTransaction, maxRequestBytes, type Move, noMove } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
-import { lanesOf, readFloors } from '../model/floors.js';
-import type { PreparedJob } from '../model/prepare-job.js';
-import { enqueueOp, firstTarget } from './enqueue-op.js';
+import { distinctLanes, type Floors, floorsIn, lanesOf, readFloors } from '../model/floors.js';
+import type { Lane } from '../model/lane.js';
+import { maxTraceBytes, overheadBytes, type PreparedJob } from '../model/prepare-job.js';
+import { enqueueMove, firstTarget } from './enqueue-op.js';
 import { beginSending, withTrace } from './tracing.js';
 
 /**
@@ -34,6 +38,8 @@ export interface JobToPut {
 
 /** The maximum total size of the values, which leaves room in the request for the largest result. */
 const maxValuesBytes = 500_000;
+/** An upper bound on what protobuf adds to the keys and values of one job. */
+const encodingBytes = 200;
 
 /** Validates the follow-up jobs of an acknowledgment. Performs no I/O. */
 export async function prepareNext(
@@ -65,10 +71,10 @@ export async function prepareNext(
     throw new RangeError(
       `the next jobs total ${valuesBytes} bytes and do not fit in one transaction (maximum ${maxValuesBytes})`,
     );
-  const bytes = jobs.reduce(
-    (sum, { job }) => sum + job.bytes,
-    Buffer.byteLength(JSON.stringify([acked.result])),
-  );
+  const bytes =
+    requestBytes(jobs) +
+    overheadBytes(layout, acked.id, undefined) +
+    Buffer.byteLength(JSON.stringify([acked.result]));
   if (bytes > maxRequestBytes)
     throw new RangeError(
       `the result and the next jobs need up to ${bytes} bytes with their keys, and do not fit in one transaction ` +
@@ -98,10 +104,25 @@ export async function enqueueWith(
 export async function toQueues(jobs: readonly JobToPut[]): Promise<Move> {
   const [first] = jobs;
   if (!first) return noMove;
-  const lanes = jobs.flatMap(({ context, job }) => lanesOf(context.layout, [job.body]));
-  const floors = await readFloors(first.context.connection.store, lanes);
-  const then = jobs.map(({ context, job }, i) =>
-    enqueueOp(context, job, firstTarget(context, job, floors.at(i))),
+  return enqueueAll(jobs, await readFloors(first.context.connection.store, lanesOfAll(jobs)));
+}
+
+/** Measures the largest move that `toQueues` can build, which is the move that creates every floor. */
+function requestBytes(jobs: readonly JobToPut[]): number {
+  const move = enqueueAll(jobs, floorsIn(lanesOfAll(jobs), [], 1n));
+  const traceBytes = Activity.hasSubscribers('enqueue') ? maxTraceBytes : 0;
+  return Footprint.of(txn(move)).bytes + jobs.length * (encodingBytes + traceBytes);
+}
+
+function enqueueAll(jobs: readonly JobToPut[], floors: Floors): Move {
+  // 40 jobs can need 80 new floors. With these at the top level, the request would exceed 128 operations.
+  const newFloors = chunks(floors.then, jobsPerTransaction).map((then) => txn({ then }));
+  const enqueues = jobs.map(({ context, job }, i) =>
+    txn(enqueueMove(context, job, firstTarget(context, job, floors.at(i)))),
   );
-  return atomically([floors, { if: [], then }]);
+  return { if: floors.if, then: [...newFloors, ...enqueues] };
+}
+
+function lanesOfAll(jobs: readonly JobToPut[]): readonly Lane[] {
+  return distinctLanes(jobs.flatMap(({ context, job }) => lanesOf(context.layout, [job.body])));
 }

@@ -1,9 +1,10 @@
+import { chunks } from '../model/batch.js';
 import { finishedAt, finishedWithin } from '../model/history.js';
 import { locate } from '../model/locate.js';
 import { maxProgressReads, type Progress, readProgress } from '../model/prerequisites.js';
 import type { State } from '../model/state.js';
 import type { Deletion, Dependent } from './dependency-graph.js';
-import { chunks, skipBadJob } from './move-jobs.js';
+import { skipBadJob } from './move-jobs.js';
 import type { MaintenanceContext } from './reconcile.js';
 
 /** Why a dependent can never run. */

@@ -1,13 +1,23 @@
 import { toText } from '../../base/bytes.js';
-import { compare, get, prefix, put, remove, txn, type TxnOp } from '../../store/model/operations.js';
+import {
+  compare,
+  get,
+  type KeyRange,
+  prefix,
+  put,
+  remove,
+  txn,
+  type TxnOp,
+} from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
+import { chunks } from '../model/batch.js';
 import { firstLaneOf, readFloors } from '../model/floors.js';
 import { floorIn, hex16, type Lane } from '../model/lane.js';
 import { delayIn } from '../model/location.js';
-import { chunks, ifReadable, readEach } from './move-jobs.js';
+import { ifReadable, readEach } from './move-jobs.js';
 import type { Loop, MaintenanceContext, Pass } from './reconcile.js';
 
 const everyMs = 60_000;
@@ -66,13 +76,15 @@ export function checkGroups(loop: Loop): Pass {
     const counts = results.map(({ count }) => count);
     const [lanes = 0, delayed = 0] = counts;
     let removed = 0;
-    if (counts.join() === checkedCounts) await promoteWaiting(context, sample.kvs);
+    if (counts.join() === checkedCounts) await checkSample(context, lanesIn(context, sample.kvs), revision);
     else {
       checkedCounts = counts.join();
-      const busy = await freeLostSlots(context, revision);
+      const busy = await freeLostSlots(context, prefix(layout.slots), revision);
       const idle: GroupLane[] = [];
       for await (const page of scan(store, floors, { pageSize: 1_000, signal }))
-        idle.push(...(await promoteWaiting(context, page)).filter(({ group }) => !busy.has(group)));
+        idle.push(
+          ...(await promoteWaiting(context, lanesIn(context, page))).filter(({ group }) => !busy.has(group)),
+        );
       if (idle.length > 0 && runtime.now() < removeAt) checkedCounts = undefined;
       else if (idle.length > 0) {
         removeAt = runtime.now() + pauseAfterReading(delayed);
@@ -85,18 +97,31 @@ export function checkGroups(loop: Loop): Pass {
   };
 }
 
-/** Reports the groups that have waiting jobs in these lanes. @returns the lanes that are empty */
-async function promoteWaiting(
-  context: MaintenanceContext,
-  floors: readonly KeyValue[],
-): Promise<readonly GroupLane[]> {
-  const { layout } = context;
+function lanesIn({ layout }: MaintenanceContext, floors: readonly KeyValue[]): readonly GroupLane[] {
   const decode = (kv: KeyValue): GroupLane => {
     const routing = layout.groupLaneIn(toText(kv.key));
     const lane = firstLaneOf(layout, routing);
     return { group: routing.group, lane, floor: floorIn(kv), floorRevision: kv.modRevision };
   };
-  const lanes = floors.flatMap((kv) => ifReadable(() => decode(kv)) ?? []);
+  return floors.flatMap((kv) => ifReadable(() => decode(kv)) ?? []);
+}
+
+/** Checks consecutive lanes and the slots of their groups, because changes can cancel out in the counts. */
+async function checkSample(
+  context: MaintenanceContext,
+  lanes: readonly GroupLane[],
+  revision: bigint,
+): Promise<void> {
+  const slots = lanes.map(({ group }) => prefix(context.layout.slotsOf(group)));
+  if (slots[0]) await freeLostSlots(context, { ...slots.at(-1), key: slots[0].key }, revision);
+  await promoteWaiting(context, lanes);
+}
+
+/** Reports the groups that have waiting jobs in these lanes. @returns the lanes that are empty */
+async function promoteWaiting(
+  context: MaintenanceContext,
+  lanes: readonly GroupLane[],
+): Promise<readonly GroupLane[]> {
   const jobs = await readEach(
     context,
     lanes.map(({ lane, floor }) => lane.readAny(floor)),
@@ -193,7 +218,11 @@ async function restoreFloors(
  *
  * @returns the groups that still have an occupied slot
  */
-async function freeLostSlots(context: MaintenanceContext, revision: bigint): Promise<ReadonlySet<string>> {
+async function freeLostSlots(
+  context: MaintenanceContext,
+  range: KeyRange,
+  revision: bigint,
+): Promise<ReadonlySet<string>> {
   const { connection, layout, signal } = context;
   const read = (keys: readonly string[]): Promise<readonly (KeyValue | undefined)[]> =>
     readEach(
@@ -203,11 +232,7 @@ async function freeLostSlots(context: MaintenanceContext, revision: bigint): Pro
   const keepsSlot = (kv: KeyValue): boolean =>
     layout.parse(toText(kv.key))?.role !== 'delayed' || delayIn(layout, kv)?.slot !== undefined;
   const busy = new Set<string>();
-  for await (const slots of scan(connection.store, prefix(layout.slots), {
-    pageSize: perRequest,
-    revision,
-    signal,
-  })) {
+  for await (const slots of scan(connection.store, range, { pageSize: perRequest, revision, signal })) {
     const ids = slots.flatMap(({ value }) =>
       ifReadable(() => layout.job(toText(value))) ? [toText(value)] : [],
     );

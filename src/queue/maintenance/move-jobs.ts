@@ -3,7 +3,7 @@ import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
+import { chunks, type Move, type Sized, splitForTransactions } from '../model/batch.js';
 import { floorsIn, lanesOf, type Position, readFloors } from '../model/floors.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';
@@ -112,10 +112,4 @@ export function skipBadJob(context: MaintenanceContext, subject: string): (error
     if (isConclaveError(error) && !isConclaveError(error, 'CONFLICT', 'INVALID_REQUEST')) throw error;
     reportRetry(context, subject, error);
   };
-}
-
-export function chunks<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
-  return Array.from({ length: Math.ceil(items.length / size) }, (_, i) =>
-    items.slice(i * size, (i + 1) * size),
-  );
 }

@@ -4,17 +4,17 @@ import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
-import { jobsPerTransaction } from '../model/batch.js';
+import { chunks, jobsPerTransaction } from '../model/batch.js';
 import { waitingAt, type WaitingLocation } from '../model/location.js';
 import { transition } from '../model/transition.js';
 import {
   bodiesPerRead,
   bytesOf,
-  chunks,
   discard,
   ifReadable,
   moveJobs,
   type PlannedMove,
+  readEach,
   withBodies,
 } from './move-jobs.js';
 import type { Loop, Pass } from './reconcile.js';
@@ -136,24 +136,34 @@ class DelayedPromotion {
   }
 
   async #correctSkew(): Promise<void> {
-    const { connection, layout, signal } = this.#loop.context;
-    const jobs = [...this.#skewed.values()];
+    const { connection, signal } = this.#loop.context;
+    const jobs = new Map(this.#skewed);
     this.#skewed.clear();
-    // The target has no `delayMs`, so the job is not corrected again, however late the watch reports it.
-    const correct = (): Promise<boolean> =>
-      this.#move(jobs, (from) => ({
-        build: () =>
-          transition(layout, {
-            cause: 'correctDueTime',
-            from,
-            to: { kind: 'delayed', runAt: from.runAt ?? 0 },
-          }),
-      }));
     // Retried here, because the corrected times would be lost if the task restarted.
-    await retry(connection.runtime, correct, {
+    await retry(connection.runtime, () => this.#correct(jobs), {
       signal,
       shouldRetry: (error) => !signal.aborted && isUnavailableOrUnknown(error),
     });
+  }
+
+  async #correct(jobs: ReadonlyMap<string, WaitingLocation>): Promise<void> {
+    const { context } = this.#loop;
+    // The target has no `delayMs`, so the job is not corrected again, however late the watch reports it.
+    const areMoved = await this.#move([...jobs.values()], (from) => ({
+      build: () =>
+        transition(context.layout, {
+          cause: 'correctDueTime',
+          from,
+          to: { kind: 'delayed', runAt: from.runAt ?? 0 },
+        }),
+    }));
+    if (areMoved) return;
+    // A job that is still at its key was changed without a new due time, so it still needs the correction.
+    const reads = [...jobs.values()].map(({ key }) => get(key));
+    for (const job of this.#decode((await readEach(context, reads)).flatMap((kv) => kv ?? []))) {
+      if (!this.#skewed.has(job.id)) this.#skewed.set(job.id, { ...job, runAt: jobs.get(job.id)?.runAt });
+      this.#loop.retry();
+    }
   }
 
   /** Reads bodies only if a record lacks the priority, as in older releases. @returns false after a conflict */

@@ -1,12 +1,12 @@
 import { isConclaveError } from '../../base/errors.js';
 import { get } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
+import { chunks } from '../model/batch.js';
 import { runningAt, type RunningLocation } from '../model/location.js';
 import { transition } from '../model/transition.js';
 import {
   bodiesPerRead,
   bytesOf,
-  chunks,
   discard,
   ifReadable,
   moveJobs,

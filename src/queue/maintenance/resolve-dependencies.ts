@@ -2,7 +2,7 @@ import { toText } from '../../base/bytes.js';
 import { compare, get, prefix, put, remove } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
-import { atomically, type Move } from '../model/batch.js';
+import { atomically, chunks, type Move } from '../model/batch.js';
 import { idIn } from '../model/lane.js';
 import { isFinished } from '../model/prerequisites.js';
 import type { HeldRecord } from '../model/records.js';
@@ -13,7 +13,6 @@ import { DependencyGraph, type Dependent } from './dependency-graph.js';
 import {
   bodiesPerRead,
   bytesOf,
-  chunks,
   discard,
   moveJobs,
   type PlannedMove,

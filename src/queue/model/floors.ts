@@ -25,7 +25,7 @@ export interface Floors extends Move {
 
 /** Returns the distinct lanes that jobs pass through: the lane of their group, if any, then a ready lane. */
 export function lanesOf(layout: QueueLayout, jobs: readonly Routing[]): readonly Lane[] {
-  return distinct(jobs.flatMap((job) => [firstLaneOf(layout, job), layout.ready.lane(job.priority)]));
+  return distinctLanes(jobs.flatMap((job) => [firstLaneOf(layout, job), layout.ready.lane(job.priority)]));
 }
 
 export function firstLaneOf(layout: QueueLayout, { priority, group }: Routing): Lane {
@@ -38,7 +38,7 @@ export async function readFloors(
   all: readonly Lane[],
   options: { readonly signal?: AbortSignal } = {},
 ): Promise<Floors> {
-  const lanes = distinct(all);
+  const lanes = distinctLanes(all);
   const { revision, results } = await readTogether(store, floorReads(lanes), options);
   return floorsIn(lanes, results, revision);
 }
@@ -62,7 +62,7 @@ export function floorsIn(lanes: readonly Lane[], results: readonly GetResult[], 
  * a later job is already waiting, or if a lane has no floor.
  */
 export function assumedFloors(layout: QueueLayout, jobs: readonly Routing[], revision: bigint): Floors {
-  const firstLanes = distinct(jobs.map((job) => firstLaneOf(layout, job)));
+  const firstLanes = distinctLanes(jobs.map((job) => firstLaneOf(layout, job)));
   return {
     // The floors come first: if one is too high, etcd does not need to visit the range below it.
     if: [
@@ -74,6 +74,6 @@ export function assumedFloors(layout: QueueLayout, jobs: readonly Routing[], rev
   };
 }
 
-function distinct(lanes: readonly Lane[]): readonly Lane[] {
+export function distinctLanes(lanes: readonly Lane[]): readonly Lane[] {
   return [...new Map(lanes.map((lane) => [lane.prefix, lane])).values()];
 }

@@ -155,7 +155,7 @@ export function isSameTiming(a: ScheduleRecord, b: ScheduleRecord): boolean {
   return a.since === b.since && isSameJson(a.timing, b.timing);
 }
 
-/** Compares by JSON text. The key order is stable, because the stored value was parsed from such a text. */
+/** Compares by JSON text. The key order is stable, because the stored value was parsed from such a string. */
 function isSameJson(a: unknown, b: unknown): boolean {
   return JSON.stringify(a) === JSON.stringify(b);
 }

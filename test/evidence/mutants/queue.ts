@@ -158,7 +158,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: concurrent replacements are not coalesced',
     file: 'src/queue/enqueue/enqueuer.ts',
-    find: 'shared.#coalesce(jobs) ?? ',
+    find: 'shared.#coalesce(jobs, this.#creator) ?? ',
     replace: '',
     test: 'replace-coalesced',
   },
@@ -175,6 +175,20 @@ export const queueMutants: readonly Mutant[] = [
     find: 'if (turn?.earlier) await turn.earlier;',
     replace: '',
     test: 'replace-call-order',
+  },
+  {
+    name: 'queue: a call gets the size limit of an earlier call in its batch',
+    file: 'src/queue/enqueue/enqueuer.ts',
+    find: '(batch[0] ?? call).creator.maxSize !== call.creator.maxSize || ',
+    replace: '',
+    test: 'own-max-size',
+  },
+  {
+    name: 'queue: replacements with different size limits are coalesced',
+    file: 'src/queue/enqueue/enqueuer.ts',
+    find: 'call.creator.maxSize !== maxSize',
+    replace: 'maxSize < 0',
+    test: 'own-max-size',
   },
   {
     name: 'queue: a replaced job keeps the backoff of its old value',
@@ -289,6 +303,20 @@ export const queueMutants: readonly Mutant[] = [
     test: 'ack-other-next',
   },
   {
+    name: 'queue: the floors of next jobs exceed the operations of a transaction',
+    file: 'src/queue/enqueue/next-job.ts',
+    find: 'chunks(floors.then, jobsPerTransaction)',
+    replace: 'chunks(floors.then, 1)',
+    test: 'next-operations',
+  },
+  {
+    name: 'queue: an ack that is too large is sent',
+    file: 'src/queue/enqueue/next-job.ts',
+    find: 'bytes > maxRequestBytes',
+    replace: 'bytes > 2 * maxRequestBytes',
+    test: 'next-bytes',
+  },
+  {
     name: 'queue: a cancel fails if it cannot store the outcome while etcd is over quota',
     file: 'src/queue/manage/cancel.ts',
     find: 'if (!isSpaceExceeded(error)) throw error;',
@@ -356,6 +384,20 @@ export const queueMutants: readonly Mutant[] = [
     find: ' || delayIn(layout, kv)?.slot !== undefined',
     replace: '',
     test: 'queue-delayed-slot',
+  },
+  {
+    name: 'queue: a lost slot stays occupied while the key counts do not change',
+    file: 'src/queue/maintenance/check-groups.ts',
+    find: 'if (slots[0]) await',
+    replace: 'if (slots[0] && revision < 0n) await',
+    test: 'slot-rotation',
+  },
+  {
+    name: 'queue: a change loses the correction of a skewed due time',
+    file: 'src/queue/maintenance/promote-delayed.ts',
+    find: 'if (areMoved) return;',
+    replace: 'if (areMoved || jobs.size > 0) return;',
+    test: 'skew-after-change',
   },
   {
     name: 'queue: the floor of a job that was delayed during the removal is not restored',
@@ -675,9 +717,9 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: a job is enqueued even though its id already exists',
-    file: 'src/queue/enqueue/enqueue-op.ts',
-    find: 'txn({ ...move, else:',
-    replace: 'txn({ ...move, if: [], else:',
+    file: 'src/queue/enqueue/job-creator.ts',
+    find: 'txn({ ...enqueueMove(context, job, to), else:',
+    replace: 'txn({ ...enqueueMove(context, job, to), if: [], else:',
     simulation: { workload: 'queue', size: 'micro', seed: 2, rule: 'I5' },
   },
   {
