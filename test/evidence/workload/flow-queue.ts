@@ -13,6 +13,7 @@ const jobs = new Jobs('f', { keepMs, ...limits, backoff: { minMs: 40, maxMs: 200
 // guarantees.md: no-job-lost
 export const flowQueue: Workload = {
   name: 'flow-queue',
+  weight: 2,
   sometimes: ['queue.released', 'back from the dead', 'nack: ok', 'lost'],
 
   async turn(desk) {

@@ -17,6 +17,7 @@ const followers = new WeakSet<Conclave>();
 // guarantees.md: no-job-lost
 export const managedQueue: Workload = {
   name: 'managed-queue',
+  weight: 2,
   sometimes: [
     'pause: ok',
     'cancelled while it ran',

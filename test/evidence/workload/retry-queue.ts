@@ -10,6 +10,7 @@ const jobs = new Jobs('r', { keepMs, ...limits, backoff: { minMs: 40, maxMs: 200
 // guarantees.md: no-job-lost
 export const retryQueue: Workload = {
   name: 'retry-queue',
+  weight: 2,
   sometimes: ['nack: ok', 'nack: HOLD_LOST', 'queue.promoted', 'queue.reclaimed', 'lost'],
 
   async turn(desk) {

@@ -16,6 +16,7 @@ const written = 'app/shard/';
 /** Clients join sharded work for a while, and write a key for each shard that they own. */
 export const shards: Workload = {
   name: 'shards',
+  weight: 2,
   clients: 3,
   sometimes: ['run: ok', 'begin', 'lost', 'write: ok', 'shards.planned'],
 
