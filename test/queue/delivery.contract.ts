@@ -126,6 +126,19 @@ export function deliveryContract(stage: Stage): void {
     },
   );
 
+  it('is acknowledged together with 40 grouped jobs for 40 new queues', async () => {
+    const { one, name } = pairOn(stage);
+    await one.enqueue('x', { id: 'x', group: 'g' });
+    const delivery = await one.receive();
+    const queues = Array.from({ length: 40 }, (_, n) => stage.one.queue(`${name}/${n}`));
+    const next = queues.map((queue) => queue.nextJob('y', { id: 'y', group: 'g', reuseId: true }));
+
+    await delivery.ack('done', { next });
+
+    const jobs = await Promise.all(queues.map((queue) => queue.get('y')));
+    expect(jobs.map((job) => job?.state)).toEqual(queues.map(() => 'grouped'));
+  });
+
   it('reports progress that other processes can see', async () => {
     const { one, other } = pairOn(stage);
     const { id } = await one.enqueue('x');
