@@ -147,6 +147,16 @@ export class Delivery<T = unknown> extends Hold {
     return this.over.aborted && !this.#decision.isByHandler;
   }
 
+  /** Aborts when the job is canceled or timed out, or is lost while `handle` runs. @internal */
+  get unwanted(): Cancellation {
+    return this.#unwanted;
+  }
+
+  /** The job as it was claimed. @internal */
+  get job(): OwnedJob {
+    return this.#job;
+  }
+
   /** The timeout of the attempt. @internal */
   get timeoutMs(): number {
     return this.#timeoutMs;

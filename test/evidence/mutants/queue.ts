@@ -87,7 +87,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: a failed settlement stops the worker',
-    file: 'src/queue/worker/work.ts',
+    file: 'src/queue/worker/supervisor.ts',
     find: "if (delivery && !isConclaveError(error, 'AUTH', 'CLOSED', 'SESSION_LOST')) return false;",
     replace: '',
     test: 'work-settle-error',

@@ -1,0 +1,119 @@
+import { report } from '../../base/diagnostics.js';
+import { isConclaveError } from '../../base/errors.js';
+import { inOwnContext } from '../../base/in-own-context.js';
+import { outsideCallbacks } from '../../base/outside-callbacks.js';
+import { keepProcessAlive } from '../../base/runtime.js';
+import { abortWith, checkTimeout, raceSignal, settledWithin, Wait } from '../../base/wait.js';
+import { isTransient } from '../../hold/is-transient.js';
+import { checkRate, type Rate, TokenSupply } from '../../hold/token-supply.js';
+import { isSpaceExceeded } from '../../store/request/outcome.js';
+import type { QueueContext } from '../model/context.js';
+import type { Delivery } from './delivery.js';
+
+export const defaultDrainTimeoutMs = 10_000;
+
+/** The minimum interval between reports that etcd is over quota, unless a job was claimed in between. */
+const quotaReportMs = 60_000;
+
+/** See `WorkOptions`. */
+interface SupervisorOptions {
+  readonly rate?: Rate;
+  readonly signal?: AbortSignal | undefined;
+  readonly drainTimeoutMs?: number;
+  readonly onError?: (error: unknown, delivery?: Delivery) => void;
+}
+
+/** Starts, stops and drains the loops of one `work` or `workBatches` call, and handles their errors. */
+export class Supervisor {
+  /** Aborts with the caller's signal, on close, or with an error that stops all loops. */
+  readonly stop: AbortController = new AbortController();
+  readonly drainTimeoutMs: number;
+  /** Undefined if the worker has no `rate`. */
+  readonly tokens: TokenSupply | undefined;
+  readonly #context: QueueContext;
+  readonly #options: SupervisorOptions;
+  readonly #title: string;
+  #quotaReportedAt = -Infinity;
+
+  /** @throws TypeError, RangeError for an invalid option */
+  constructor(context: QueueContext, options: SupervisorOptions, title: string) {
+    const { connection, layout } = context;
+    const { rate, drainTimeoutMs = defaultDrainTimeoutMs, onError } = options;
+    this.#context = context;
+    this.#options = options;
+    this.#title = title;
+    this.drainTimeoutMs = checkTimeout(drainTimeoutMs, 'drainTimeoutMs');
+    if (onError !== undefined && typeof onError !== 'function')
+      throw new TypeError('onError must be a function');
+    const supply = { prefix: layout.rate, title: `${layout.title}: rate` };
+    if (rate !== undefined) this.tokens = new TokenSupply(connection, checkRate(rate, supply.title), supply);
+  }
+
+  /** Starts the loops, which must end after `stop` aborts, and waits up to `drainTimeoutMs` for that. */
+  async run(start: () => readonly Promise<void>[]): Promise<void> {
+    const { connection } = this.#context;
+    const { signal } = this.#options;
+    connection.closing.throwIfAborted();
+    if (signal?.aborted) return;
+
+    const { runtime } = connection;
+    const lifetime = Wait.start(runtime, { signal }, this.#title);
+    const keepAlive = keepProcessAlive(runtime);
+    lifetime.abortOn(connection.closing);
+    abortWith(this.stop, lifetime.signal);
+    const loops = start();
+    try {
+      await raceSignal(Promise.all(loops), this.stop.signal);
+    } catch (error) {
+      // A handler that outlasts this wait still settles its job. `close` may cut the wait short.
+      const drained = raceSignal(Promise.allSettled(loops), connection.closed);
+      await settledWithin(runtime, drained, this.drainTimeoutMs);
+      if (!signal?.aborted || error !== signal.reason) throw error;
+    } finally {
+      keepAlive.cancel();
+      lifetime.end();
+    }
+  }
+
+  /** Records that a job was claimed, so etcd is not over quota. */
+  claimed(): void {
+    this.#quotaReportedAt = -Infinity;
+  }
+
+  /** Handles an error of claiming or settling: stops the worker if it is fatal, and reports it otherwise. */
+  stopOrReport(error: unknown, delivery?: Delivery): void {
+    if (this.#isFatal(error, delivery)) this.stop.abort(error);
+    else this.report(error, delivery);
+  }
+
+  /** Reports an error after which the worker keeps waiting for a job. */
+  reportWhileWaiting(error: unknown): void {
+    if (isSpaceExceeded(error)) {
+      const now = this.#context.connection.runtime.now();
+      if (now - this.#quotaReportedAt < quotaReportMs) return;
+      this.#quotaReportedAt = now;
+    }
+    outsideCallbacks(() => this.report(error));
+  }
+
+  /** Publishes a failed attempt on its diagnostics channel. */
+  publishFailure(error: unknown, { id, attempt }: Delivery): void {
+    report('conclave:job-failed', () => ({ queue: this.#context.layout.title, id, attempt, error }));
+  }
+
+  /** Calls `onError`, and stops the worker if that throws. */
+  report(error: unknown, delivery?: Delivery): void {
+    const { onError } = this.#options;
+    try {
+      inOwnContext(() => onError?.(error, delivery));
+    } catch (thrown) {
+      this.stop.abort(thrown);
+    }
+  }
+
+  /** Checks whether an error stops the worker. An error that concerns only one delivery never does. */
+  #isFatal(error: unknown, delivery: Delivery | undefined): boolean {
+    if (delivery && !isConclaveError(error, 'AUTH', 'CLOSED', 'SESSION_LOST')) return false;
+    return !isTransient(this.#context.connection, error, 'HOLD_LOST', 'CONFLICT');
+  }
+}
