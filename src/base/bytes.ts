@@ -2,14 +2,22 @@
 export type Bytes = string | Uint8Array;
 
 const encoder = new TextEncoder();
-/** A reusable buffer for encoding short strings. */
-const scratch = new Uint8Array(256);
 // Without `ignoreBOM`, a leading U+FEFF is dropped, and two different keys decode to the same string.
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
+ * Short keys and values are consecutive views of a shared slab, as in Node's pool of Buffers. An array of more
+ * than 64 bytes would otherwise allocate off-heap memory, which takes five times as long as encoding it.
+ */
+const slabBytes = 8_192;
+const maxPooledLength = 512;
+let memory = new ArrayBuffer(slabBytes);
+let slab = Buffer.from(memory);
+let usedBytes = 0;
+
+/**
  * Converts a key or value to bytes. Always returns a copy, because the caller may reuse its buffer while a
- * retried request or a resumed watch still needs the bytes.
+ * retried request or a resumed watch still needs the bytes. The copy may be a view of a larger buffer.
  *
  * @param minLength 1 for keys
  * @throws TypeError unless the value is a `Uint8Array` or a string without lone surrogates
@@ -18,13 +26,30 @@ export function toBytes(value: Bytes, what = 'value', minLength = 0): Uint8Array
   if (typeof value !== 'string' && !(value instanceof Uint8Array))
     throw new TypeError(`${what} must be a string or Uint8Array`);
   if (value.length < minLength) throw new TypeError(`${what} must not be empty`);
-  if (typeof value !== 'string') return new Uint8Array(value);
+  if (typeof value !== 'string') {
+    if (value.length > maxPooledLength) return new Uint8Array(value);
+    reserve(value.length);
+    slab.set(value, usedBytes);
+    return take(value.length);
+  }
   // A lone surrogate would silently become U+FFFD, so two different keys could collide.
   if (!value.isWellFormed()) throw new TypeError(`${what} contains a lone surrogate`);
-  // Short strings go through `scratch`. `encode` allocates off-heap memory on every call, which is four times
-  // slower.
-  const { read, written } = encoder.encodeInto(value, scratch);
-  return read === value.length ? scratch.slice(0, written) : encoder.encode(value);
+  if (value.length > maxPooledLength) return encoder.encode(value);
+  reserve(3 * value.length); // a UTF-16 code unit takes at most three bytes
+  return take(slab.write(value, usedBytes));
+}
+
+function reserve(bytes: number): void {
+  if (usedBytes + bytes <= slab.length) return;
+  memory = new ArrayBuffer(slabBytes);
+  slab = Buffer.from(memory);
+  usedBytes = 0;
+}
+
+function take(bytes: number): Uint8Array {
+  const view = new Uint8Array(memory, usedBytes, bytes);
+  usedBytes += bytes;
+  return view;
 }
 
 /** Decodes bytes as UTF-8. Malformed sequences become U+FFFD. */

@@ -23,6 +23,7 @@ export type LineFolder =
 export type Place = string | { readonly path: string };
 
 const maxNameBytes = 512;
+const needsNoEscaping = /^[\w.-]+$/;
 
 /**
  * @throws TypeError unless the namespace is a non-empty, well-formed string without a leading or trailing "/"
@@ -150,6 +151,7 @@ function pathOf(place: Place): string {
 
 export function encodeName(name: string): string {
   if (typeof name !== 'string' || name === '') throw new TypeError('name must be a non-empty string');
+  if (name.length <= maxNameBytes && needsNoEscaping.test(name)) return name;
   if (!name.isWellFormed()) throw new TypeError('name contains a lone surrogate');
   const encoded = encodeURIComponent(name);
   if (encoded.length > maxNameBytes)
@@ -162,6 +164,7 @@ export function encodeName(name: string): string {
  * returned as is.
  */
 export function decodeName(encoded: string): string {
+  if (!encoded.includes('%')) return encoded;
   try {
     return decodeURIComponent(encoded);
   } catch {

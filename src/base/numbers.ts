@@ -46,6 +46,7 @@ export function checkIntegerRange(
 
 /** etcd uses signed 64-bit integers. A larger value would be silently truncated when it is encoded. */
 const maxInt64 = 2n ** 63n - 1n;
+const minInt64 = -(2n ** 63n);
 
 /**
  * Returns the value if it fits in a signed 64-bit integer.
@@ -54,7 +55,7 @@ const maxInt64 = 2n ** 63n - 1n;
  */
 export function checkInt64(value: bigint, what: string): bigint {
   if (typeof value !== 'bigint') throw new TypeError(`${what} must be a bigint`);
-  if (value > maxInt64 || value < -maxInt64 - 1n)
+  if (value > maxInt64 || value < minInt64)
     throw new RangeError(`${what} must fit in a signed 64-bit integer, got ${value}`);
   return value;
 }

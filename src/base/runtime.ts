@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto';
+import { randomFillSync } from 'node:crypto';
 import type { Signal } from './cancellation.js';
 import type { Probe } from './probes.js';
 import { whenAborted } from './when-aborted.js';
@@ -109,7 +109,7 @@ export const systemRuntime: Runtime = {
   },
   random: () => Math.random(),
   id: () => {
-    const id = randomBytes(8).readBigUInt64BE() & 0x7fff_ffff_ffff_ffffn;
+    const id = random64() >> 1n;
     return id === 0n ? 1n : id;
   },
   probe: () => {},
@@ -121,6 +121,15 @@ export const systemRuntime: Runtime = {
   afterArrivals: (callback) => void realSetImmediate(callback),
   afterThisTurn: (callback) => void realSetImmediate(callback),
 };
+
+/** Filled in bulk, because a call to the random number generator costs more than the rest of creating a job. */
+const entropy = new BigUint64Array(128);
+let unusedEntropy = 0;
+
+function random64(): bigint {
+  if (unusedEntropy === 0) unusedEntropy = randomFillSync(entropy).length;
+  return entropy[--unusedEntropy] ?? 0n;
+}
 
 /**
  * Returns the time on the shared clock at which this thread's `systemRuntime.now()` was 0. The result may be

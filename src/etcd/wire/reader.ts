@@ -11,7 +11,8 @@ export class Reader {
   #type = 0;
 
   constructor(bytes: Uint8Array) {
-    this.#bytes = bytes;
+    // Not a Buffer, whose `slice` shares memory and whose `subarray` is slow.
+    this.#bytes = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#end = bytes.length;
   }
 
@@ -63,16 +64,20 @@ export class Reader {
   }
 
   int64(): bigint {
-    return BigInt.asIntN(64, this.uint64());
+    const value = this.uint64();
+    return value <= maxInt64 ? value : BigInt.asIntN(64, value);
   }
 
   /** Reads bytes as a copy. With a view, even a small key would keep the whole message in memory. */
   bytes(): Uint8Array {
-    return new Uint8Array(this.#view());
+    const end = this.#endOfValue();
+    const copy = this.#bytes.slice(this.#at, end);
+    this.#at = end;
+    return copy;
   }
 
   text(): string {
-    return decoder.decode(this.#view());
+    return decoder.decode(this.bytes());
   }
 
   /** Reads the nested message in the current field with `read`. */
@@ -109,14 +114,6 @@ export class Reader {
     }
   }
 
-  /** Returns a view of a length-delimited value. */
-  #view(): Uint8Array {
-    const end = this.#endOfValue();
-    const view = this.#bytes.subarray(this.#at, end);
-    this.#at = end;
-    return view;
-  }
-
   /** Consumes the length prefix of a value and returns the offset at which the value ends. */
   #endOfValue(): number {
     if (this.#type !== lengthDelimited) throw this.#unexpected(lengthDelimited);
@@ -132,6 +129,11 @@ export class Reader {
 
   /** Reads a varint. The result is exact below 2^53. */
   #varint(): number {
+    const first = this.#bytes[this.#at] ?? 0;
+    if (first < 0x80 && this.#at < this.#end) {
+      this.#at++;
+      return first;
+    }
     let value = 0;
     for (let scale = 1; this.#at < this.#end; scale *= 0x80) {
       if (scale > maxScale) throw new MalformedMessage('a varint is longer than 64 bits');
@@ -169,3 +171,4 @@ const decoder = new TextDecoder();
 const maxDepth = 1_000;
 /** The weight of the tenth byte of a varint, the last one that a 64-bit value can have. */
 const maxScale = 2 ** 63;
+const maxInt64 = 2n ** 63n - 1n;

@@ -64,35 +64,45 @@ export class Writer {
    * protobuf default.
    */
   integer(field: number, value: number | bigint): void {
-    if (Number(value) !== 0) this.integerOrZero(field, value);
+    if (value !== 0 && value !== 0n) this.integerOrZero(field, value);
   }
 
   /** Writes an integer even if it is 0, for `oneof` and repeated fields. */
   integerOrZero(field: number, value: number | bigint): void {
-    if (value >= 0 && value <= Number.MAX_SAFE_INTEGER) this.#number(field, varint, Number(value));
+    const number = Number(value);
+    if (number >= 0 && number <= Number.MAX_SAFE_INTEGER) this.#number(field, varint, number);
     else this.#longNumber(field, BigInt.asUintN(64, BigInt(value)));
   }
 
   /** Writes a varint (the value or the length of a field), preceded by the field's tag. */
   #number(field: number, type: number, value: number): void {
     if (this.#start < maxNumberBytes) this.#grow(maxNumberBytes);
-    let unit = 1;
-    while (value >= unit * 0x80) unit *= 0x80;
-    // The last byte has no continuation bit.
-    for (let mark = 0; unit >= 1; unit /= 0x80, mark = 0x80)
-      this.#slab[--this.#start] = (Math.floor(value / unit) % 0x80) + mark;
+    if (value < 0x80) this.#slab[--this.#start] = value;
+    else this.#varint(value);
     const tag = field * 8 + type;
     if (tag >= 0x80) this.#slab[--this.#start] = Math.floor(tag / 0x80);
     this.#slab[--this.#start] = tag < 0x80 ? tag : (tag % 0x80) + 0x80;
   }
 
-  /** Like `#number`, for a value outside the safe integer range. The field number must be below 16. */
+  /** Writes a varint of at least `size` bytes. With `mark`, more bytes of the same varint follow it. */
+  #varint(value: number, size = 1, mark = 0): void {
+    let length = 1;
+    for (let limit = 0x80; value >= limit || length < size; limit *= 0x80) length++;
+    this.#start -= length;
+    let at = this.#start;
+    let rest = value;
+    for (; length > 1; length--, rest = Math.floor(rest / 0x80)) this.#slab[at++] = (rest & 0x7f) | 0x80;
+    this.#slab[at] = rest | mark;
+  }
+
+  /**
+   * Like `#number`, for a value outside the safe integer range, such as a lease ID. It is written in two halves
+   * that are safe integers. The field number must be below 16.
+   */
   #longNumber(field: number, value: bigint): void {
     if (this.#start < maxNumberBytes) this.#grow(maxNumberBytes);
-    let unit = 1n;
-    while (value >= unit * 0x80n) unit *= 0x80n;
-    for (let mark = 0; unit >= 1n; unit /= 0x80n, mark = 0x80)
-      this.#slab[--this.#start] = Number((value / unit) % 0x80n) + mark;
+    this.#varint(Number(value >> 28n));
+    this.#varint(Number(value & 0xfff_ffffn), 4, 0x80);
     this.#slab[--this.#start] = field * 8 + varint;
   }
 

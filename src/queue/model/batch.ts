@@ -13,7 +13,14 @@ export const noMove: Move = { if: [], then: [] };
 
 /** Combines moves so that either all of them apply or none does. */
 export function atomically(moves: readonly Move[]): Move {
-  return { if: moves.flatMap((move) => move.if), then: moves.flatMap((move) => move.then) };
+  // `flatMap` is ten times slower, and this runs for every job.
+  const compares: Compare[] = [];
+  const ops: Op[] = [];
+  for (const move of moves) {
+    for (const each of move.if) compares.push(each);
+    for (const op of move.then) ops.push(op);
+  }
+  return { if: compares, then: ops };
 }
 
 /** The number of jobs that fit in one transaction, given etcd's default limit of 128 operations. */

@@ -10,6 +10,7 @@ import {
   type Delay,
   encode,
   type EndRecord,
+  freshRecord,
   type HeldRecord,
   type JobBody,
   type JobRecord,
@@ -180,20 +181,22 @@ class Mover {
       states: ['running'],
       key,
       if: [],
-      then: [put(key, encode({ ...this.#record(this.#slot), ...run })), claim],
+      then: [put(key, encodeRunning(this.#record(this.#slot), run)), claim],
     };
   }
 
   finish(to: FinalTarget): Entry {
     const layout = this.#layout;
     const id = this.#id;
-    const bodyKeys = to.kind === 'absent' && to.keepsBody ? [] : [layout.job(id)];
-    const keys = isUnfinished(this.#job.from) ? [...bodyKeys, layout.placeOf(id), layout.cancelOf(id)] : [];
-    const then = [
-      ...keys.map((key) => remove(key)),
-      ...this.#freeSlotUnless(undefined),
-      ...this.#outcome(to),
-    ];
+    const { from } = this.#job;
+    const then: Op[] = [];
+    if (isUnfinished(from)) {
+      const running = from.state === 'running' ? from : undefined;
+      if (to.kind !== 'absent' || !to.keepsBody) then.push(remove(layout.job(id)));
+      if (!running?.hasNoPointer) then.push(remove(layout.placeOf(id)));
+      if (running?.cancelRevision !== 0n) then.push(remove(layout.cancelOf(id)));
+    }
+    then.push(...this.#freeSlotUnless(undefined), ...this.#outcome(to));
     return { states: [to.kind], key: undefined, if: [], then };
   }
 
@@ -251,6 +254,16 @@ class Mover {
     if (from.state !== 'delayed') return [remove(key)];
     return [txn({ if: [compare.value(key, '=', this.#id)], then: [remove(key)] })];
   }
+}
+
+/** The jobs of one claim share a `run`, and most of them have a fresh record. */
+const encodedRuns = new WeakMap<object, string>();
+
+function encodeRunning(record: JobRecord, run: object): string {
+  if (record !== freshRecord) return encode({ ...record, ...run });
+  let encoded = encodedRuns.get(run);
+  if (encoded === undefined) encodedRuns.set(run, (encoded = encode({ ...record, ...run })));
+  return encoded;
 }
 
 function slotAt(location: JobLocation): number | undefined {

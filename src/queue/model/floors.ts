@@ -25,7 +25,9 @@ export interface Floors extends Move {
 
 /** Returns the distinct lanes that jobs pass through: the lane of their group, if any, then a ready lane. */
 export function lanesOf(layout: QueueLayout, jobs: readonly Routing[]): readonly Lane[] {
-  return distinctLanes(jobs.flatMap((job) => [firstLaneOf(layout, job), layout.ready.lane(job.priority)]));
+  const lanes: Lane[] = [];
+  for (const job of jobs) lanes.push(firstLaneOf(layout, job), layout.ready.lane(job.priority));
+  return distinctLanes(lanes);
 }
 
 export function firstLaneOf(layout: QueueLayout, { priority, group }: Routing): Lane {
@@ -75,5 +77,7 @@ export function assumedFloors(layout: QueueLayout, jobs: readonly Routing[], rev
 }
 
 export function distinctLanes(lanes: readonly Lane[]): readonly Lane[] {
-  return [...new Map(lanes.map((lane) => [lane.prefix, lane])).values()];
+  const byPrefix = new Map<string, Lane>();
+  for (const lane of lanes) byPrefix.set(lane.prefix, lane);
+  return [...byPrefix.values()];
 }

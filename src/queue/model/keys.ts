@@ -136,10 +136,13 @@ export class QueueLayout {
 
   /** Returns the priority and group that the key of a `ready` or `grouped` job names. */
   laneIn(key: string): { readonly priority: number; readonly group?: string } {
-    const [, first = '', second] = key.slice(this.prefix.length).split('/');
-    return key.startsWith(this.grouped)
-      ? { priority: Number(second), group: decodeName(first) }
-      : { priority: Number(first) };
+    if (!key.startsWith(this.grouped)) {
+      const start = this.ready.prefix.length;
+      const end = key.indexOf('/', start);
+      return { priority: Number(key.slice(start, end < 0 ? undefined : end)) };
+    }
+    const [group = '', priority] = key.slice(this.grouped.length).split('/');
+    return { priority: Number(priority), group: decodeName(group) };
   }
 
   /** Returns the other keys of the job at a key, even if another application wrote it with an invalid id. */
@@ -260,6 +263,7 @@ function namesIn(key: string, prefix: string): readonly [string, string] {
 export class Lanes {
   readonly prefix: string;
   readonly floors: string;
+  readonly #lanes: (Lane | undefined)[] = [];
 
   constructor(prefix: string, floors: string) {
     this.prefix = prefix;
@@ -267,6 +271,6 @@ export class Lanes {
   }
 
   lane(priority: number): Lane {
-    return new Lane(this.prefix, this.floors, priority);
+    return (this.#lanes[priority] ??= new Lane(this.prefix, this.floors, priority));
   }
 }

@@ -53,9 +53,9 @@ export function leave(
 ): readonly Op[] {
   const { id } = from;
   if (!isUnfinished(from)) {
-    if (!isNamed && from.state === 'dead') return [remove(layout.deadOf(id))];
+    if (!isNamed) return from.state === 'dead' ? [remove(layout.deadOf(id))] : [];
     const keys = [layout.cancelledOf(id), ...(reusesId(rule) ? outcomeKeys(layout, id) : [])];
-    return isNamed ? keys.map((key) => remove(key)) : [];
+    return keys.map((key) => remove(key));
   }
   if (from.key === nextKey) return [];
   if (from.state === 'held') return [remove(from.key), remove(prefix(layout.endedFor(id)))];

@@ -72,6 +72,8 @@ export interface RunningLocation extends Unfinished {
     { readonly key: string; readonly createRevision: bigint; readonly kv?: KeyValue } | undefined;
   /** The create revision of the cancel marker, or 0 for none, if a transition must compare it. */
   readonly cancelRevision?: bigint;
+  /** The job is known to have no `placeOf` key, so finishing it need not delete one. */
+  readonly hasNoPointer?: boolean;
 }
 
 export interface DeadLocation extends Located {
@@ -112,9 +114,14 @@ export function waitingAt(
 ): WaitingLocation | undefined {
   const state = waitingStates.find((each) => key.startsWith(layout.prefixOf(each)));
   if (!state) return undefined;
-  const { delay, ...record } = kv ? recordIn(kv) : freshRecord;
-  const found = { id: idIn(key), state, key, modRevision: kv?.modRevision ?? 0n, record };
-  if (state === 'ready' || state === 'grouped') return { ...found, routing: layout.laneIn(key) };
+  const stored = kv ? recordIn(kv) : freshRecord;
+  const { delay } = stored;
+  const record = delay === undefined ? stored : withoutDelay(stored);
+  const id = idIn(key);
+  const modRevision = kv?.modRevision ?? 0n;
+  if (state === 'ready' || state === 'grouped')
+    return { id, state, key, modRevision, record, routing: layout.laneIn(key) };
+  const found = { id, state, key, modRevision, record };
   if (state === 'held') {
     const held: Partial<HeldRecord> = record;
     return { ...found, routing: routingOf(held), runAt: held.runAt };
@@ -123,6 +130,12 @@ export function waitingAt(
   const current: Partial<Delay> = delay?.until === runAt ? delay : {};
   const withDelay = current === delay ? { ...record, delay } : record;
   return { ...found, record: withDelay, routing: routingOf(current), runAt };
+}
+
+function withoutDelay(record: JobRecord): JobRecord {
+  const copy = { ...record };
+  delete copy.delay;
+  return copy;
 }
 
 /** Decodes a running job. @param claim undefined if the job has no claim */
@@ -145,7 +158,8 @@ export function withBody<Location extends WaitingLocation | RunningLocation>(
   kv: KeyValue | undefined,
 ): Location {
   const body = bodyIn(kv);
-  return { ...location, body, bodyRevision: kv?.modRevision ?? 0n, routing: body ?? location.routing };
+  const read = { body, bodyRevision: kv?.modRevision ?? 0n, routing: body ?? location.routing };
+  return Object.assign({}, location, read); // a spread with further fields is three times slower
 }
 
 export function deadAt(kv: KeyValue): DeadLocation {

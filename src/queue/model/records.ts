@@ -164,9 +164,13 @@ export const placeholderBody: JobBody = {
 
 /** Processes can share a queue as long as they use the same format. */
 const format = 1;
+/** The record of most jobs. */
+const encodedFreshRecord = JSON.stringify({ v: format, ...freshRecord });
 
 export function encode(content: object): string {
-  return JSON.stringify({ v: format, ...content });
+  if (content === freshRecord) return encodedFreshRecord;
+  const fields = JSON.stringify(content).slice(1); // copying the object to add a field would take as long
+  return `{"v":${format}${fields === '}' ? '' : ','}${fields}`;
 }
 
 /**
@@ -195,7 +199,8 @@ export function bodyIn(kv: KeyValue | undefined): JobBody | undefined {
 
 /** Returns a fresh record if another application overwrote the key. */
 export function recordIn(kv: KeyValue): JobRecord {
-  return { ...freshRecord, ...decode(kv) };
+  const isFresh = kv.value.length === encodedFreshRecord.length && toText(kv.value) === encodedFreshRecord;
+  return isFresh ? freshRecord : { ...freshRecord, ...decode(kv) };
 }
 
 export function deadIn(kv: KeyValue): DeadRecord | undefined {

@@ -87,7 +87,8 @@ function nextBody(rule: Rule, body: JobBody | undefined, request: Transition): J
     if (!request.body) throw new TypeError(`${request.cause} requires a body`);
     // Dependents refer to the id, so they also depend on the job that replaces this one.
     const hasDependents = isUnfinished(request.from) && body?.hasDependents;
-    return { ...request.body, ...(hasDependents && { hasDependents }), place: body?.place ?? '' };
+    // A spread with further fields is three times slower.
+    return Object.assign({}, request.body, hasDependents && { hasDependents }, { place: body?.place ?? '' });
   }
   if (!body) return undefined;
   if (rule.steps === 'add' && request.steps) return { ...body, steps: request.steps };
@@ -100,7 +101,8 @@ function nextBody(rule: Rule, body: JobBody | undefined, request: Transition): J
 
 /** Applies the columns `failures` and `because`. The fields that belong to a state are added by `enter`. */
 function nextRecord(rule: Rule, record: JobRecord, { failure, error }: Transition): JobRecord {
-  const next = { ...history(rule, record, failure), ...(error !== undefined && { error }) };
+  const kept = history(rule, record, failure);
+  const next = error === undefined ? kept : { ...kept, error };
   return rule.because ? { ...next, because: rule.because } : next;
 }
 
@@ -111,6 +113,8 @@ function history(
 ): JobRecord {
   if (effect === 'reset') return freshRecord;
   const { failures, crashes, error, errors, because } = record;
+  const hasHistory = failures !== 0 || crashes !== 0 || (error ?? errors ?? because) !== undefined;
+  if (effect === 'keep' && !hasHistory) return freshRecord;
   const kept = {
     failures,
     crashes,

@@ -1,3 +1,4 @@
+import { toText } from '../../base/bytes.js';
 import type { KeyRange } from './operations.js';
 
 /**
@@ -8,6 +9,9 @@ export type KeyText = string;
 
 /** Converts a key to `KeyText`. */
 export function keyText(key: Uint8Array): KeyText {
+  // Decoding is faster, and gives the same result if every byte is ASCII.
+  const text = toText(key);
+  if (text.length === key.length && !text.includes('\uFFFD')) return text;
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');
 }
 

@@ -48,7 +48,7 @@ export function prefixEnd(key: Uint8Array): Uint8Array {
   for (let i = key.length - 1; i >= 0; i--) {
     const byte = key[i] ?? 0xff;
     if (byte === 0xff) continue;
-    const end = new Uint8Array(key.subarray(0, i + 1)); // not `slice`, which shares memory when called on a Buffer
+    const end = toBytes(i === key.length - 1 ? key : key.subarray(0, i + 1));
     end[i] = byte + 1;
     return end;
   }
@@ -149,31 +149,22 @@ export interface TxnOp<
 
 export type Op = GetOp | PutOp | RemoveOp | TxnOp;
 
-const revisions = [
-  'revision',
-  'minModRevision',
-  'maxModRevision',
-  'minCreateRevision',
-  'maxCreateRevision',
-] as const;
-
 export function get(target: RangeLike, options: GetOptions = {}): GetOp {
   const { limit = 0, sort } = options;
-  for (const name of revisions) if (options[name] !== undefined) revisionOption(options[name], name);
-  return {
+  const op: GetOp = {
     kind: 'get',
     range: toRange(target),
     limit: checkIntegerRange(limit, 'limit', { min: 0 }),
-    revision: options.revision ?? 0n,
-    ...(sort && { sort: checkedSort(sort) }),
+    revision: revisionOption(options.revision, 'revision'),
     serializable: options.serializable ?? false,
     keysOnly: options.keysOnly ?? false,
     countOnly: options.countOnly ?? false,
-    minModRevision: options.minModRevision ?? 0n,
-    maxModRevision: options.maxModRevision ?? 0n,
-    minCreateRevision: options.minCreateRevision ?? 0n,
-    maxCreateRevision: options.maxCreateRevision ?? 0n,
+    minModRevision: revisionOption(options.minModRevision, 'minModRevision'),
+    maxModRevision: revisionOption(options.maxModRevision, 'maxModRevision'),
+    minCreateRevision: revisionOption(options.minCreateRevision, 'minCreateRevision'),
+    maxCreateRevision: revisionOption(options.maxCreateRevision, 'maxCreateRevision'),
   };
+  return sort ? Object.assign(op, { sort: checkedSort(sort) }) : op;
 }
 
 export function put(key: Bytes, value: Bytes, options: PutOptions = {}): PutOp {
@@ -228,23 +219,26 @@ function checkParts({
   if (![compares, then, otherwise].every(Array.isArray))
     throw new TypeError('if, then and else of a transaction must be arrays, such as [put(key, value)]');
   compares.forEach((each: unknown, i) => {
-    if (!hasField(each, 'target')) throw new TypeError(`if[${i}] must be a comparison built with compare.*`);
+    if (fieldsOf(each).target === undefined)
+      throw new TypeError(`if[${i}] must be a comparison built with compare.*`);
   });
-  for (const op of [...then, ...otherwise]) checkOp(op);
+  for (const op of then) checkOp(op);
+  for (const op of otherwise) checkOp(op);
 }
 
 /** @throws TypeError unless `op` has the shape of a value returned by `get`, `put`, `remove` or `txn` */
 export function checkOp(op: unknown): void {
-  const kind = hasField(op, 'kind') ? op.kind : undefined;
+  const fields = fieldsOf(op);
+  const { kind } = fields;
   const isValid =
-    (kind === 'put' && hasField(op, 'key') && hasField(op, 'value')) ||
-    ((kind === 'get' || kind === 'remove') && hasField(op, 'range')) ||
-    (kind === 'txn' && hasField(op, 'then'));
+    (kind === 'put' && 'key' in fields && 'value' in fields) ||
+    ((kind === 'get' || kind === 'remove') && 'range' in fields) ||
+    (kind === 'txn' && 'then' in fields);
   if (!isValid) throw new TypeError('an operation must be built with get(), put(), remove() or txn()');
 }
 
-function hasField<K extends string>(value: unknown, field: K): value is Record<K, unknown> {
-  return typeof value === 'object' && value !== null && field in value;
+function fieldsOf(value: unknown): { readonly kind?: unknown; readonly target?: unknown } {
+  return typeof value === 'object' && value !== null ? value : {};
 }
 
 export type CompareResult = '=' | '!=' | '<' | '>';
@@ -316,7 +310,8 @@ export function toRange(target: RangeLike): KeyRange {
   if (typeof target === 'string' || target instanceof Uint8Array) return { key: toBytes(target, 'key', 1) };
   if (typeof target !== 'object' || !(target.key instanceof Uint8Array))
     throw new TypeError('expected a key, or a range built with prefix(), range() or fromKey()');
-  return { key: toBytes(target.key, 'key', 1), ...(target.end && { end: toBytes(target.end, 'range end') }) };
+  const key = toBytes(target.key, 'key', 1);
+  return target.end ? { key, end: toBytes(target.end, 'range end') } : { key };
 }
 
 /**

@@ -69,7 +69,9 @@ export type OpResult = GetResult | PutResult | RemoveResult | TxnResult;
 
 /** Returns the key-value pairs of all reads among the results. */
 export function kvsOf(results: readonly OpResult[]): readonly KeyValue[] {
-  return results.flatMap((result) => (result.kind === 'get' ? result.kvs : []));
+  const kvs: KeyValue[] = [];
+  for (const result of results) if (result.kind === 'get') for (const kv of result.kvs) kvs.push(kv);
+  return kvs;
 }
 
 /** A result together with its response header. */

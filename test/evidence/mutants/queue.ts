@@ -144,7 +144,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a replacement forgets that the job has dependents',
     file: 'src/queue/model/transition.ts',
-    find: '...(hasDependents && { hasDependents }),',
+    find: 'hasDependents && { hasDependents }, ',
     replace: '',
     test: 'flow-over-quota',
   },
@@ -704,7 +704,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: the record of a canceled job outlives the next job with its id',
     file: 'src/queue/model/leave.ts',
-    find: 'return isNamed ? keys.map((key) => remove(key)) : [];',
+    find: 'return keys.map((key) => remove(key));',
     replace: 'return [];',
     test: 'queue-1',
   },

@@ -46,8 +46,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'etcd: a key shares memory with the whole response buffer',
     file: 'src/etcd/wire/reader.ts',
-    find: 'return new Uint8Array(this.#view());',
-    replace: 'return this.#view();',
+    find: 'this.#bytes.slice(this.#at, end)',
+    replace: 'this.#bytes.subarray(this.#at, end)',
     test: 'etcd-1',
   },
   {
