@@ -38,9 +38,14 @@ export function checkNamespace(namespace: string): string {
   return namespace;
 }
 
+/** Returns the prefix of all sessions and their messages. */
+export function sessionPrefix(namespace: string): string {
+  return `${namespace}/session/`;
+}
+
 /** Returns the key of a session. Messages to the session are stored under this key. */
 export function sessionKey(namespace: string, leaseId: bigint): string {
-  return `${namespace}/session/${leaseId.toString(16).padStart(16, '0')}`;
+  return sessionPrefix(namespace) + leaseId.toString(16).padStart(16, '0');
 }
 
 /**

@@ -25,7 +25,8 @@ export type Task = (loop: Loop) => Pass | Promise<Pass>;
  * Does the work that was pending when it was called. Work that arrives later waits for the next pass, so a
  * stream of events cannot keep a pass from finishing.
  *
- * @param isResync the periodic resync has just run, so it is time to retry the jobs that were skipped
+ * @param isResync the periodic resync is due, and the task's mirror, if any, has just been verified. It is
+ *   time to retry the jobs that were skipped.
  */
 export type Pass = (isResync: boolean) => Promise<void>;
 
@@ -112,6 +113,11 @@ export class Loop {
     this.#rearm?.();
   }
 
+  /** Requests a resync, and a pass after it, within this time. Each resync discards the earlier requests. */
+  resyncWithin(ms: number): void {
+    this.#resyncAt = Math.min(this.#resyncAt, this.context.connection.runtime.now() + ms);
+  }
+
   /** Requests a pass after a backoff, because a comparison failed. */
   retry(): void {
     const { runtime } = this.context.connection;
@@ -121,18 +127,22 @@ export class Loop {
 
   /**
    * Watches a prefix. Without `startRevision`, `onEvents` is first called with no events, when the watch
-   * starts.
+   * starts. `isCaughtUp` is false for events that are older than the revision at which etcd created the watch.
    *
    * @returns a function that cancels the watch
    */
   watch(
     start: string,
     options: { readonly startRevision?: bigint; readonly exclude?: readonly StoreEvent['type'][] },
-    onEvents: (events: readonly StoreEvent[], revision: bigint) => void,
+    onEvents: (events: readonly StoreEvent[], revision: bigint, isCaughtUp: boolean) => void,
   ): () => void {
+    let createdAt = 0n;
     const watch = this.context.connection.store.listen(prefix(start), options, {
-      created: (revision) => options.startRevision ?? onEvents([], revision),
-      events: (revision, events) => onEvents(events, revision),
+      created: (revision) => {
+        createdAt = revision;
+        if (options.startRevision === undefined) onEvents([], revision, true);
+      },
+      events: (revision, events) => onEvents(events, revision, revision >= createdAt),
       ended: () => this.#end(),
     });
     const cancel = (): void => {
@@ -160,7 +170,7 @@ export class Loop {
         if (kv) modRevisions.set(key, kv.modRevision);
         else modRevisions.delete(key);
       }
-      this.#resyncWithin(changes.length > 0 ? intervals.everyMs : intervals.whileEmptyMs);
+      this.resyncWithin(changes.length > 0 ? intervals.everyMs : intervals.whileEmptyMs);
       onChanges(changes, at);
     };
     this.#mirror = { ...intervals, prefix: start, modRevisions, verifiedAt: revision };
@@ -182,7 +192,7 @@ export class Loop {
         await pass(isResync);
         this.#conflicts = this.#hasConflict ? this.#conflicts + 1 : 0;
         this.#hasConflict = false;
-        if (this.#mirror && this.#conflicts === conflictsUntilResync) this.#resyncWithin(0);
+        if (this.#mirror && this.#conflicts === conflictsUntilResync) this.resyncWithin(0);
         await this.#sleep(startedAt);
       }
     } finally {
@@ -196,20 +206,16 @@ export class Loop {
    * stays open, because a new watch on an idle stream would need a new login.
    */
   async #isInSync(): Promise<boolean> {
+    this.#resyncAt = Infinity;
     const mirror = this.#mirror;
     if (!mirror) return true;
     const { connection, signal } = this.context;
     const options = { keysOnly: true, minModRevision: mirror.verifiedAt + 1n, signal };
-    this.#resyncAt = Infinity;
     const { header, kvs, count } = await connection.store.get(prefix(mirror.prefix), options);
     mirror.verifiedAt = header.revision;
-    this.#resyncWithin(count > 0 ? mirror.everyMs : mirror.whileEmptyMs);
+    this.resyncWithin(count > 0 ? mirror.everyMs : mirror.whileEmptyMs);
     const isKnown = (kv: KeyValue): boolean => mirror.modRevisions.get(toText(kv.key)) === kv.modRevision;
     return count === mirror.modRevisions.size && kvs.every(isKnown);
-  }
-
-  #resyncWithin(ms: number): void {
-    this.#resyncAt = Math.min(this.#resyncAt, this.context.connection.runtime.now() + ms);
   }
 
   /** Waits until a pass is due, or until the wall clock has jumped back before `since`. */

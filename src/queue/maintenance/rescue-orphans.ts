@@ -1,6 +1,5 @@
 import { isConclaveError } from '../../base/errors.js';
-import { get } from '../../store/model/operations.js';
-import type { KeyValue } from '../../store/model/results.js';
+import { get, type GetOp, prefix } from '../../store/model/operations.js';
 import { chunks } from '../model/batch.js';
 import { runningAt, type RunningLocation } from '../model/location.js';
 import { transition } from '../model/transition.js';
@@ -15,44 +14,47 @@ import {
   withBodies,
 } from './move-jobs.js';
 import type { Loop, MaintenanceContext, Pass } from './reconcile.js';
+import { ClaimWatch, unpaired } from './watch-claims.js';
 
 /**
- * Recovers the jobs of lost workers. One transaction writes both a running job and its claim, and a watch
- * delivers whole revisions, so a running job without a claim has lost its worker.
+ * Recovers the jobs of lost workers. One transaction writes both a running job and its claim, so a running
+ * job without a claim has lost its worker.
  */
 export async function rescueOrphans(loop: Loop): Promise<Pass> {
   const { context } = loop;
-  const { layout } = context;
-  const running = new Map<string, KeyValue>();
-  /** The key of each job's claim. */
-  const claims = new Map<string, string>();
   /** The ids of the jobs that the next pass checks. */
   const suspects = new Set<string>();
-  const orphanOf = (id: string): KeyValue | undefined => (claims.has(id) ? undefined : running.get(id));
-
-  await loop.mirror(layout.active, { everyMs: 60_000, whileEmptyMs: 600_000 }, (changes) => {
-    const ids = changes.map(({ key, kv }) => {
-      const { id = '', role } = layout.parse(key) ?? {};
-      if (role === 'claim') {
-        if (kv) claims.set(id, key);
-        else if (claims.get(id) === key) claims.delete(id);
-      } else if (kv) running.set(id, kv);
-      else running.delete(id);
-      return id;
-    });
-    for (const id of ids) if (orphanOf(id)) suspects.add(id);
-    if (suspects.size > 0) loop.wakeAt(0);
+  const claims = new ClaimWatch(loop, (id) => {
+    suspects.add(id);
+    loop.wakeAt(0);
   });
+  await claims.scan();
 
   return async (isResync) => {
-    const orphans = [...(isResync ? running.keys() : suspects)].flatMap((id) => orphanOf(id) ?? []);
+    if (isResync) await claims.scan();
+    const ids = [...suspects];
     suspects.clear();
+    const orphans = await orphansAmong(context, ids);
     if (orphans.length > 0) context.connection.runtime.probe('queue.orphans');
-    const jobs = orphans.flatMap((kv) => ifReadable(() => runningAt(kv, undefined)) ?? []);
-    for (const chunk of chunks(jobs, bodiesPerRead))
+    for (const chunk of chunks(orphans, bodiesPerRead))
       for (const id of await rescue(context, chunk)) suspects.add(id);
     if (suspects.size > 0) loop.retry();
   };
+}
+
+async function orphansAmong(
+  context: MaintenanceContext,
+  ids: readonly string[],
+): Promise<readonly RunningLocation[]> {
+  const { layout } = context;
+  const readsOf = (id: string): readonly GetOp[] => [
+    get(layout.activeOf(id)),
+    get(prefix(layout.claimsOf(id)), { keysOnly: true }),
+  ];
+  const reads = ids.flatMap((id) => ifReadable(() => readsOf(id)) ?? []);
+  const kvs = (await readEach(context, reads)).flatMap((kv) => kv ?? []);
+  const orphans = [...unpaired(layout, kvs, 'running').values()];
+  return orphans.flatMap((kv) => ifReadable(() => runningAt(kv, undefined)) ?? []);
 }
 
 /** @returns the ids of the jobs that changed after they were read */

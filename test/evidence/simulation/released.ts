@@ -32,7 +32,7 @@ function libraryOf(version: string): Library {
 }
 
 /** A World does not recognize the `Cancellation` class of another copy of the library. */
-function withStandardSignals(transport: Transport): Transport {
+export function withStandardSignals(transport: Transport): Transport {
   return {
     endpoints: transport.endpoints,
     unary: (endpoint, method, request, { signal, ...options }) =>

@@ -1,0 +1,102 @@
+import { toText } from '../../base/bytes.js';
+import { messageKey, sessionPrefix } from '../../base/keys.js';
+import { prefix } from '../../store/model/operations.js';
+import type { KeyValue, StoreEvent } from '../../store/model/results.js';
+import type { QueueLayout } from '../model/keys.js';
+import type { Loop, ResyncIntervals } from './reconcile.js';
+
+const intervals: ResyncIntervals = { everyMs: 60_000, whileEmptyMs: 600_000 };
+/** The number of events between two scans above which a queue is busy. A job causes four. */
+const maxQuietEvents = 400;
+
+/**
+ * Reports the jobs that may have lost their claim, without receiving an event for each job of a busy queue.
+ *
+ * It watches the running jobs until the queue turns out to be busy, and then the sessions. A lease and a
+ * force-release both delete claims in a revision that also changes a key under `session/`, so it returns to
+ * the running jobs from that revision. Each watch starts where the previous one stopped. A claim that is
+ * deleted in any other way while the sessions are watched is found by the next scan.
+ */
+export class ClaimWatch {
+  readonly #loop: Loop;
+  readonly #onSuspect: (id: string) => void;
+  /** The number of events since the last scan. */
+  #events = 0;
+  #cancel: (() => void) | undefined;
+
+  constructor(loop: Loop, onSuspect: (id: string) => void) {
+    this.#loop = loop;
+    this.#onSuspect = onSuspect;
+  }
+
+  /**
+   * Reads the keys of all running jobs, and watches them from there. This must be rare, because etcd also
+   * visits the keys of all jobs that ran since its last compaction.
+   */
+  async scan(): Promise<void> {
+    const { connection, layout, signal } = this.#loop.context;
+    const { header, kvs } = await connection.store.get(prefix(layout.active), { keysOnly: true, signal });
+    this.#report(kvs, 'running');
+    this.#loop.resyncWithin(kvs.length > 0 ? intervals.everyMs : intervals.whileEmptyMs);
+    // A quiet queue keeps its watch, because a new watch on an idle stream would need a new login.
+    const keepsWatch = this.#cancel !== undefined && !this.#isBusy;
+    this.#events = 0;
+    if (!keepsWatch) this.#watchJobs(header.revision + 1n);
+  }
+
+  get #isBusy(): boolean {
+    return this.#events > maxQuietEvents;
+  }
+
+  #watchJobs(startRevision: bigint): void {
+    const options = { startRevision, exclude: this.#isBusy ? (['put'] as const) : [] };
+    this.#switchTo(this.#loop.context.layout.active, options, (events, revision, isCaughtUp) => {
+      this.#report(keysOf(events, 'delete'), 'claim');
+      this.#report(keysOf(events, 'put'), 'running');
+      this.#loop.resyncWithin(intervals.everyMs);
+      this.#events += events.length;
+      // Catching up first covers all sessions that ended together, which would otherwise take a switch each.
+      if (this.#isBusy && isCaughtUp) this.#watchSessions(revision + 1n);
+    });
+  }
+
+  #watchSessions(startRevision: bigint): void {
+    const sessions = sessionPrefix(this.#loop.context.connection.namespace);
+    const mayDeleteClaims = ({ type, kv }: StoreEvent): boolean =>
+      type === 'delete' || toText(kv.key).includes(messageKey('', 'forced', ''), sessions.length);
+    this.#switchTo(sessions, { startRevision }, (events, revision) => {
+      if (events.some(mayDeleteClaims)) this.#watchJobs(revision);
+    });
+  }
+
+  #switchTo(...watch: Parameters<Loop['watch']>): void {
+    const cancelPrevious = this.#cancel;
+    this.#cancel = this.#loop.watch(...watch);
+    cancelPrevious?.();
+  }
+
+  #report(kvs: readonly KeyValue[], role: 'running' | 'claim'): void {
+    for (const id of unpaired(this.#loop.context.layout, kvs, role).keys()) this.#onSuspect(id);
+  }
+}
+
+/** Returns, by job id, the running jobs without their claim among these keys, or the claims without their job. */
+export function unpaired(
+  layout: QueueLayout,
+  kvs: readonly KeyValue[],
+  role: 'running' | 'claim',
+): ReadonlyMap<string, KeyValue> {
+  const found = new Map<string, KeyValue>();
+  const paired: string[] = [];
+  for (const kv of kvs) {
+    const key = layout.parse(toText(kv.key));
+    if (key?.role === role) found.set(key.id, kv);
+    else if (key) paired.push(key.id);
+  }
+  for (const id of paired) found.delete(id);
+  return found;
+}
+
+function keysOf(events: readonly StoreEvent[], type: StoreEvent['type']): readonly KeyValue[] {
+  return events.filter((event) => event.type === type).map(({ kv }) => kv);
+}
