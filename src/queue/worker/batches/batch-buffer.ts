@@ -1,0 +1,143 @@
+import { AsyncResource } from 'node:async_hooks';
+import { sleep } from '../../../base/runtime.js';
+import { whenAborted } from '../../../base/when-aborted.js';
+import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
+import type { QueueContext } from '../../model/context.js';
+import { StartToken } from '../at-rate.js';
+import type { Delivery } from '../delivery.js';
+import type { Supervisor } from '../supervisor.js';
+import type { Receive } from '../work.js';
+
+/** The maximum number of pending receives. It fills one claim and lets that claim read ahead for the next. */
+const maxPending = 100;
+
+interface Job<T> {
+  readonly delivery: Delivery<T>;
+  /** Reserved before the claim, and spent when the batch starts. */
+  readonly token: StartToken | undefined;
+}
+
+/** Claims jobs and keeps them until their batch starts. Their attempts and timeouts have not started yet. */
+export class BatchBuffer<T> {
+  readonly #context: QueueContext;
+  readonly #receive: Receive<T>;
+  readonly #supervisor: Supervisor;
+  readonly #onChange: () => void;
+  readonly #onError: (error: unknown) => void;
+  readonly #jobs: (Job<T> & { readonly arrivedAt: number })[] = [];
+  readonly #releases = new Set<Promise<void>>();
+  /** The number of jobs that are requested and have not arrived. */
+  #pending = 0;
+  /** Aborts the pending receives. */
+  #unneeded = new AbortController();
+  #failures = 0;
+
+  /** @param onChange called when a job has arrived or a receive has failed */
+  constructor(context: QueueContext, receive: Receive<T>, supervisor: Supervisor, onChange: () => void) {
+    this.#context = context;
+    this.#receive = receive;
+    this.#supervisor = supervisor;
+    this.#onChange = onChange;
+    // The consumer is shared, so it runs in the async context of whichever call started it.
+    this.#onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
+  }
+
+  get size(): number {
+    return this.#jobs.length;
+  }
+
+  /** When the oldest job arrived, or Infinity if there is none. */
+  get oldestAt(): number {
+    return this.#jobs[0]?.arrivedAt ?? Infinity;
+  }
+
+  /** Requests jobs until `size` of them are buffered or pending. */
+  fillTo(size: number): void {
+    while (this.#pending < Math.min(size - this.size, maxPending)) void this.#add(this.#claim());
+  }
+
+  /**
+   * Removes up to `count` jobs and returns those that may start, in queue order. Their rate limit tokens are
+   * spent, so nothing may be awaited before the handler starts.
+   */
+  take(count: number): Delivery<T>[] {
+    const now = this.#context.connection.runtime.wallNow();
+    const batch: Delivery<T>[] = [];
+    for (const job of this.#jobs.splice(0, count)) {
+      const { delivery, token } = job;
+      // An expired job is dead-lettered by its next claim.
+      const isExpired = now > (delivery.job.body.expiresAt ?? Infinity);
+      if (isExpired || delivery.isCancelled || !delivery.isHeld()) this.#release(job);
+      else if (!token || token.spend()) batch.push(delivery);
+      else void this.#add(this.#renewToken(delivery, token));
+    }
+    return batch.sort(inQueueOrder);
+  }
+
+  /** Stops claiming, and returns the buffered jobs to the queue. Never rejects. */
+  async clear(): Promise<void> {
+    this.#unneeded.abort();
+    this.#unneeded = new AbortController();
+    for (const job of this.#jobs.splice(0)) this.#release(job);
+    await Promise.all(this.#releases);
+  }
+
+  /** Buffers a job when it arrives, unless the buffer was cleared in the meantime. */
+  async #add(arriving: Promise<Job<T> | undefined>): Promise<void> {
+    const { signal } = this.#unneeded;
+    this.#pending++;
+    const job = await arriving;
+    this.#pending--;
+    if (job && signal.aborted) this.#release(job);
+    else if (job) this.#jobs.push({ ...job, arrivedAt: this.#context.connection.runtime.now() });
+    this.#onChange();
+  }
+
+  /** Claims a job. After an error, backs off and returns undefined. */
+  async #claim(): Promise<Job<T> | undefined> {
+    const { connection } = this.#context;
+    const supervisor = this.#supervisor;
+    const { signal } = this.#unneeded;
+    const token = supervisor.tokens && new StartToken(connection, supervisor.tokens);
+    try {
+      const delivery = await this.#receive({ signal }, { token, onError: this.#onError });
+      this.#failures = 0;
+      supervisor.claimed();
+      return { delivery, token };
+    } catch (error) {
+      token?.refund();
+      if (signal.aborted || supervisor.stop.signal.aborted) return undefined;
+      supervisor.stopOrReport(error);
+      const delayMs = backoffMs(connection.runtime, this.#failures++, restartBackoff);
+      await sleep(connection.runtime, delayMs, { signal }).catch(() => {});
+      return undefined;
+    }
+  }
+
+  /**
+   * Replaces an expired token. The job stays claimed, because the token of its next claim could expire too,
+   * for example if validation is slow.
+   */
+  async #renewToken(delivery: Delivery<T>, token: StartToken): Promise<Job<T> | undefined> {
+    const forget = whenAborted(this.#unneeded.signal, () => token.refund());
+    // A permanent error recurs in the next claim.
+    const isReserved = await token.reserve(() => {}).catch(() => false);
+    forget();
+    if (isReserved) return { delivery, token };
+    this.#release({ delivery, token });
+    return undefined;
+  }
+
+  #release({ delivery, token }: Job<T>): void {
+    token?.refund();
+    const released: Promise<void> = delivery[Symbol.asyncDispose]().then(() => {
+      this.#releases.delete(released);
+    });
+    this.#releases.add(released);
+  }
+}
+
+/** Claims return jobs in queue order, but an asynchronous schema delivers them in any order. */
+function inQueueOrder({ job: a }: Delivery, { job: b }: Delivery): number {
+  return b.body.priority - a.body.priority || (a.readyKey < b.readyKey ? -1 : 1);
+}

@@ -1,0 +1,105 @@
+import { Cancellation } from '../../../base/cancellation.js';
+import { inOwnContext } from '../../../base/in-own-context.js';
+import { raceSignal, withGrace } from '../../../base/wait.js';
+import { whenAborted } from '../../../base/when-aborted.js';
+import type { QueueContext } from '../../model/context.js';
+import type { Delivery } from '../delivery.js';
+import { FailJob } from '../fail-job.js';
+import type { Supervisor } from '../supervisor.js';
+
+/** The second argument of a batch handler. */
+export interface BatchContext {
+  /**
+   * Aborts when the worker is stopping, or when every job that the handler has not settled is canceled, lost
+   * or timed out. If that happens to only some of the jobs, only their own `delivery.signal` aborts.
+   */
+  readonly signal: AbortSignal;
+}
+
+/** The handler of `Queue.workBatches`. The array is never empty, and the return value is ignored. */
+export type BatchHandler<T> = (deliveries: readonly Delivery<T>[], batch: BatchContext) => unknown;
+
+export interface BatchRun<T> {
+  readonly context: QueueContext;
+  readonly supervisor: Supervisor;
+  readonly handler: BatchHandler<T>;
+  /** Called when the handler has finished or is abandoned, before its jobs are settled. */
+  readonly onHandled: () => void;
+}
+
+/**
+ * Runs the handler of one batch, and settles its jobs. Each job goes through `Delivery.handle` as in `work`,
+ * with a handler that only awaits the outcome of the batch. Never rejects.
+ */
+export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: BatchRun<T>): Promise<void> {
+  const { context, supervisor, handler, onHandled } = run;
+  const { signal: ending } = supervisor.stop;
+  const unwanted = whenAllUnwanted(deliveries);
+  let finish: (failure: Failure | undefined) => void = () => {};
+  const outcome = new Promise<Failure | undefined>((resolve) => (finish = resolve));
+  // The attempts start before the handler does, because it may settle a job immediately.
+  const settled = deliveries.map((delivery) => handleJob(delivery, outcome, supervisor));
+
+  const stopped = new Cancellation();
+  const forget = [ending, unwanted].map((cause) => whenAborted(cause, () => stopped.abort(cause.reason)));
+  const call = async (): Promise<void> => void (await handler(deliveries, { signal: stopped.signal }));
+  const grace = { signal: unwanted, graceMs: supervisor.drainTimeoutMs };
+  const failure = await withGrace(context.connection.runtime, grace, (abandoned) =>
+    raceSignal(inOwnContext(call), abandoned),
+  ).catch((error: unknown) => ({ error }));
+  for (const each of forget) each();
+  // As in `work`, a handler is expected to throw once it has been signaled to stop.
+  const isReported = failure && (!stopped.aborted || failure.error instanceof FailJob);
+  finish(failure ?? undefined);
+  onHandled();
+  await Promise.all(settled);
+  if (isReported) supervisor.report(failure.error);
+}
+
+/** Wraps the error, because any value can be thrown, including undefined. */
+interface Failure {
+  readonly error: unknown;
+}
+
+/** Settles one job according to the outcome of its batch, and reports the errors of this job alone. */
+async function handleJob(
+  delivery: Delivery,
+  outcome: Promise<Failure | undefined>,
+  supervisor: Supervisor,
+): Promise<void> {
+  let failure: Failure | undefined;
+  const awaitBatch = async (): Promise<void> => {
+    failure = await outcome;
+    const isSettledByHandler = delivery.over.aborted && !delivery.isTakenAway;
+    if (failure && !isSettledByHandler) throw failure.error;
+  };
+  const { signal: ending } = supervisor.stop;
+  try {
+    const handling = { ending, graceMs: supervisor.drainTimeoutMs, onHandled: () => {} };
+    const trouble = await delivery.handle(awaitBatch, handling);
+    if (!trouble) return;
+    if (trouble.hasFailed) supervisor.publishFailure(trouble.error, delivery);
+    const isShared = failure && trouble.error === failure.error && trouble.error !== delivery.unwanted.reason;
+    if (!isShared) supervisor.report(trouble.error, delivery);
+  } catch (error) {
+    if (!ending.aborted) supervisor.stopOrReport(error, delivery);
+  }
+}
+
+/** Aborts when no job is left to work on, unless the handler has settled them all. */
+function whenAllUnwanted(deliveries: readonly Delivery[]): Cancellation {
+  const all = new Cancellation();
+  const left = new Set(deliveries);
+  let first: Cancellation | undefined;
+  for (const delivery of deliveries) {
+    const { unwanted, over } = delivery;
+    const remove = (): void => {
+      if (!left.delete(delivery)) return;
+      if (unwanted.aborted) first ??= unwanted;
+      if (first && left.size === 0) all.abort(first.reason);
+    };
+    whenAborted(unwanted, remove);
+    whenAborted(over, remove);
+  }
+  return all;
+}

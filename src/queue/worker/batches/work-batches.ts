@@ -1,0 +1,164 @@
+import { checkIntegerRange } from '../../../base/numbers.js';
+import { checkOptions } from '../../../base/wait.js';
+import { whenAborted } from '../../../base/when-aborted.js';
+import type { QueueContext } from '../../model/context.js';
+import type { Delivery } from '../delivery.js';
+import { Supervisor } from '../supervisor.js';
+import type { Receive, WorkOptions } from '../work.js';
+import { BatchBuffer } from './batch-buffer.js';
+import { type BatchHandler, runBatch } from './run-batch.js';
+
+export interface BatchWorkOptions extends Pick<WorkOptions, 'rate' | 'signal' | 'drainTimeoutMs'> {
+  /** The maximum number of jobs in a batch. @default 50 */
+  readonly maxBatchSize?: number;
+  /**
+   * How long a batch waits for more jobs after its first, in milliseconds, up to 30,000. With 0, it starts
+   * with the jobs of one claim. With `rate`, it waits at most a tenth of `rate.perMs`.
+   *
+   * @default 0
+   */
+  readonly maxWaitMs?: number;
+  /** The maximum number of batches that this call runs concurrently. @default 1 */
+  readonly concurrency?: number;
+  /**
+   * Called once, without a delivery, with each error that the handler throws. An error that concerns one job,
+   * such as a timeout, comes with its delivery. Otherwise it behaves like the `onError` of `work`.
+   */
+  readonly onError?: (error: unknown, delivery?: Delivery) => void;
+}
+
+const knownOptions: readonly (keyof BatchWorkOptions)[] = [
+  'maxBatchSize',
+  'maxWaitMs',
+  'concurrency',
+  'rate',
+  'signal',
+  'drainTimeoutMs',
+  'onError',
+];
+
+/** Well below the minute for which the quarantine keeps other jobs away from a claimed suspect. */
+const longestWaitMs = 30_000;
+
+/**
+ * How long a worker keeps its surplus jobs and receives while all its handlers are busy. Without this delay,
+ * every batch that starts before it is full would send the jobs of the claim in flight back to the queue.
+ */
+const lingerMs = 100;
+
+/** Implements `Queue.workBatches`. */
+export async function workBatches<T>(
+  context: QueueContext,
+  receive: Receive<T>,
+  handler: BatchHandler<T>,
+  options: BatchWorkOptions,
+): Promise<void> {
+  const title = `${context.layout.title}: workBatches`;
+  checkOptions(options, knownOptions, title);
+  const { maxBatchSize = 50, maxWaitMs = 0, concurrency = 1, rate } = options;
+  checkIntegerRange(maxBatchSize, `${title}: maxBatchSize`);
+  checkIntegerRange(maxWaitMs, `${title}: maxWaitMs`, { min: 0, max: longestWaitMs });
+  checkIntegerRange(concurrency, `${title}: concurrency`);
+  if (typeof handler !== 'function')
+    throw new TypeError(`${title} requires a function; batches cannot run in child processes`);
+  const supervisor = new Supervisor(context, options, title);
+  // A reserved token blocks other starts without counting as one, and it would expire during a longer wait.
+  const waitMs = Math.min(maxWaitMs, rate ? rate.perMs / 10 : Infinity);
+  const settings = { handler, maxBatchSize, waitMs, concurrency };
+  return supervisor.run(() => [new BatchWorker(context, receive, supervisor, settings).run()]);
+}
+
+interface Settings<T> {
+  readonly handler: BatchHandler<T>;
+  readonly maxBatchSize: number;
+  readonly waitMs: number;
+  readonly concurrency: number;
+}
+
+/** Decides when to claim jobs and when to start a batch. */
+class BatchWorker<T> {
+  readonly #context: QueueContext;
+  readonly #supervisor: Supervisor;
+  readonly #settings: Settings<T>;
+  readonly #buffer: BatchBuffer<T>;
+  /** The batches whose jobs are not all settled. */
+  readonly #batches = new Set<Promise<void>>();
+  /** The number of handlers that may start. */
+  #free: number;
+  #startedAt = -Infinity;
+  #wake = (): void => {};
+  #isWakeScheduled = false;
+
+  constructor(context: QueueContext, receive: Receive<T>, supervisor: Supervisor, settings: Settings<T>) {
+    this.#context = context;
+    this.#supervisor = supervisor;
+    this.#settings = settings;
+    this.#buffer = new BatchBuffer(context, receive, supervisor, () => this.#wakeAfterThisTurn());
+    this.#free = settings.concurrency;
+  }
+
+  /** Runs batches until the worker stops and their jobs are settled. Never rejects. */
+  async run(): Promise<void> {
+    const { runtime } = this.#context.connection;
+    const { signal } = this.#supervisor.stop;
+    whenAborted(signal, () => this.#wake());
+    while (!signal.aborted) {
+      const woken = new Promise<void>((resolve) => (this.#wake = resolve));
+      const delayMs = this.#advance();
+      if (delayMs === 0) continue;
+      const timer = delayMs === Infinity ? undefined : runtime.setTimer(Math.ceil(delayMs), this.#wake);
+      await woken;
+      timer?.cancel();
+    }
+    await Promise.all([this.#buffer.clear(), ...this.#batches]);
+  }
+
+  /** Does what is due. @returns the time until more is due, unless a job arrives or a handler finishes */
+  #advance(): number {
+    const { maxBatchSize, waitMs } = this.#settings;
+    const buffer = this.#buffer;
+    const now = this.#context.connection.runtime.now();
+    if (this.#free === 0) {
+      if (now < this.#startedAt + lingerMs) return this.#startedAt + lingerMs - now;
+      void buffer.clear();
+      return Infinity;
+    }
+    if (buffer.size < maxBatchSize && now < buffer.oldestAt + waitMs) {
+      buffer.fillTo(this.#free * maxBatchSize);
+      return buffer.oldestAt + waitMs - now;
+    }
+    const deliveries = buffer.take(maxBatchSize);
+    if (deliveries.length > 0) this.#start(deliveries);
+    return 0;
+  }
+
+  #start(deliveries: readonly Delivery<T>[]): void {
+    const { connection } = this.#context;
+    this.#free--;
+    this.#startedAt = connection.runtime.now();
+    // The next claim is requested in the turn that settles this batch, so that one request does both.
+    const onHandled = (): void => {
+      this.#free++;
+      this.#wake();
+    };
+    const { handler } = this.#settings;
+    const run = { context: this.#context, supervisor: this.#supervisor, handler, onHandled };
+    // One callback covers all jobs, so that `close` does not wait for any of them if the handler calls it.
+    const batch = connection.runCallback(() => runBatch(deliveries, run));
+    this.#batches.add(batch);
+    void batch.then(() => this.#batches.delete(batch));
+  }
+
+  /** Lets all jobs of a claim arrive before deciding whether a batch is due. */
+  #wakeAfterThisTurn(): void {
+    const { runtime } = this.#context.connection;
+    if (this.#isWakeScheduled) return;
+    this.#isWakeScheduled = true;
+    const wake = (): void => {
+      this.#isWakeScheduled = false;
+      this.#wake();
+    };
+    if (runtime.afterThisTurn) runtime.afterThisTurn(wake);
+    else wake();
+  }
+}
