@@ -6,12 +6,12 @@ import { isSpaceExceeded } from '../store/request/outcome.js';
 import { type KeyValue, kvsOf, type OpResult } from '../store/model/results.js';
 import { fastBackoff, retry } from '../store/request/retry.js';
 import type { ClientContext } from './client-context.js';
-import { commitAndSettle } from '../session/commit-and-settle.js';
+import { commitAndSettle, type SettledCommit } from '../session/commit-and-settle.js';
 import { readFinalValue } from '../session/read-final-value.js';
 import type { Receipt } from '../session/receipts.js';
 import type { Session } from '../session/session.js';
 
-export interface ExactlyOnceParts {
+export interface ExactlyOnceParts extends Pick<SettledCommit<unknown>, 'withTurn' | 'unordered'> {
   readonly if: readonly Compare[];
   readonly then: readonly Op[];
   /** The reads to run if the conditions fail. @default [] */
@@ -119,6 +119,8 @@ async function attempt(
     then: [put(receipt.key, receipt.value, { lease: session.leaseId }), ...parts.then],
     else: [get(receipt.key), ...(parts.else ?? [])],
     namesOtherLeases: true,
+    withTurn: parts.withTurn,
+    unordered: parts.unordered,
     done: ({ revision, responses }) => ({ isDone: true, revision, responses: responses.slice(1) }),
     doneBefore: ({ responses }) => resultFromReceipt(receipt, kvsOf(responses.slice(0, 1))[0]),
     refused: ({ revision, responses }) => ({ isDone: false, revision, responses: responses.slice(1) }),

@@ -1,6 +1,6 @@
 import { isConclaveError, type OutcomeUnknownError } from '../base/errors.js';
 import type { Probe } from '../base/probes.js';
-import type { Compare, Op } from '../store/model/operations.js';
+import type { Compare, KeyRange, Op } from '../store/model/operations.js';
 import { kvsOf, type OpResult } from '../store/model/results.js';
 import type { Apart } from '../store/request/group-commit.js';
 import { tryAgain } from '../store/request/retry.js';
@@ -27,7 +27,9 @@ export interface SettledCommit<Result> {
   /** Key ranges that no other transaction may read or write at the same revision. @default [] */
   readonly apart?: Apart;
   /** Passed to `Store.commit`. @default false */
-  readonly withTurn?: boolean;
+  readonly withTurn?: boolean | undefined;
+  /** Passed to `Store.commit`. @default none */
+  readonly unordered?: KeyRange | undefined;
   /** Whether `then` refers to leases other than the session's lease. @default false */
   readonly namesOtherLeases?: boolean;
   /**
@@ -72,6 +74,7 @@ export async function commitAndSettle<Result>(
   commit: SettledCommit<Result>,
 ): Promise<Result> {
   const { runtime } = session.options;
+  const { apart, withTurn, unordered } = commit;
   const [sending, responded] = commit.probes;
   session.assertAlive();
   runtime.probe(sending);
@@ -84,7 +87,7 @@ export async function commitAndSettle<Result>(
         then: commit.then,
         else: [session.epoch.read, ...commit.else],
       },
-      { timeoutMs: session.requestTimeoutMs, apart: commit.apart, withTurn: commit.withTurn },
+      { timeoutMs: session.requestTimeoutMs, apart, withTurn, unordered },
     );
     runtime.probe(responded);
     const { revision } = response.header;

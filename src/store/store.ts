@@ -76,6 +76,13 @@ export interface CommitOptions extends CallOptions {
    * @default false
    */
   readonly withTurn?: boolean | undefined;
+  /**
+   * A key range whose reads stay correct whether or not they see the writes of the other transactions in the
+   * batch. Those reads cause no conflict.
+   *
+   * @default none
+   */
+  readonly unordered?: KeyRange | undefined;
 }
 
 const call = ['signal', 'timeoutMs'];
@@ -255,6 +262,16 @@ export class Store {
           : this.#groups.send(endpoint, op, unaryOptions, options),
     };
     return this.#caller.make(request, options);
+  }
+
+  /**
+   * Resolves just before the next batch of `commit` is sent. A transaction that is built then includes all the
+   * work that arrived in the meantime, and is sent no later than if it had been committed now.
+   *
+   * @hidden
+   */
+  untilNextBatch(): Promise<void> {
+    return this.#groups.untilNextBatch();
   }
 
   /**

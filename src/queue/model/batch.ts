@@ -1,4 +1,4 @@
-import type { Compare, Op } from '../../store/model/operations.js';
+import { type Compare, type Op, txn } from '../../store/model/operations.js';
 
 /**
  * Operations and the comparisons that guard them, not yet committed. `txn(move)` nests a move in a batch in
@@ -21,6 +21,17 @@ export function atomically(moves: readonly Move[]): Move {
     for (const op of move.then) ops.push(op);
   }
   return { if: compares, then: ops };
+}
+
+/** The longest list of operations that `packed` nests. */
+export const packedLength = 32;
+
+/**
+ * Nests a long list of operations in unconditional transactions. etcd's limit of 128 operations applies to the
+ * sum of the longest lists along the nesting, and not to their total.
+ */
+export function packed(ops: readonly Op[]): readonly Op[] {
+  return ops.length <= packedLength ? ops : chunks(ops, packedLength).map((then) => txn({ then }));
 }
 
 /** The number of jobs that fit in one transaction, given etcd's default limit of 128 operations. */

@@ -1,4 +1,4 @@
-import { type KeyText, type Span, spanOf } from '../model/key-text.js';
+import { contains, type KeyText, type Span, spanOf } from '../model/key-text.js';
 import type { KeyRange, Op, TxnOp } from '../model/operations.js';
 
 /**
@@ -12,12 +12,8 @@ class KeySet {
     return this.#spans.length === 0;
   }
 
-  add(range: KeyRange): void {
-    this.#add(spanOf(range));
-  }
-
   addAll(other: KeySet): void {
-    for (const span of other.#spans) this.#add(span);
+    for (const span of other.#spans) this.add(span);
   }
 
   /** Returns whether the two sets have a key in common. */
@@ -29,7 +25,7 @@ class KeySet {
     });
   }
 
-  #add(span: Span): void {
+  add(span: Span): void {
     const index = this.#indexOf(span.first);
     let { first, end } = span;
     let next = index;
@@ -67,9 +63,12 @@ export class Footprint {
   #bytes = 0;
   #depth = 0;
   #readsHistory = false;
+  #unordered: Span | undefined;
 
-  static of(op: TxnOp): Footprint {
+  /** @param unordered reads that start in this range are left out */
+  static of(op: TxnOp, unordered?: KeyRange): Footprint {
     const footprint = new Footprint();
+    footprint.#unordered = unordered && spanOf(unordered);
     footprint.#depth = footprint.#visit(op);
     return footprint;
   }
@@ -107,7 +106,7 @@ export class Footprint {
 
   /** Treats a range as written, regardless of the actual operations. */
   claim(range: KeyRange): void {
-    this.#writes.add(range);
+    this.#writes.add(spanOf(range));
   }
 
   /** Merges another footprint into this one, as if both transactions were siblings in one request. */
@@ -140,7 +139,8 @@ export class Footprint {
   }
 
   #note(keys: KeySet, range: KeyRange): void {
-    keys.add(range);
+    const span = spanOf(range);
+    if (keys === this.#writes || !this.#unordered || !contains(this.#unordered, span.first)) keys.add(span);
     this.#bytes += range.key.length + (range.end?.length ?? 0);
   }
 }

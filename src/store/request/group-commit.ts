@@ -19,6 +19,11 @@ export interface GroupOptions {
    * @default false
    */
   readonly withTurn?: boolean | undefined;
+  /**
+   * A key range whose reads stay correct whether or not they see the writes of the other transactions in the
+   * batch. Those reads cause no conflict. @default none
+   */
+  readonly unordered?: KeyRange | undefined;
 }
 
 /** A transaction that is waiting for the next batch or is part of one. */
@@ -38,6 +43,13 @@ interface SentBatch {
   readonly members: readonly BatchEntry[];
   /** Aborts the request. */
   readonly cancellation: Cancellation;
+}
+
+/** What the next batch waits for: requests, or the end of an event loop iteration. */
+interface InFlight {
+  readonly sentAt: number;
+  /** The batch waits only for the callers of `untilNextBatch` to build their transactions. */
+  readonly isLastCall?: boolean;
 }
 
 /** Transactions that will be sent as one request. */
@@ -85,8 +97,10 @@ export class GroupCommit {
   /**
    * The requests that new transactions wait for. If undefined, nothing is in flight and nothing is waiting.
    */
-  #inFlight: { readonly sentAt: number } | undefined;
+  #inFlight: InFlight | undefined;
   readonly #waiting = new LinkedList<BatchEntry>();
+  /** Resumes the callers of `untilNextBatch`. */
+  readonly #expected: (() => void)[] = [];
   #timer: Timer | undefined;
   #urgent = 0;
   /**
@@ -106,13 +120,13 @@ export class GroupCommit {
     endpoint: string,
     op: TxnOp,
     options: UnaryOptions,
-    { apart = [], withTurn = false }: GroupOptions = {},
+    { apart = [], withTurn = false, unordered }: GroupOptions = {},
   ): Promise<Answer<TxnResult>> {
     if (this.#transport.hasUser && !this.#checksPermissions(endpoint))
       return this.#sendAlone(endpoint, op, options);
     if (!this.#inFlight && withTurn) this.#gather();
     if (!this.#inFlight) return this.#whileOthersWait(this.#sendAlone(endpoint, op, options));
-    const footprint = Footprint.of(op);
+    const footprint = Footprint.of(op, unordered);
     if (!footprint.writes || footprint.readsHistory) return this.#sendAlone(endpoint, op, options);
     for (const { range } of apart) footprint.claim(range);
     return new Promise((settle, fail) => {
@@ -138,14 +152,27 @@ export class GroupCommit {
     }
   }
 
-  /** Holds back transactions until the end of this event loop iteration. */
-  #gather(): void {
-    if (!this.#runtime.afterThisTurn) return;
-    const turn = { sentAt: this.#runtime.now() };
+  /** See `Store.untilNextBatch`. */
+  untilNextBatch(): Promise<void> {
+    if (!this.#inFlight) this.#gather();
+    if (!this.#inFlight || this.#inFlight.isLastCall) return Promise.resolve();
+    this.#startTimer();
+    return new Promise((resume) => this.#expected.push(resume));
+  }
+
+  /** Holds back transactions until the end of this event loop iteration. @returns false in virtual time */
+  #gather(isLastCall = false): boolean {
+    if (!this.#runtime.afterThisTurn) return false;
+    const turn = { sentAt: this.#runtime.now(), isLastCall };
     this.#inFlight = turn;
     this.#runtime.afterThisTurn(() => {
       if (this.#inFlight === turn) this.#sendWaiting();
     });
+    return true;
+  }
+
+  get #isNothingWaiting(): boolean {
+    return this.#waiting.isEmpty && this.#expected.length === 0;
   }
 
   #checksPermissions(endpoint: string): boolean {
@@ -173,7 +200,7 @@ export class GroupCommit {
     fail(new TransportError('cancelled', text, { neverSent: !sent, cause: reason }));
     if (sent?.members.every((member) => member.options.signal.aborted)) sent.cancellation.abort(reason);
     this.#waiting.remove(link);
-    if (this.#waiting.isEmpty) this.#cancelTimer();
+    if (this.#isNothingWaiting) this.#cancelTimer();
   }
 
   async #whileOthersWait<T>(response: Promise<T>, isShared = false): Promise<T> {
@@ -185,7 +212,7 @@ export class GroupCommit {
     try {
       return await response;
     } finally {
-      if (!isShared && this.#waiting.isEmpty) {
+      if (!isShared && this.#isNothingWaiting) {
         if (this.#inFlight === inFlight) this.#inFlight = undefined;
       } else if (this.#runtime.afterArrivals) {
         this.#runtime.afterArrivals(next); // callers that got their responses together tend to send their next requests together
@@ -209,6 +236,9 @@ export class GroupCommit {
   #sendWaiting(): void {
     this.#cancelTimer();
     this.#inFlight = undefined;
+    const expected = this.#expected.splice(0);
+    for (const resume of expected) resume();
+    if (expected.length > 0 && this.#gather(true)) return;
     const members = this.#next();
     if (members.length === 0) return;
     const batches = this.#arrange(members);
