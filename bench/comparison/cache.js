@@ -5,6 +5,7 @@ import { createRequire } from 'node:module';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { unpackRelease } from '../../scripts/unpack-release.js';
 
 const cache = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'conclave', 'bench');
 const goSource = fileURLToPath(new URL('../peers/go', import.meta.url));
@@ -45,6 +46,16 @@ export function install(peer) {
     renameSync(scratch, folderOf(peer)); // Atomic, so that no other run sees a partial installation.
   } finally {
     rmSync(scratch, { recursive: true, force: true });
+  }
+}
+
+/** Unpacks a release of Conclave. @returns {string} the folder of its package */
+export function unpack(commit) {
+  try {
+    return unpackRelease(fileURLToPath(new URL('../..', import.meta.url)), commit);
+  } catch (error) {
+    if (error.code !== 'ENOENT') throw error;
+    throw new Missing(`needs conclave-${commit}.tar.gz in test/support/fixtures/released`);
   }
 }
 

@@ -1,28 +1,39 @@
 // The peers that can run on this machine, and their servers.
-import { Missing } from './cache.js';
 import { servers } from './servers.js';
 
 /**
  * @typedef {object} Peer
  * @property {string} title
  * @property {keyof typeof servers} [server]
- * @property {() => string[]} [command] the command that starts a worker; its `Side` appends the server
- *   address and any other arguments
+ * @property {() => string[]} [command] the command that starts a worker; its `Side` appends any further
+ *   arguments
+ * @property {boolean} [isCurrent] whether this is the current Conclave, whose faults fail the run
  * @property {string} [variantOf] another peer whose worker processes this peer shares
  */
 
 export class Field {
-  /** @type {Record<string, import('./server.js').Server>} */
+  /** The servers that keep their data in memory. @type {Record<string, import('./server.js').Server>} */
   #servers = {};
+  /** @type {Record<string, import('./server.js').Server>} */
+  #serversOnDisk = {};
   /** @type {Record<string, import('./side.js').Side>} */
   sides = {};
-  /** The skipped peers, each with the reason. @type {string[]} */
-  missing = [];
+  /** Why each of the other peers cannot run, by peer name. @type {Record<string, string>} */
+  missing = {};
 
   /** @param {import('./main.js').Subject} subject @param {string[]} wanted names of peers */
   static async open({ peers, Side }, wanted) {
     const field = new Field();
-    for (const name of wanted) await field.#add(name, peers[name], Side);
+    const libraryOf = (name) => peers[name].variantOf ?? name;
+    for (const library of new Set(wanted.map(libraryOf))) {
+      const names = wanted.filter((name) => libraryOf(name) === library);
+      try {
+        const side = await field.#sideOf(peers[library], Side);
+        for (const name of names) field.sides[name] = side;
+      } catch (error) {
+        for (const name of names) field.missing[name] = error.message;
+      }
+    }
     return field;
   }
 
@@ -35,22 +46,15 @@ export class Field {
     return Object.entries(this.#servers).map(([name, { version }]) => `${name} ${version}`);
   }
 
-  async #add(name, { title, server, command, variantOf }, Side) {
-    if (variantOf !== undefined) {
-      if (variantOf in this.sides) this.sides[name] = this.sides[variantOf];
-      return;
-    }
-    try {
-      this.#servers[server] ??= await servers[server]();
-      this.sides[name] = new Side(command(), this.#servers[server]);
-    } catch (error) {
-      if (!(error instanceof Missing)) throw error;
-      this.missing.push(`${title}: ${error.message}`);
-    }
+  async #sideOf({ server, command, isCurrent }, Side) {
+    this.#servers[server] ??= await servers[server]();
+    const onDisk = async () => (this.#serversOnDisk[server] ??= await servers[server]({ isOnDisk: true }));
+    return new Side(command(), this.#servers[server], { isCurrent, onDisk });
   }
 
   async close() {
     await Promise.all([...new Set(Object.values(this.sides))].map((side) => side.close()));
-    await Promise.all(Object.values(this.#servers).map((server) => server.stop()));
+    const running = [this.#servers, this.#serversOnDisk].flatMap(Object.values);
+    await Promise.all(running.map((server) => server.stop()));
   }
 }

@@ -3,26 +3,38 @@
 /** @typedef {{ what: string, value: number | undefined, atLeast?: number, atMost?: number }} Goal */
 
 /**
- * @param {{ scenario: import('./scenarios.js').Scenario, results: object }} one the scenario whose goals to
- *   return
- * @param {{ scenario: import('./scenarios.js').Scenario, results: object }[]} all
+ * A bound on one figure of a scenario.
+ *
+ * @typedef {object} Target
+ * @property {keyof typeof figures} [figure] `rate` by default
+ * @property {string} [of] the peer whose figure is bounded; `conclave` by default
+ * @property {string} [over] another peer, if the bound is on the ratio to its figure
+ * @property {number} [atLeast]
+ * @property {number} [atMost]
+ */
+
+const figures = {
+  rate: 'operations per second',
+  cpuMs: 'client CPU ms per operation',
+  commits: 'writes per operation',
+  requests: 'requests per operation',
+};
+
+/**
+ * @param {import('./rounds.js').Comparison} comparison
  * @param {Record<string, import('./field.js').Peer>} peers
  * @returns {Goal[]}
  */
-export function goalsOf({ scenario: { title, goals }, results }, all, peers) {
-  return Object.entries(goals).map(([key, goal]) => {
-    const own = results.conclave;
-    if (key === 'rate')
-      return { what: `${title}: operations per second`, value: own.rate.value, atLeast: goal };
-    if (key in own) return { what: `${title}: ${key} per operation`, value: own[key].value, atMost: goal };
-    const beside = (what, other) => ({
-      what: `${title}: throughput relative to ${what}`,
-      value: own.rate.value / other?.rate.value,
-      atLeast: goal,
-    });
-    if (key in peers) return beside(peers[key].title, results[key]);
-    const other = all.find(({ scenario }) => scenario.name === key);
-    return beside(other?.scenario.title ?? key, other?.results.conclave);
+export function goalsOf({ scenario: { title, goals = [] }, results }, peers) {
+  return goals.map(({ figure = 'rate', of = 'conclave', over, ...bounds }) => {
+    const valueOf = (name) => results[name]?.[figure].value;
+    const what = `${title} (${peers[of].title}): ${figures[figure]}`;
+    if (over === undefined) return { what, value: valueOf(of), ...bounds };
+    return {
+      what: `${what} relative to ${peers[over].title}`,
+      value: valueOf(of) / valueOf(over),
+      ...bounds,
+    };
   });
 }
 

@@ -7,9 +7,9 @@ import { Side } from './side.js';
 export class LockSide extends Side {
   #counter;
 
-  constructor(command, server) {
+  constructor(command, server, options) {
     const counter = join(server.folder, 'counter');
-    super([...command, server.address, counter], server);
+    super([...command, server.address, counter], server, options);
     this.#counter = counter;
   }
 

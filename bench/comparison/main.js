@@ -1,12 +1,12 @@
 // Compares Conclave with the fastest alternatives. Prints each result as it is measured, then a Markdown
-// report, then which goals were met. A missed goal does not fail the run; an error that invalidates the
-// results, such as a violation of mutual exclusion, does.
+// report, then which goals were met. Neither a missed goal nor a fault of another library fails the run. A
+// fault of the current Conclave, such as a violation of mutual exclusion, does.
 import { parseArgs } from 'node:util';
 import { Field } from './field.js';
 import { goalsOf, judge } from './goals.js';
 import { writePage, writePlot } from './page.js';
 import { plot } from './plot.js';
-import { report } from './report.js';
+import { progress, report } from './report.js';
 import { compare } from './rounds.js';
 
 /**
@@ -25,59 +25,64 @@ import { compare } from './rounds.js';
 
 /** @param {string[]} args @param {Subject} subject */
 export async function main(args, subject) {
-  const { size, only, taking, write } = choose(args, subject);
-  const { peers } = subject;
-  const field = await Field.open(subject, taking);
-  for (const each of field.missing) console.log(`skipped: ${each}`);
-  if (!('conclave' in field.sides)) {
+  const choices = choose(args, subject);
+  const field = await Field.open(subject, choices.taking);
+  for (const [name, reason] of Object.entries(field.missing)) console.log(`${name} skipped: ${reason}`);
+  try {
+    if ('conclave' in field.sides) await run(subject, field, choices);
+    else process.exitCode = 1;
+  } finally {
     await field.close();
-    process.exitCode = 1;
-    return;
   }
+}
 
-  const isChosen = ({ name }) => only === undefined || only === name;
+async function run(subject, field, { size, only, write }) {
+  const { peers } = subject;
+  const isChosen = ({ name }) => only === undefined || only.includes(name);
   const compared = [];
   for (const scenario of subject.scenarios(size).filter(isChosen)) {
-    const results = await compare(scenario, field.sides, size.rounds);
-    compared.push({ scenario, results });
-    const rates = Object.entries(results).map(([name, { rate }]) => `${name} ${Math.round(rate.value)}`);
-    console.log(`${scenario.name}: ${rates.join(', ')} per second`);
+    compared.push(await compare(scenario, field.sides, size.rounds));
+    print(scenario.name, progress(compared.at(-1)));
   }
   const measured = [];
   for (const extreme of subject.extremes(size).filter(isChosen)) {
     measured.push(await extreme.measure(field));
-    console.log(`${extreme.name}: ${measured.at(-1).figures}`);
+    print(extreme.name, measured.at(-1).figures);
   }
-  const parts = report({ subject, field, compared, extremes: measured });
-  await field.close();
 
+  const parts = report({ subject, field, compared, extremes: measured });
   if (write) {
     writePage(parts);
     if (subject.plot) writePlot(subject.plot, plot(compared, peers));
-  } else console.log(`\n${Object.values(parts).filter(Boolean).join('\n\n')}`);
+  } else console.log(`\n${Object.values(parts).join('\n\n')}`);
   const goals = [
-    ...compared.flatMap((each) => goalsOf(each, compared, peers)),
+    ...compared.flatMap((each) => goalsOf(each, peers)),
     ...measured.flatMap((each) => each.goals),
   ];
   console.log(`\n${goals.map(judge).join('\n')}`);
+}
+
+function print(name, figures) {
+  console.log(`[${Math.round(process.uptime())} s] ${name}: ${figures}`);
 }
 
 function choose(args, { peers, sizes, scenarios, extremes }) {
   const { values } = parseArgs({
     args,
     options: {
-      full: { type: 'boolean', default: false }, // The size used in the manual; takes ten minutes.
+      full: { type: 'boolean', default: false }, // The size used in the manual.
       tiny: { type: 'boolean', default: false }, // For testing the benchmark itself.
-      only: { type: 'string' }, // Runs a single scenario.
+      only: { type: 'string' }, // Comma-separated names of scenarios.
       peers: { type: 'string', default: Object.keys(peers).join(',') },
       write: { type: 'boolean', default: false }, // Writes the results to the manual.
     },
   });
-  const { full, tiny, only, write } = values;
+  const { full, tiny, write } = values;
+  const only = values.only?.split(',');
   const size = full ? sizes.full : tiny ? sizes.tiny : sizes.short;
   const names = [...scenarios(size), ...extremes(size)].map(({ name }) => name);
-  if (only !== undefined && !names.includes(only))
-    throw new Error(`--only must be one of: ${names.join(', ')}`);
+  if (only !== undefined && !only.every((name) => names.includes(name)))
+    throw new Error(`--only must be a comma-separated subset of: ${names.join(', ')}`);
   const taking = values.peers.split(',');
   if (!taking.every((name) => name in peers) || !taking.includes('conclave'))
     throw new Error(

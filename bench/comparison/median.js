@@ -11,6 +11,13 @@ export function median(values) {
   return { value, spread: Math.round((100 * Math.max(value - sorted[0], sorted.at(-1) - value)) / value) };
 }
 
+/** @param {number[]} samples @returns {{ p50?: number, p99?: number }} */
+export function percentiles(samples) {
+  const sorted = samples.toSorted((a, b) => a - b);
+  const at = (percent) => sorted[Math.ceil((sorted.length * percent) / 100) - 1];
+  return { p50: at(50), p99: at(99) };
+}
+
 /** Formats a number with two significant digits, or three from 100 upward. Further digits would be noise. */
 export function inShort(number) {
   return Number(number.toPrecision(number >= 100 ? 3 : 2)).toLocaleString('en');

@@ -6,7 +6,12 @@ const worker = fileURLToPath(new URL('../peers/worker.js', import.meta.url));
 
 /** @type {Record<string, import('./field.js').Peer>} */
 export const peers = {
-  conclave: { title: 'Conclave', server: 'etcd', command: () => [process.execPath, worker, 'conclave'] },
+  conclave: {
+    title: 'Conclave',
+    server: 'etcd',
+    isCurrent: true,
+    command: () => [process.execPath, worker, 'conclave'],
+  },
   go: { title: "etcd's Go client", server: 'etcd', command: () => [buildGoPeer()] },
   etcd3: { title: '`etcd3`', server: 'etcd', command: () => [process.execPath, worker, 'etcd3'] },
   redis: {
@@ -17,5 +22,10 @@ export const peers = {
       return [process.execPath, worker, 'redis'];
     },
   },
-  writes: { title: 'Raw writes', server: 'etcd', command: () => [process.execPath, worker, 'writes'] },
+  writes: {
+    title: 'Raw writes',
+    server: 'etcd',
+    isCurrent: true,
+    command: () => [process.execPath, worker, 'writes'],
+  },
 };

@@ -2,45 +2,80 @@
 import { cpus, release } from 'node:os';
 import { inShort } from './median.js';
 
+/** The heading of each table that compares the peers, and the function that formats its cells. */
+const matrices = {
+  rates: ['Operations per second', ({ rate }) => `${inShort(rate.value)} ± ${rate.spread} %`],
+  costs: ['Cost per operation', costs],
+  latencies: ['Latency, p50 / p99', latency],
+};
+
+const tablesOf = ({ tables = ['rates', 'costs'] }) => tables;
+
 /**
  * @param {object} measured
  * @param {import('./main.js').Subject} measured.subject
  * @param {import('./field.js').Field} measured.field
- * @param {{ scenario: import('./scenarios.js').Scenario, results: object }[]} measured.compared
+ * @param {import('./rounds.js').Comparison[]} measured.compared
  * @param {{ what: string, figures: string }[]} measured.extremes
  * @returns {Record<string, string>} the parts, by marker name
  */
-export function report({
-  subject: { marks, peers },
-  field: { versions, missing, sides },
-  compared,
-  extremes,
-}) {
-  const names = Object.keys(peers).filter((name) => compared.some(({ results }) => name in results));
-  const matrix = (unit, cell) =>
-    table([
-      [unit, ...names.map((name) => peers[name].title)],
-      ...compared.map(({ scenario, results }) => [
-        scenario.title,
-        ...names.map((name) => (name in results ? cell(results[name]) : '')),
-      ]),
-    ]);
-  const faults = [...new Set(Object.values(sides))].flatMap((side) => side.faults ?? []);
-  const notes = [...missing.map((each) => `Skipped: ${each}.`), ...faults];
-  return {
-    [`${marks}machine`]: [machine(versions), ...notes].join('\n'),
-    [`${marks}rates`]: matrix(
-      'Operations per second',
-      ({ rate }) => `${inShort(rate.value)} ± ${rate.spread} %`,
-    ),
-    [`${marks}costs`]: matrix('Cost per operation', costs),
-    ...(extremes.length > 0 && {
-      [`${marks}extremes`]: table([
-        ['Scenario', 'Result'],
-        ...extremes.map(({ what, figures }) => [what, figures]),
-      ]),
-    }),
+export function report({ subject: { marks, peers }, field, compared, extremes }) {
+  const parts = {
+    machine: [machine(field.versions), faults(peers, field, compared)].filter(Boolean).join('\n\n'),
   };
+  for (const [name, format] of Object.entries(matrices)) {
+    const rows = compared.filter(({ scenario }) => tablesOf(scenario).includes(name));
+    if (rows.length > 0) parts[name] = matrix(format, rows, peers, field.missing);
+  }
+  if (extremes.length > 0)
+    parts.extremes = table([['Scenario', 'Result'], ...extremes.map(({ what, figures }) => [what, figures])]);
+  return Object.fromEntries(Object.entries(parts).map(([name, part]) => [marks + name, part]));
+}
+
+/** Summarizes one scenario in a line. @param {import('./rounds.js').Comparison} comparison */
+export function progress({ scenario, results, faults }) {
+  const [, cell] = matrices[tablesOf(scenario)[0]];
+  return [
+    ...Object.entries(results).map(([name, figures]) => `${name} ${cell(figures, scenario)}`),
+    ...Object.entries(faults).map(([name, fault]) => `${name} failed: ${fault}`),
+  ].join('; ');
+}
+
+function matrix([heading, format], rows, peers, missing) {
+  const cell = ({ scenario, results, faults }, name) => {
+    if (name in results) return format(results[name], scenario);
+    if (name in faults) return 'failed';
+    return name in missing && name in scenario.peers ? 'skipped' : '';
+  };
+  const names = Object.keys(peers).filter((name) => rows.some((row) => cell(row, name) !== ''));
+  return table([
+    [heading, ...names.map((name) => peers[name].title)],
+    ...rows.map((row) => [row.scenario.title, ...names.map((name) => cell(row, name))]),
+  ]);
+}
+
+/** Returns a table with a row for each peer that was skipped, failed or misbehaved. */
+function faults(peers, { missing, sides }, compared) {
+  const failures = compared.flatMap(({ scenario, faults }) =>
+    Object.entries(faults).map(([name, fault]) => [name, `Failed in "${scenario.title}": ${fault}`]),
+  );
+  // Variants share a side, so attribute its faults to the first peer that uses it.
+  const firstUsing = (side) => Object.keys(sides).find((name) => sides[name] === side);
+  const rows = [
+    ...Object.entries(missing).map(([name, reason]) => [name, `Skipped: ${reason}`]),
+    ...failures,
+    ...[...new Set(Object.values(sides))].flatMap((side) =>
+      (side.faults ?? []).map((fault) => [firstUsing(side), fault]),
+    ),
+  ];
+  const inOneCell = (text) => text.replaceAll(/[\s|]+/g, ' ');
+  return table([['Library', 'Fault'], ...rows.map(([name, text]) => [peers[name].title, inOneCell(text)])]);
+}
+
+function latency({ latencies: { p50, p99 }, rate }, { task }) {
+  if (p50 === undefined) return 'no samples';
+  const load = task.use === 'lock' ? '' : ` at ${inShort(rate.value)} jobs/s`;
+  return `${inShort(p50)} / ${inShort(p99)} ms${load}`;
 }
 
 /** Formats the client and server CPU time, followed by the number of etcd writes or requests. */

@@ -1,25 +1,51 @@
 // Runs one scenario on every peer that supports it. The peers alternate, so that background load affects them
 // equally.
-import { median } from './median.js';
+import { median, percentiles } from './median.js';
+
+/**
+ * @typedef {object} Comparison
+ * @property {import('./scenarios.js').Scenario} scenario
+ * @property {Record<string, Record<keyof import('./side.js').Figures, object>>} results by peer name: the
+ *   median of each figure, or the percentiles of the samples of all rounds
+ * @property {Record<string, string>} faults by peer name: why the peer has no results
+ */
 
 /**
  * @param {import('./scenarios.js').Scenario} scenario
  * @param {Record<string, import('./side.js').Side>} sides
  * @param {number} rounds
- * @returns {Promise<Record<string, Record<keyof import('./side.js').Figures, import('./median.js').Median>>>}
- *   the medians, by peer name
+ * @returns {Promise<Comparison>}
+ * @throws if the current Conclave fails
  */
-export async function compare({ task, peers, processes }, sides, rounds) {
-  const taking = Object.keys(peers).filter((name) => name in sides);
-  const results = Object.fromEntries(taking.map((name) => [name, []]));
+export async function compare(scenario, sides, rounds) {
+  const { task, peers, processes } = scenario;
+  const measured = new Map(Object.keys(peers).flatMap((name) => (name in sides ? [[name, []]] : [])));
+  const faults = {};
   for (let round = 0; round <= rounds; round++) {
+    const taking = [...measured.keys()];
     // Reverse the order in every other round.
     for (const name of round % 2 === 0 ? taking : taking.toReversed()) {
-      const figures = await sides[name].measure({ ...task, ...peers[name] }, processes);
-      if (round > 0) results[name].push(figures); // Round 0 warms up the JIT and the connections.
+      try {
+        const figures = await sides[name].measure({ ...task, ...peers[name] }, processes);
+        if (round > 0) measured.get(name).push(figures); // Round 0 warms up the JIT and the connections.
+      } catch (error) {
+        await sides[name].reset();
+        if (sides[name].isCurrent) throw new Error(`${name} failed in ${scenario.name}`, { cause: error });
+        faults[name] = error.message;
+        measured.delete(name);
+      }
     }
   }
-  const medians = (all) =>
-    Object.fromEntries(Object.keys(all[0]).map((key) => [key, median(all.map((each) => each[key]))]));
-  return Object.fromEntries(taking.map((name) => [name, medians(results[name])]));
+  const results = Object.fromEntries([...measured].map(([name, all]) => [name, summarize(all)]));
+  return { scenario, results, faults };
+}
+
+/** @param {import('./side.js').Figures[]} rounds */
+function summarize(rounds) {
+  return Object.fromEntries(
+    Object.keys(rounds[0]).map((key) => {
+      const values = rounds.map((figures) => figures[key]);
+      return [key, Array.isArray(values[0]) ? percentiles(values.flat()) : median(values)];
+    }),
+  );
 }

@@ -18,8 +18,7 @@ export const sizes = {
 const minute = 60_000;
 
 /**
- * Returns the throughput scenarios. A goal is a minimum ratio to the throughput of another peer, a minimum
- * `rate`, or a maximum of `cpuMs` or `commits` per operation.
+ * Returns the throughput scenarios.
  *
  * @param {typeof sizes.full} size
  * @returns {Scenario[]}
@@ -30,7 +29,9 @@ const minute = 60_000;
  * @property {Partial<import('../peers/worker.js').Task>} task
  * @property {number} [processes] worker processes per peer; 1 by default
  * @property {Record<string, object>} peers the participating peers, each with its overrides of `task`
- * @property {Record<string, number>} goals
+ * @property {import('./goals.js').Target[]} [goals]
+ * @property {string[]} [tables] the tables of the report that have a row for it; `rates` and `costs` by
+ *   default
  */
 export function scenarios({ forMs, tasks, processes }) {
   const everybody = { conclave: {}, go: {}, etcd3: {}, redis: {}, writes: { use: 'putAndRemove' } };
@@ -46,15 +47,18 @@ export function scenarios({ forMs, tasks, processes }) {
   const workMs = 20;
   const idealRate = (permits * 1_000) / workMs;
   return [
-    free(1, { go: 0.5, etcd3: 2 }),
-    free(64, { go: 1 }),
-    free(256, { go: 1.4 }),
+    free(1, [
+      { over: 'go', atLeast: 0.5 },
+      { over: 'etcd3', atLeast: 2 },
+    ]),
+    free(64, [{ over: 'go', atLeast: 1 }]),
+    free(256, [{ over: 'go', atLeast: 1.4 }]),
     {
       name: 'one-process',
       title: 'One lock, 8 sessions in one process',
       task: { use: 'lock', name: 'wanted by a process', sessions: 8, tasks: 1, forMs },
       peers: whoeverWaits,
-      goals: { go: 2 },
+      goals: [{ over: 'go', atLeast: 2 }],
     },
     {
       name: 'processes',
@@ -62,14 +66,17 @@ export function scenarios({ forMs, tasks, processes }) {
       task: { use: 'lock', name: 'wanted by processes', sessions: 4, tasks: 1, forMs },
       processes,
       peers: whoeverWaits,
-      goals: { go: 1 },
+      goals: [{ over: 'go', atLeast: 1 }],
     },
     {
       name: 'tasks',
       title: `One lock, ${tasks.toLocaleString('en')} tasks in one session`,
       task: { use: 'lock', name: 'wanted by tasks', sessions: 1, tasks, times: 1, forMs: minute },
       peers: { ...whoeverWaits, writes: { use: 'put', tasks: 1, times: tasks } },
-      goals: { writes: 0.7, commits: 1.01 },
+      goals: [
+        { over: 'writes', atLeast: 0.7 },
+        { figure: 'commits', atMost: 1.01 },
+      ],
     },
     {
       name: 'semaphore',
@@ -85,14 +92,13 @@ export function scenarios({ forMs, tasks, processes }) {
         workMs,
       },
       peers: { conclave: {}, redis: {} },
-      goals: { rate: idealRate / 1.5, cpuMs: 3 },
+      goals: [{ atLeast: idealRate / 1.5 }, { figure: 'cpuMs', atMost: 3 }],
     },
     {
       name: 'election',
       title: 'Uncontested election, campaign and resign',
       task: { use: 'election', sessions: 1, tasks: 1, forMs },
       peers: { conclave: {}, go: {} },
-      goals: {},
     },
   ];
 }

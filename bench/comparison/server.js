@@ -1,5 +1,6 @@
-// Runs a server for the benchmark on a free loopback port. Its data is kept in memory where possible, so that
-// disk speed does not affect the results. The server is stopped when this process exits for any reason.
+// Runs a server for the benchmark on a free loopback port. By default, its data is kept in memory where
+// possible, so that disk speed does not affect the results. The server is stopped when this process exits for
+// any reason.
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, existsSync, mkdtempSync, readFileSync } from 'node:fs';
@@ -8,6 +9,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
+/** Unlike /tmp, this folder outlives a reboot, so it is on a disk. */
+export const diskFolder = '/var/tmp';
+const memoryFolder = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 const startLimitMs = 30_000;
 /**
  * Returns a shell script that waits for a line on stdin, which signals that the data folder is ready, and
@@ -21,6 +25,7 @@ const untilClosed = (signal) =>
  * @typedef {object} Program
  * @property {string} scheme the URL scheme of the server's address
  * @property {(folder: string, port: number, spare: number) => string[]} flags
+ * @property {boolean} [isOnDisk]
  * @property {(folder: string) => void} [prepare]
  * @property {{ uid?: number, gid?: number }} [account] the account that runs the server; the current one by
  *   default
@@ -43,7 +48,7 @@ export class Server {
     const [port, spare] = await freePorts(2);
     server.#program = program;
     server.address = `${scheme}://127.0.0.1:${port}`;
-    server.folder = mkdtempSync(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'conclave-bench-'));
+    server.folder = mkdtempSync(join(how.isOnDisk ? diskFolder : memoryFolder, 'conclave-bench-'));
     if (account.uid !== undefined) chownSync(server.folder, account.uid, account.gid);
     const command = [program, ...flags(server.folder, port, spare)];
     server.#shell = spawn('/bin/sh', ['-c', untilClosed(endsBy), server.folder, ...command], {
@@ -52,10 +57,15 @@ export class Server {
       stdio: ['pipe', 'pipe', 'ignore'],
       detached: true, // Lets the shell clean up even if our whole process group is signaled.
     });
-    prepare?.(server.folder);
-    server.#shell.stdin.write('ready\n');
-    server.#pid = Number(await once(server.#shell.stdout, 'data'));
-    await within(startLimitMs, async () => (await listens(port)) && isReady(port));
+    try {
+      prepare?.(server.folder);
+      server.#shell.stdin.write('ready\n');
+      server.#pid = Number(await once(server.#shell.stdout, 'data'));
+      await within(startLimitMs, async () => (await listens(port)) && isReady(port));
+    } catch (error) {
+      await server.stop();
+      throw error;
+    }
     return server;
   }
 

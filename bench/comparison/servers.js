@@ -8,13 +8,15 @@ import { Server } from './server.js';
 /** The folder in which Debian installs the PostgreSQL binaries. It is not on the PATH. */
 const debianPostgres = '/usr/lib/postgresql';
 
-/** @type {Record<string, () => Promise<Server>>} */
+/** @type {Record<string, (options?: { isOnDisk: boolean }) => Promise<Server>>} */
 export const servers = {
-  etcd: () =>
+  etcd: (options) =>
     Server.start(find('etcd'), {
+      ...options,
       scheme: 'http',
       flags: (folder, port, peerPort) => [
         `--data-dir=${folder}/etcd`,
+        `--quota-backend-bytes=${2 ** 33}`, // The history is never compacted.
         `--listen-client-urls=http://127.0.0.1:${port}`,
         `--advertise-client-urls=http://127.0.0.1:${port}`,
         `--listen-peer-urls=http://127.0.0.1:${peerPort}`,
@@ -22,8 +24,9 @@ export const servers = {
         `--initial-cluster=default=http://127.0.0.1:${peerPort}`,
       ],
     }),
-  Redis: () =>
+  Redis: (options) =>
     Server.start(find('redis-server'), {
+      ...options,
       scheme: 'redis',
       flags: (folder, port) => [
         ...['--bind', '127.0.0.1', '--port', String(port), '--dir', folder],
@@ -32,17 +35,18 @@ export const servers = {
     }),
   // Uses the default settings, except for max_connections. SIGKILL would leak shared memory, so it is stopped
   // with SIGQUIT.
-  PostgreSQL() {
+  PostgreSQL(options) {
     const programs = findPostgres();
     const account = postgresAccount();
     return Server.start(join(programs, 'postgres'), {
+      ...options,
       scheme: 'postgres',
       account,
       endsBy: 'QUIT',
       prepare(folder) {
         const settings = ['--username=postgres', '--auth=trust', '--encoding=UTF8', '--no-sync'];
-        const options = { ...account, cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] };
-        execFileSync(join(programs, 'initdb'), [`--pgdata=${folder}/data`, ...settings], options);
+        const how = { ...account, cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] };
+        execFileSync(join(programs, 'initdb'), [`--pgdata=${folder}/data`, ...settings], how);
       },
       flags: (folder, port) => [
         ...['-D', `${folder}/data`, '-h', '127.0.0.1', '-p', String(port), '-k', folder],

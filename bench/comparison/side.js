@@ -1,7 +1,8 @@
 // One peer in a comparison: a set of worker processes that run the same task concurrently.
 import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+
+const exitLimitMs = 10_000;
 
 /**
  * @typedef {object} Figures
@@ -10,6 +11,7 @@ import { createInterface } from 'node:readline';
  * @property {number} [serverCpuMs]
  * @property {number} [commits] etcd commits per operation
  * @property {number} [requests] etcd requests per operation
+ * @property {number[]} [latencies] one sample per operation, in milliseconds
  */
 
 /**
@@ -18,51 +20,85 @@ import { createInterface } from 'node:readline';
  */
 export class Side {
   #command;
+  #limitMs;
   #workers = [];
   server;
+  isCurrent;
 
   /**
    * @param {string[]} command the command that starts a worker process
    * @param {import('./server.js').Server} server
+   * @param {object} [options]
+   * @param {boolean} [options.isCurrent] whether this is the current Conclave
+   * @param {number} [options.limitMs] how long a worker may take to respond; an hour by default
    */
-  constructor(command, server) {
+  constructor(command, server, { isCurrent = false, limitMs = 3_600_000 } = {}) {
     this.#command = command;
+    this.#limitMs = limitMs;
     this.server = server;
+    this.isCurrent = isCurrent;
+  }
+
+  /** Sends a request to one worker process, which is started if necessary. @returns its response */
+  ask(index, order) {
+    while (this.#workers.length <= index) this.#workers.push(new Worker(this.#command));
+    return this.#workers[index].ask(order, this.#limitMs);
   }
 
   /**
    * Sends the same request to the given number of worker processes. @returns {Promise<any[]>} their responses
    */
   askAll(processes, order) {
-    while (this.#workers.length < processes) this.#workers.push(new Worker(this.#command));
-    return Promise.all(this.#workers.slice(0, processes).map((worker) => worker.ask(order)));
+    return Promise.all(Array.from({ length: processes }, (_, index) => this.ask(index, order)));
   }
 
-  async close() {
-    await Promise.all(this.#workers.map((worker) => worker.close()));
+  /** Lets the worker processes exit. The next request starts new ones. */
+  async close(limitMs = exitLimitMs) {
+    await Promise.all(this.#workers.splice(0).map((worker) => worker.close(limitMs)));
+  }
+
+  /** Kills the worker processes after a fault, so that the next measurement starts from a known state. */
+  reset() {
+    return this.close(0);
   }
 }
 
 class Worker {
   #process;
   #answers;
+  /** Resolves to the exit status or signal. */
   #ended;
 
   constructor([program, ...args]) {
     this.#process = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] });
+    this.#process.stdin.on('error', () => {}); // `ask` reports that the process has exited.
     this.#answers = createInterface({ input: this.#process.stdout })[Symbol.asyncIterator]();
-    this.#ended = once(this.#process, 'exit');
+    this.#ended = new Promise((resolve) => {
+      this.#process.on('exit', (status, signal) => resolve(signal ?? `status ${status}`));
+      this.#process.on('error', ({ code }) => resolve(code));
+    });
   }
 
-  async ask(order) {
+  async ask(order, limitMs) {
     this.#process.stdin.write(`${JSON.stringify(order)}\n`);
-    const { done, value } = await this.#answers.next();
-    if (done) throw new Error(`${this.#process.spawnargs.join(' ')} exited without responding`);
-    return JSON.parse(value);
+    const { done, value } = await this.#orKill(this.#answers.next(), limitMs);
+    if (!done) return JSON.parse(value);
+    if (this.#process.killed) throw new Error(`a worker did not respond within ${limitMs} ms`);
+    throw new Error(`a worker exited with ${await this.#ended}`);
   }
 
-  async close() {
+  async close(limitMs) {
     this.#process.stdin.end();
-    await this.#ended;
+    await this.#orKill(this.#ended, limitMs);
+  }
+
+  /** Waits for a promise that settles when the process exits, if not before. */
+  async #orKill(promise, limitMs) {
+    const timer = setTimeout(() => this.#process.kill('SIGKILL'), limitMs);
+    try {
+      return await promise;
+    } finally {
+      clearTimeout(timer);
+    }
   }
 }

@@ -1,24 +1,31 @@
 // The job queues to compare, and the server that each one uses.
 import { fileURLToPath } from 'node:url';
-import { install } from '../comparison/cache.js';
+import { install, unpack } from '../comparison/cache.js';
 
 const worker = fileURLToPath(new URL('worker.js', import.meta.url));
 
-function installed(peer) {
-  install(peer);
-  return [process.execPath, worker, peer];
-}
+/** Workers inherit Node's options, such as `--cpu-prof`. */
+const commandOf = (adapter) => [process.execPath, ...process.execArgv, '--expose-gc', worker, adapter];
+
+/** @param {(adapter: string) => unknown} provide installs the library */
+const library = (adapter, provide) => () => {
+  provide(adapter);
+  return commandOf(adapter);
+};
 
 /** @type {Record<string, import('../comparison/field.js').Peer>} */
 export const peers = {
-  conclave: { title: 'Conclave', server: 'etcd', command: () => [process.execPath, worker, 'conclave'] },
-  bullmq: { title: 'BullMQ', server: 'Redis', command: () => installed('bullmq') },
-  'pg-boss': { title: 'pg-boss', server: 'PostgreSQL', command: () => installed('pg-boss') },
+  conclave: { title: 'Conclave', server: 'etcd', isCurrent: true, command: () => commandOf('conclave') },
+  'conclave-prefetch': { title: 'Conclave, prefetch', variantOf: 'conclave' },
+  'conclave-batches': { title: 'Conclave, batch handler', variantOf: 'conclave' },
+  eed2243: { title: 'Conclave eed2243', server: 'etcd', command: library('eed2243', unpack) },
+  bullmq: { title: 'BullMQ', server: 'Redis', command: library('bullmq', install) },
+  'pg-boss': { title: 'pg-boss', server: 'PostgreSQL', command: library('pg-boss', install) },
   'pg-boss-batched': { title: 'pg-boss, batched', variantOf: 'pg-boss' },
   'graphile-worker': {
     title: 'graphile-worker',
     server: 'PostgreSQL',
-    command: () => installed('graphile-worker'),
+    command: library('graphile-worker', install),
   },
   'graphile-worker-batched': { title: 'graphile-worker, batched', variantOf: 'graphile-worker' },
 };

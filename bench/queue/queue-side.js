@@ -1,39 +1,87 @@
-// Measures the job queue of one peer. It tracks every job, to detect jobs that were lost or processed twice.
+// Measures the job queue of one peer, and verifies after each run that no job was lost or processed twice.
 import { setTimeout as delay } from 'node:timers/promises';
 import { Side } from '../comparison/side.js';
+import { Ledger } from './ledger.js';
 
-/** A worker that has stopped may still be acknowledging its last jobs. */
+/** A worker process that takes longer than this to respond is considered hung. */
+const responseLimitMs = 30_000;
+/** How long the queue may take to finish the jobs that were in flight at the end of a run. */
 const settleLimitMs = 10_000;
+const fillBy = 1_000;
+/** Numbers the queues of all peers, because some peers share a server. */
+let queues = 0;
+
+/**
+ * @typedef {object} Run
+ * @property {string} queue identifies the queue; runs with different values use separate queues
+ * @property {number} waiting the minimum backlog during the run
+ * @property {number} forMs
+ * @property {boolean} [isOnDisk] whether to use a server that keeps its data on disk
+ * @property {boolean} [isAtHalfLoad] whether a second process enqueues, at half of the peer's throughput
+ *
+ * @typedef {import('./tasks.js').Task & import('./worker.js').WarmUp & Run} Task
+ */
 
 export class QueueSide extends Side {
-  #peer;
-  #put = 0;
-  /** The names of the processed jobs. */
-  #done = new Set();
+  #onDisk;
+  /** By `Run.queue`. @type {Map<string, Ledger>} */
+  #ledgers = new Map();
+  /** The throughput that half load refers to. */
+  #fullRate;
   #doneTwice = 0;
 
-  constructor(command, server) {
-    super([...command, server.address], server);
-    this.#peer = command.at(-1);
+  constructor(command, server, { onDisk, limitMs = responseLimitMs, ...options } = {}) {
+    super(command, server, { limitMs, ...options });
+    this.#onDisk = onDisk;
+  }
+
+  /** Faults that do not invalidate the figures. @returns {string[]} */
+  get faults() {
+    return this.#doneTwice > 0 ? [`${this.#doneTwice} jobs were processed twice`] : [];
   }
 
   /**
-   * @param {import('./worker.js').Task & { waiting: number, forMs: number }} task `waiting` is the minimum
-   *   backlog during the run
+   * @param {Task} task
    * @returns {Promise<import('../comparison/side.js').Figures>}
-   * @throws if a job was lost, or if Conclave processed a job twice
+   * @throws if a job was lost, or if the current Conclave processed a job twice
    */
-  async measure({ waiting, forMs, ...task }, processes = 1) {
-    // Add headroom for the jobs that each process has claimed but not yet replaced.
-    const jobs = waiting + processes * (task.atATime + task.perCall);
-    await this.askAll(1, { fill: Math.max(0, jobs - this.#left) });
+  measure(task, processes = 1) {
+    return task.isAtHalfLoad ? this.#atHalfLoad(task) : this.#atFullLoad(task, processes);
+  }
+
+  /**
+   * Measures the memory of a new worker process while it runs a task.
+   *
+   * @param {Task} task
+   * @returns {Promise<{ heapUsed: number, rss: number }>}
+   */
+  async weigh(task) {
+    await this.#fill(await this.#open(task, 1), task, 1);
+    await this.close();
+    const ledger = await this.#open(task, 1);
+    await this.ask(0, { start: task });
+    await this.#record(ledger, 1); // The names of the processed jobs would count as heap.
+    const memory = await this.ask(0, { weigh: null });
+    await this.#stop(ledger, 1);
+    return memory;
+  }
+
+  reset() {
+    this.#ledgers.clear();
+    return super.reset();
+  }
+
+  async #atFullLoad(task, processes) {
+    const server = await this.#serverFor(task);
+    const ledger = await this.#open(task, processes);
+    await this.#fill(ledger, task, processes);
     await this.askAll(processes, { start: task });
-    const requestsBefore = await this.server.requests();
-    const serverBefore = this.server.cpuMs();
-    const results = await this.askAll(processes, { measure: forMs });
-    const serverCpuMs = this.server.cpuMs() - serverBefore;
-    const requests = (await this.server.requests()) - requestsBefore;
-    await this.#expectEachOnce(await this.askAll(processes, { stop: null }));
+    const requestsBefore = await server.requests();
+    const serverBefore = server.cpuMs();
+    const results = await this.askAll(processes, { measure: task.forMs });
+    const serverCpuMs = server.cpuMs() - serverBefore;
+    const requests = (await server.requests()) - requestsBefore;
+    await this.#stop(ledger, processes);
 
     const sum = (value) => results.reduce((all, result) => all + value(result), 0);
     const count = sum((result) => result.count);
@@ -42,35 +90,68 @@ export class QueueSide extends Side {
       cpuMs: sum((result) => result.cpuMs) / count,
       serverCpuMs: serverCpuMs / count,
       requests: requests / count,
+      latencies: await this.ask(0, { latenciesSince: results[0].from }),
     };
   }
 
-  /** Notes about this peer for the performance page. @returns {string[]} */
-  get faults() {
-    return this.#doneTwice > 0 ? [`${this.#peer} processed ${this.#doneTwice} jobs twice.`] : [];
+  /** Process 0 works and process 1 enqueues. The queue is empty before and after. */
+  async #atHalfLoad(task) {
+    this.#fullRate ??= (await this.#atFullLoad({ ...task, queue: `${task.queue} at full load` }, 1)).rate;
+    const ledger = await this.#open(task, 2);
+    const rate = this.#fullRate / 2;
+    await this.ask(0, { start: { ...task, use: 'consume' } });
+    await this.ask(1, { start: { ...task, use: 'produce', rate } });
+    const { from } = await this.ask(1, { measure: task.forMs });
+    await this.ask(1, { stop: null });
+    const end = performance.now() + settleLimitMs;
+    await this.#record(ledger, 2);
+    for (; ledger.left > 0 && performance.now() < end; await this.#record(ledger, 2)) await delay(20);
+    if (ledger.left > 0) throw new Error(`${ledger.left} jobs did not start within ${settleLimitMs} ms`);
+    const latencies = await this.ask(0, { latenciesSince: from });
+    await this.#stop(ledger, 2);
+    return { rate, latencies };
   }
 
-  get #left() {
-    return this.#put - this.#done.size;
+  #serverFor({ isOnDisk }) {
+    return isOnDisk ? this.#onDisk() : this.server;
   }
 
-  async #expectEachOnce(news) {
-    for (const { put, done } of news) {
-      this.#put += put;
-      for (const job of done) {
-        if (this.#done.has(job)) this.#doneTwice++;
-        this.#done.add(job);
-      }
-    }
-    if (this.#doneTwice > 0 && this.#peer === 'conclave')
-      throw new Error(`conclave: ${this.#doneTwice} jobs were processed twice`);
-    const count = async () => (await this.askAll(1, { unfinished: null }))[0];
+  /** Connects the processes to the task's queue. @returns {Promise<Ledger>} */
+  async #open(task, processes) {
+    if (!this.#ledgers.has(task.queue)) this.#ledgers.set(task.queue, new Ledger(`jobs_${++queues}`));
+    const ledger = this.#ledgers.get(task.queue);
+    const { address } = await this.#serverFor(task);
+    const open = { ...task, address, name: ledger.name };
+    await this.ask(0, { open }); // Only one process creates the tables.
+    await this.askAll(processes, { open });
+    return ledger;
+  }
+
+  async #fill(ledger, { waiting, atATime, perCall, prefetch = 0, bytes }, processes) {
+    // Add headroom for the jobs that each process has claimed but not yet replaced.
+    const wanted = waiting + processes * (atATime + perCall + prefetch);
+    for (let left = wanted - ledger.left; left > 0; left -= fillBy)
+      await this.ask(0, { fill: { jobs: Math.min(left, fillBy), bytes } });
+    await this.#record(ledger, 1);
+  }
+
+  async #record(ledger, processes) {
+    const before = ledger.doneTwice;
+    ledger.add(await this.askAll(processes, { report: null }));
+    this.#doneTwice += ledger.doneTwice - before;
+    if (this.isCurrent && this.#doneTwice > 0) throw new Error(this.faults[0]);
+  }
+
+  async #stop(ledger, processes) {
+    await this.askAll(processes, { stop: null });
+    await this.#record(ledger, processes);
+    const count = () => this.ask(0, { unfinished: null });
     let unfinished = await count();
     const end = performance.now() + settleLimitMs;
-    for (; unfinished > this.#left && performance.now() < end; unfinished = await count()) await delay(50);
-    if (unfinished !== this.#left)
+    for (; unfinished > ledger.left && performance.now() < end; unfinished = await count()) await delay(50);
+    if (unfinished !== ledger.left)
       throw new Error(
-        `${this.#peer}: ${this.#put} jobs were enqueued and ${this.#done.size} were processed, but ${unfinished} remain`,
+        `${ledger.put} jobs were enqueued and ${ledger.done} were processed, but ${unfinished} remain`,
       );
   }
 }

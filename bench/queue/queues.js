@@ -1,7 +1,8 @@
 // `npm run bench -- queue`: job queues.
+import { extremes } from './extremes.js';
 import { peers } from './peers.js';
 import { QueueSide } from './queue-side.js';
 import { scenarios, sizes } from './scenarios.js';
 
 /** @type {import('../comparison/main.js').Subject} */
-export const queues = { marks: 'queue ', peers, Side: QueueSide, sizes, scenarios, extremes: () => [] };
+export const queues = { marks: 'queue ', peers, Side: QueueSide, sizes, scenarios, extremes };

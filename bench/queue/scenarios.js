@@ -2,64 +2,120 @@
 
 /** Workload sizes: `tiny` for testing the benchmark, `short` for a quick run, and `full` for the manual. */
 export const sizes = {
-  tiny: { rounds: 1, forMs: 100, processes: 2, backlogs: [20], warmUp: 0 },
-  short: { rounds: 3, forMs: 300, processes: 4, backlogs: [100, 10_000, 100_000], warmUp: 500 },
-  full: { rounds: 5, forMs: 700, processes: 4, backlogs: [100, 10_000, 100_000], warmUp: 1_000 },
+  tiny: { rounds: 1, forMs: 100, leadInMs: 0, warmUpMs: 0, processes: 2, few: 20, backlog: 200 },
+  short: { rounds: 3, forMs: 400, leadInMs: 100, warmUpMs: 3_000, processes: 4, few: 100, backlog: 100_000 },
+  full: { rounds: 5, forMs: 600, leadInMs: 100, warmUpMs: 4_000, processes: 4, few: 100, backlog: 100_000 },
 };
 
 /** The concurrency or batch size in the scenarios that handle many jobs at a time. */
 const many = 50;
-const unbatched = { conclave: {}, bullmq: {}, 'pg-boss': {}, 'graphile-worker': {} };
-const batched = { 'pg-boss-batched': { isBatched: true }, 'graphile-worker-batched': { isBatched: true } };
+
+const versions = { conclave: {}, eed2243: {} };
+const withResults = { ...versions, bullmq: {}, 'pg-boss': {} };
+const unbatched = { ...withResults, 'graphile-worker': {} };
+const batched = {
+  'conclave-batches': { isBatched: true },
+  'pg-boss-batched': { isBatched: true },
+  'graphile-worker-batched': { isBatched: true },
+};
 
 /**
- * Returns the scenarios in order of increasing backlog, because the queue is never drained. The enqueue
- * scenarios run last, with the largest backlog.
+ * Returns the task that the scenarios vary: one worker at high concurrency, with a short backlog.
+ *
+ * @param {typeof sizes.full} size
+ * @param {string} queue
+ * @returns {import('./queue-side.js').Task}
+ */
+export function baseTask({ forMs, leadInMs, warmUpMs, few }, queue) {
+  return { use: 'work', queue, waiting: few, atATime: many, perCall: many, forMs, leadInMs, warmUpMs };
+}
+
+/**
+ * Each scenario has its own queues. The scenarios that leave many jobs in the servers run last.
  *
  * @param {typeof sizes.full} size
  * @returns {import('../comparison/scenarios.js').Scenario[]}
  */
-export function scenarios({ forMs, processes, backlogs, warmUp }) {
-  const worked = (workers, waiting) => {
-    const jobs = `${waiting.toLocaleString('en')} waiting, ${workers} ${workers === 1 ? 'worker' : 'workers'}`;
-    const task = { use: 'work', waiting, forMs, warmUp };
-    const isOne = workers === 1;
-    const besideOthers = isOne ? {} : { 'pg-boss': 1, bullmq: 0.5 };
-    const shortest = `one-1-${backlogs[0]}`;
-    return [
-      {
-        name: `many-${workers}-${waiting}`,
-        title: `${jobs}, concurrency ${many}`,
-        task: { ...task, atATime: many, perCall: many },
-        processes: workers,
-        peers: { ...unbatched, ...batched },
-        goals: isOne ? { requests: 0.3 } : besideOthers,
-      },
-      {
-        name: `one-${workers}-${waiting}`,
-        title: `${jobs}, concurrency 1`,
-        task: { ...task, atATime: 1, perCall: 1 },
-        processes: workers,
-        peers: unbatched,
-        // Four requests per job, plus an occasional second read for the next jobs. A large backlog may add at
-        // most 30% to the time per job.
-        goals: isOne
-          ? { requests: 4.2, ...(waiting > backlogs[0] && { [shortest]: 1 / 1.3 }) }
-          : besideOthers,
-      },
-    ];
-  };
-  const put = (name, title, atATime, perCall) => ({
+export function scenarios(size) {
+  return [...byConcurrency(size), ...conditions(), ...latencies(size), ...backlogs(size)].map((scenario) => ({
+    ...scenario,
+    task: { ...baseTask(size, scenario.name), ...scenario.task },
+  }));
+}
+
+const titleOf = (workers, concurrency) =>
+  `${workers} ${workers === 1 ? 'worker' : 'workers'}, concurrency ${concurrency}`;
+
+function byConcurrency({ processes }) {
+  const manyAtATime = (workers) => ({
+    name: `many-${workers}`,
+    title: titleOf(workers, many),
+    processes: workers,
+    peers: { ...unbatched, ...batched },
+    goals: [
+      { over: 'eed2243', atLeast: 3 },
+      { over: 'pg-boss', atLeast: 2 },
+      { over: 'bullmq', atLeast: 1 },
+      { figure: 'cpuMs', over: 'eed2243', atMost: 0.2 },
+      { figure: 'requests', atMost: 0.1 },
+    ],
+  });
+  const oneAtATime = (workers) => ({
+    name: `one-${workers}`,
+    title: titleOf(workers, 1),
+    task: { atATime: 1, perCall: 1 },
+    processes: workers,
+    peers: { ...unbatched, 'conclave-prefetch': { prefetch: 8 } },
+    goals: [
+      { over: 'eed2243', atLeast: 1.4 },
+      { of: 'conclave-prefetch', over: 'pg-boss', atLeast: 1 },
+      { figure: 'requests', atMost: 3 },
+    ],
+  });
+  return [manyAtATime, oneAtATime].flatMap((scenario) => [scenario(1), scenario(processes)]);
+}
+
+function conditions() {
+  const base = titleOf(1, many);
+  return [
+    { name: 'large', title: `${base}, 1 kB values and results`, task: { bytes: 1_000 }, peers: withResults },
+    { name: 'disk', title: `${base}, data on disk`, task: { isOnDisk: true }, peers: withResults },
+  ];
+}
+
+function latencies({ forMs }) {
+  return [
+    {
+      name: 'start-latency',
+      title: 'Enqueue to start, at half load',
+      task: { isAtHalfLoad: true, forMs: 1.5 * forMs },
+      peers: { ...unbatched, 'pg-boss': { isNotified: true } },
+    },
+    { name: 'lock-idle', title: 'Lock and unlock, queue idle', task: { use: 'lock' }, peers: versions },
+    {
+      name: 'lock-busy',
+      title: 'Lock and unlock, queue at full load',
+      task: { use: 'lockAndWork', forMs: 1.5 * forMs },
+      peers: versions,
+    },
+  ].map((scenario) => ({ ...scenario, tables: ['latencies'] }));
+}
+
+function backlogs({ forMs, backlog }) {
+  const put = (name, title, atATime) => ({
     name,
     title,
-    task: { use: 'put', atATime, perCall, waiting: backlogs.at(-1), forMs, warmUp },
+    task: { use: 'put', atATime, perCall: 1, forMs: forMs / 2 },
     peers: unbatched,
-    goals: {},
   });
   return [
-    ...backlogs.flatMap((waiting) => [1, processes].flatMap((workers) => worked(workers, waiting))),
-    put('put-one', 'Enqueue, sequential', 1, 1),
-    put('put-many', `Enqueue, concurrency ${many}`, many, 1),
-    put('put-batches', `Enqueue, batches of ${many}`, 1, many),
+    {
+      name: 'backlog',
+      title: `${titleOf(1, many)}, ${backlog.toLocaleString('en')} waiting`,
+      task: { waiting: backlog },
+      peers: { ...versions, bullmq: {} },
+    },
+    put('put-one', 'Enqueue, sequential', 1),
+    put('put-many', `Enqueue, concurrency ${many}`, many),
   ];
 }

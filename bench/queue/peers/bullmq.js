@@ -6,15 +6,15 @@ const { Queue, Worker } = load('bullmq');
 const { Redis } = load('bullmq', 'ioredis');
 const unfinished = ['waiting', 'active', 'delayed', 'prioritized', 'waiting-children', 'failed'];
 
-export function open(address) {
+export function open(address, name) {
   const connection = new Redis(address, { maxRetriesPerRequest: null });
-  const queue = new Queue('jobs', { connection });
+  const queue = new Queue(name, { connection });
   return {
     put: (job) => queue.add('job', { job }),
     putAll: (jobs) => queue.addBulk(jobs.map((job) => ({ name: 'job', data: { job } }))),
     work(handle, { atATime }) {
       const options = { connection, concurrency: atATime, removeOnComplete: { count: 1_000 } };
-      const worker = new Worker('jobs', ({ data }) => handle(data.job), options);
+      const worker = new Worker(name, ({ data }) => handle(data.job), options);
       worker.on('error', console.error);
       return () => worker.close();
     },

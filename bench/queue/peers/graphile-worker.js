@@ -8,18 +8,18 @@ const { Pool } = load('graphile-worker', 'pg');
 const logger = new Logger(() => () => {});
 const batching = { localQueue: { size: 500 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 };
 
-export async function open(address) {
+export async function open(address, schema) {
   const connectionString = `${address.replace('//', '//postgres@')}/postgres`;
   // The library would close its own pool before the last jobs are acknowledged.
   const pgPool = new Pool({ connectionString });
   pgPool.on('error', console.error).on('connect', (client) => client.on('error', console.error));
-  const utils = await makeWorkerUtils({ pgPool, logger });
+  const utils = await makeWorkerUtils({ pgPool, logger, schema });
   await utils.migrate();
   return {
     put: (job) => utils.addJob('job', { job }),
     putAll: (jobs) => utils.addJobs(jobs.map((job) => ({ identifier: 'job', payload: { job } }))),
     async work(handle, { atATime, isBatched }) {
-      const worker = { concurrentJobs: atATime, ...(isBatched && batching) };
+      const worker = { schema, concurrentJobs: atATime, ...(isBatched && batching) };
       const events = new EventEmitter();
       const created = once(events, 'pool:create');
       const runner = await run({
@@ -38,7 +38,7 @@ export async function open(address) {
       };
     },
     async unfinished() {
-      const sql = 'SELECT count(*)::int FROM graphile_worker.jobs';
+      const sql = `SELECT count(*)::int FROM ${schema}.jobs`;
       return (await pgPool.query(sql)).rows[0].count;
     },
     close: () => pgPool.end(),

@@ -4,16 +4,17 @@ import { load } from '../../comparison/cache.js';
 
 const { PgBoss } = load('pg-boss');
 
-async function start(address) {
-  const boss = new PgBoss(`${address.replace('//', '//postgres@')}/postgres`);
+async function start(address, options) {
+  const connectionString = `${address.replace('//', '//postgres@')}/postgres`;
+  const boss = new PgBoss({ connectionString, ...options });
   boss.on('error', console.error);
   await boss.start();
   return boss;
 }
 
-export async function open(address) {
-  const boss = await start(address);
-  await boss.createQueue('jobs');
+export async function open(address, schema, { isNotified = false }) {
+  const boss = await start(address, { schema });
+  await boss.createQueue('jobs', { notify: isNotified });
   return {
     put: (job) => boss.send('jobs', { job }),
     putAll: (jobs) =>
@@ -23,11 +24,13 @@ export async function open(address) {
       ),
     async work(handle, { atATime, isBatched }) {
       await boss.supervise('jobs');
-      const worker = await start(address); // A new instance reads the current statistics.
+      // A new instance reads the current statistics.
+      const worker = await start(address, { schema, useListenNotify: isNotified });
       const options = isBatched
         ? { batchSize: atATime, burstWhenBatchFull: true }
         : { localConcurrency: atATime, burstWhenReadyExceeds: 1 };
-      await worker.work('jobs', { pollingIntervalSeconds: 0.5, ...options }, (jobs) =>
+      const polling = { pollingIntervalSeconds: 0.5, notifyPollingIntervalSeconds: 0.5 };
+      await worker.work('jobs', { ...polling, ...options }, (jobs) =>
         Promise.all(jobs.map(({ data }) => handle(data.job))),
       );
       return async () => {
@@ -36,7 +39,7 @@ export async function open(address) {
       };
     },
     async unfinished() {
-      const sql = `SELECT count(*)::int FROM pgboss.job WHERE name = 'jobs' AND state <> 'completed'`;
+      const sql = `SELECT count(*)::int FROM ${schema}.job WHERE name = 'jobs' AND state <> 'completed'`;
       return (await boss.getDb().executeSql(sql)).rows[0].count;
     },
     close: () => boss.stop(),

@@ -10,6 +10,8 @@ export function open(fault) {
     work(handle) {
       const isCareless = ++times > 1;
       if (isCareless && fault === 'loses a job') jobs.pop();
+      if (isCareless && fault === 'crashes') process.exit(3);
+      if (isCareless && fault === 'hangs') return delay(60_000);
       let isOver = false;
       const work = async () => {
         for (; !isOver; await delay(1)) {

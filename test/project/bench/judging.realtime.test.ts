@@ -1,7 +1,7 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { root } from '../program.js';
 import { mentioning } from '../../support/mentioning.js';
 
@@ -14,7 +14,7 @@ interface Side {
   close(): Promise<void>;
 }
 
-type NewSide = new (command: string[], server: object) => Side;
+type NewSide = new (command: string[], server: object, options?: object) => Side;
 
 const folder = mkdtempSync(join(tmpdir(), 'conclave-bench-test-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -31,29 +31,98 @@ it('the benchmark rejects a lock that had two concurrent holders', async () => {
   await side.close();
 });
 
-async function careless(fault: string): Promise<Side> {
+/** Returns a peer whose first run is correct, and whose later runs have the fault. */
+async function careless(fault: string, options: object = {}): Promise<Side> {
   const { QueueSide } = await load<{ QueueSide: NewSide }>('queue/queue-side.js');
   const noServer = { address: fault, cpuMs: () => 0, requests: () => 0 };
   const worker = join(root, 'bench/queue/worker.js');
-  const side = new QueueSide([process.execPath, worker, '../../../test/project/bench/careless'], noServer);
-  await side.measure(queueTask, 1); // the first run is correct
+  const command = [process.execPath, worker, '../../../test/project/bench/careless'];
+  const side = new QueueSide(command, noServer, options);
+  onTestFinished(() => side.close());
   return side;
 }
 
-const queueTask = { use: 'work', atATime: 1, perCall: 1, waiting: 5, forMs: 10, warmUp: 0 };
+const queueTask = {
+  use: 'work',
+  queue: 'q',
+  atATime: 1,
+  perCall: 1,
+  waiting: 5,
+  forMs: 10,
+  warmUpMs: 0,
+  leadInMs: 0,
+};
 
-it('the benchmark rejects a queue that loses a job', async () => {
-  const side = await careless('loses a job');
-  await expect(side.measure(queueTask, 1)).rejects.toThrow(/\d+ jobs/);
-  await side.close();
+interface Comparison {
+  readonly results: Readonly<Record<string, object>>;
+  readonly faults: Readonly<Record<string, string>>;
+}
+
+/** Runs a warm-up round and one measured round. */
+async function compareQueues(sides: Record<string, Side>): Promise<Comparison> {
+  const { compare } = await load<{
+    compare: (scenario: object, sides: object, rounds: number) => Promise<Comparison>;
+  }>('comparison/rounds.js');
+  const peers = { conclave: {}, other: {}, absent: {} };
+  return compare({ name: 'jobs', title: 'Jobs', task: queueTask, peers }, sides, 1);
+}
+
+it.each([
+  ['loses a job', /\d+ jobs were enqueued/],
+  ['crashes', /exited with status 3/],
+  ['hangs', /did not respond within 5000 ms/],
+])('the benchmark continues without a peer that %s', { timeout: 30_000 }, async (fault, message) => {
+  const other = await careless(fault, fault === 'hangs' ? { limitMs: 5_000 } : {});
+  const { results, faults } = await compareQueues({ conclave: await careless('none'), other });
+
+  expect(Object.keys(results)).toEqual(['conclave']);
+  expect(faults['other']).toMatch(message);
+  await other.measure(queueTask, 1); // the next scenario gets a new process and a new queue
 });
+
+it.each(['loses a job', 'gives one out twice', 'crashes'])(
+  'the benchmark fails if the current Conclave %s',
+  async (fault) => {
+    const conclave = await careless(fault, { isCurrent: true });
+    await expect(compareQueues({ conclave })).rejects.toThrow('conclave failed in jobs');
+  },
+);
 
 it('the benchmark reports a queue that delivers a job twice', async () => {
   const side = await careless('gives one out twice');
+  await side.measure(queueTask, 1);
   expect(side.faults).toEqual([]);
   await side.measure(queueTask, 1);
   expect(side.faults).toEqual([expect.stringMatching(/\d+ jobs/)]);
-  await side.close();
+});
+
+it('the report has a row for each peer that failed or was skipped', async () => {
+  const { report } = await load<{ report: (measured: object) => Record<string, string> }>(
+    'comparison/report.js',
+  );
+  const sides = { conclave: await careless('none'), other: await careless('crashes') };
+  const peers = { conclave: { title: 'Conclave' }, other: { title: 'Other' }, absent: { title: 'Absent' } };
+  const { machine, rates } = report({
+    subject: { marks: '', peers },
+    field: { versions: [], missing: { absent: 'needs a server' }, sides },
+    compared: [await compareQueues(sides)],
+    extremes: [],
+  });
+
+  expect(rates).toMatch(/^\| Jobs \| [\d,.]+ ± 0 % \| failed \| skipped \|$/m);
+  expect(machine).toContain('| Absent | Skipped: needs a server |');
+  expect(machine).toContain('| Other | Failed in "Jobs": a worker exited with status 3 |');
+});
+
+it('the benchmark skips a release that the clone does not contain', async () => {
+  const { unpack } = await load<{ unpack: (commit: string) => string }>('comparison/cache.js');
+  expect(() => unpack('0000000')).toThrow('needs conclave-0000000.tar.gz');
+});
+
+it('the performance page has a marker for every table of the queue benchmark', () => {
+  const page = readFileSync(join(root, 'docs/reference/performance.md'), 'utf8');
+  for (const part of ['machine', 'rates', 'costs', 'latencies', 'extremes'])
+    expect(page).toContain(`<!-- measured: queue ${part} -->`);
 });
 
 it('the benchmark writes figures between their markers, and leaves the rest of the page unchanged', async () => {

@@ -1,8 +1,7 @@
-import { execFileSync } from 'node:child_process';
-import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, join } from 'node:path';
+import { unpackRelease } from '../../../scripts/unpack-release.js';
 import type * as main from '../../../src/index.js';
 import type * as nodeCron from '../../../src/node-cron/index.js';
 import type * as otel from '../../../src/otel/index.js';
@@ -62,7 +61,7 @@ export class Release extends Package {
   readonly commit: string;
 
   constructor(commit: string) {
-    super(unpack(commit));
+    super(unpackRelease(root, commit));
     this.commit = commit;
   }
 
@@ -93,22 +92,4 @@ export function releasesSince(first: (typeof commits)[number] = commits[0]): [co
 /** Loads a file from `dist` of the oldest release. */
 export function releasedModule(path: string): unknown {
   return oldest.load(`./dist/${path}`);
-}
-
-function unpack(commit: string): string {
-  const archive = join(fixtures, `conclave-${commit}.tar.gz`);
-  const digest = createHash('sha256').update(readFileSync(archive)).digest('hex');
-  const folder = join(root, '.cache', `released-${digest.slice(0, 12)}`);
-  if (existsSync(folder)) return join(folder, 'package');
-  mkdirSync(join(root, '.cache'), { recursive: true });
-  const fresh = mkdtempSync(join(root, '.cache/unpacking-'));
-  execFileSync('tar', ['-xzf', archive, '-C', fresh]);
-  try {
-    renameSync(fresh, folder);
-  } catch (error) {
-    // Another test file unpacked it first.
-    rmSync(fresh, { recursive: true });
-    if (!existsSync(folder)) throw error;
-  }
-  return join(folder, 'package');
 }

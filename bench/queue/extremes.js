@@ -1,0 +1,71 @@
+// Queue measurements that do not compare peers: the cost of a large backlog, and the speed of the disk.
+import { closeSync, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { inShort, median } from '../comparison/median.js';
+import { compare } from '../comparison/rounds.js';
+import { diskFolder } from '../comparison/server.js';
+import { baseTask } from './scenarios.js';
+
+const megabytes = (bytes) => `${inShort(bytes / 1e6)} MB`;
+
+/**
+ * @param {typeof import('./scenarios.js').sizes.full} size
+ * @returns {import('../comparison/extremes.js').Extreme[]}
+ */
+export function extremes(size) {
+  const [few, backlog] = [size.few, size.backlog].map((count) => count.toLocaleString('en'));
+  const short = baseTask(size, 'short backlog');
+  // Reuses the queue of the scenario with that name, which takes long to fill.
+  const long = { ...baseTask(size, 'backlog'), waiting: size.backlog };
+  return [
+    {
+      name: 'backlog-cost',
+      async measure({ sides: { conclave } }) {
+        const what = `Throughput with ${backlog} jobs waiting, in alternation with ${few}`;
+        const scenario = { name: 'backlog-cost', task: {}, peers: { short, long } };
+        const { results } = await compare(scenario, { short: conclave, long: conclave }, size.rounds);
+        const value = results.long.rate.value / results.short.rate.value;
+        const figures = `${value.toFixed(2)} times the throughput with ${few}`;
+        return { what, figures, goals: [{ what, value, atLeast: 0.8 }] };
+      },
+    },
+    {
+      name: 'memory',
+      async measure({ sides: { conclave } }) {
+        const what = `Memory of a busy worker with ${few} and with ${backlog} jobs waiting`;
+        const [a, b] = [await conclave.weigh(short), await conclave.weigh(long)];
+        const both = (key) => `${megabytes(a[key])} and ${megabytes(b[key])}`;
+        return {
+          what,
+          figures: `${both('heapUsed')} of heap after garbage collection; ${both('rss')} resident`,
+          goals: [{ what: `${what}: ratio of heap sizes`, value: b.heapUsed / a.heapUsed, atMost: 1.2 }],
+        };
+      },
+    },
+    {
+      name: 'fsync',
+      measure: async () => ({
+        what: 'Appending 4 kB to a file on the disk, with `fdatasync`',
+        figures: `${inShort(syncMs())} ms`,
+        goals: [],
+      }),
+    },
+  ];
+}
+
+function syncMs() {
+  const folder = mkdtempSync(join(diskFolder, 'conclave-bench-'));
+  const file = openSync(join(folder, 'log'), 'a');
+  const append = () => {
+    const startedAt = performance.now();
+    writeSync(file, Buffer.alloc(4_096, 1));
+    fdatasyncSync(file);
+    return performance.now() - startedAt;
+  };
+  try {
+    return median(Array.from({ length: 51 }, append)).value;
+  } finally {
+    closeSync(file);
+    rmSync(folder, { recursive: true });
+  }
+}

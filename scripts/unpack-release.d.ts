@@ -1,0 +1,3 @@
+// Type declarations for unpack-release.js, which the TypeScript tests import.
+
+export declare function unpackRelease(root: string, commit: string): string;

@@ -1,0 +1,30 @@
+// Unpacks a released package from the fixtures, for the tests and the benchmark.
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+
+/**
+ * Unpacks a release inside the project, so that it finds its dependencies.
+ *
+ * @param {string} root the folder of the project
+ * @param {string} commit
+ * @returns {string} the folder of the package
+ */
+export function unpackRelease(root, commit) {
+  const archive = join(root, `test/support/fixtures/released/conclave-${commit}.tar.gz`);
+  const digest = createHash('sha256').update(readFileSync(archive)).digest('hex');
+  const folder = join(root, '.cache', `released-${digest.slice(0, 12)}`);
+  if (existsSync(folder)) return join(folder, 'package');
+  mkdirSync(join(root, '.cache'), { recursive: true });
+  const fresh = mkdtempSync(join(root, '.cache/unpacking-'));
+  execFileSync('tar', ['-xzf', archive, '-C', fresh]);
+  try {
+    renameSync(fresh, folder);
+  } catch (error) {
+    // Another process unpacked it first.
+    rmSync(fresh, { recursive: true });
+    if (!existsSync(folder)) throw error;
+  }
+  return join(folder, 'package');
+}
