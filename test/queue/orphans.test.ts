@@ -221,9 +221,7 @@ describe('on a busy queue', () => {
     await using world = await World.open({ trace: false });
     const { queue } = await start(world);
     const { transport, runtime } = world.peer();
-    await using old = await release
-      .load('conclave')
-      .Conclave.over(withStandardSignals(transport), { runtime });
+    await using old = release.load('conclave').Conclave.over(withStandardSignals(transport), { runtime });
     await runJobs(queue);
     await queue.enqueue('x');
     const { key } = await world.run(old.queue('q').receive());
@@ -240,9 +238,7 @@ describe('on a busy queue', () => {
       await using world = await World.open({ trace: false });
       const { queue } = await start(world);
       const { transport, runtime } = world.peer();
-      await using old = await release
-        .load('conclave')
-        .Conclave.over(withStandardSignals(transport), { runtime });
+      await using old = release.load('conclave').Conclave.over(withStandardSignals(transport), { runtime });
       await runJobs(queue);
       const { job } = await claim(world, queue);
 

@@ -127,7 +127,7 @@ export class Loop {
 
   /**
    * Watches a prefix. Without `startRevision`, `onEvents` is first called with no events, when the watch
-   * starts. `isCaughtUp` is false for events that are older than the revision at which etcd created the watch.
+   * starts. `isCaughtUp` is false for events before the revision at which etcd created the watch.
    *
    * @returns a function that cancels the watch
    */

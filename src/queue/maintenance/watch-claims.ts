@@ -80,7 +80,7 @@ export class ClaimWatch {
   }
 }
 
-/** Returns, by job id, the running jobs without their claim among these keys, or the claims without their job. */
+/** Returns, by job id, the running jobs that lack a claim among these keys, or the claims that lack a job. */
 export function unpaired(
   layout: QueueLayout,
   kvs: readonly KeyValue[],
