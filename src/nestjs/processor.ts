@@ -2,7 +2,7 @@ import { checkOptions } from '../base/wait.js';
 import type { QueueOptions, WorkOptions } from '../index.js';
 import { handlerDecorator } from './handler.js';
 
-export interface ProcessorOptions extends Pick<WorkOptions, 'concurrency' | 'rate'> {
+export interface ProcessorOptions extends Pick<WorkOptions, 'concurrency' | 'prefetch' | 'rate'> {
   /** The options for `conclave.queue`, such as `schema` or `timeoutMs`. */
   readonly queue?: QueueOptions;
 }
@@ -12,7 +12,7 @@ export interface ProcessorOptions extends Pick<WorkOptions, 'concurrency' | 'rat
  * the job's result. If the method throws, the error is logged and the attempt fails.
  */
 export function Processor(name: string, options: ProcessorOptions = {}): MethodDecorator {
-  checkOptions(options, ['concurrency', 'rate', 'queue'], '@Processor');
+  checkOptions(options, ['concurrency', 'prefetch', 'rate', 'queue'], '@Processor');
   const { queue: queueOptions, ...workOptions } = options;
   return handlerDecorator('@Processor', name, ({ conclave, call, onError }) => {
     const queue = conclave.queue(name, queueOptions);

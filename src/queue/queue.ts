@@ -278,6 +278,10 @@ export class Queue<T = unknown> {
     handler: URL | ((delivery: Delivery<OutputOf<T>>) => unknown),
     options: WorkOptions,
   ): Promise<void> {
+    if (this.#options.maxRunning !== Infinity && (options as WorkOptions | null)?.prefetch)
+      throw new TypeError(
+        `${this.#context.layout.title}: work: prefetch cannot be combined with maxRunning, because prefetched jobs would count as running. Remove one of them.`,
+      );
     const receive: Receive<OutputOf<T>> = (wait, slot) => this.#receive(wait, slot);
     if (!(handler instanceof URL)) return work(this.#context, receive, handler, options);
     return workInProcesses(this.#context, receive, handler, options);

@@ -70,6 +70,15 @@ async function start(
 }
 
 describe('a handler in a child process', () => {
+  it('needs no further processes for prefetched jobs', async () => {
+    const { run } = await start({ prefetch: 8 });
+
+    const pids = await Promise.all(Array.from({ length: 30 }, () => run(pid)));
+
+    expect(pids).toEqual(pids.map(() => pids[0]));
+    expect(pids[0]).toBeTypeOf('number');
+  });
+
   it('receives its job and can commit under its claim', async () => {
     const { run, conclave } = await start();
     const facts =

@@ -31,6 +31,34 @@ export function workContract(stage: Stage): void {
     expect(most).toBe(1);
   });
 
+  it('prefetches jobs, and returns them in order when the queue is paused', async () => {
+    const { one, other } = pairOn(stage);
+    const values = Array.from({ length: 40 }, (_, value) => value);
+    const jobs = await one.enqueueAll(values.map((value) => ({ value, id: String(99 - value) })));
+    const stop = new AbortController();
+    const [blocked, unblocked] = [mark(), mark()];
+    const started: unknown[] = [];
+    const working = other.work(
+      async ({ value, attempt }) => {
+        started.push([value, attempt]);
+        if (value !== 20) return;
+        blocked.reach();
+        await unblocked.reached;
+      },
+      { prefetch: 8, signal: stop.signal },
+    );
+    await blocked.reached;
+    await one.pause();
+    await untilState(one, { ready: 19, running: [{ id: '79' }] });
+    unblocked.reach();
+    await untilState(one, { ready: 19, running: [] });
+    await one.resume();
+    await Promise.all(jobs.map(({ id }) => one.waitFor(id)));
+    stop.abort();
+    await working;
+    expect(started).toEqual(values.map((value) => [value, 1]));
+  });
+
   it('runs up to `concurrency` jobs concurrently', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueueAll([1, 2, 3, 4].map((value) => ({ value })));

@@ -135,7 +135,7 @@ class Mover {
     const lane = this.#layout.ready.lane(this.#routing.priority);
     const before = revisionIn(lane, original);
     const revision = before > floor ? before : floor + 1n;
-    const key = before > floor ? original : lane.keyOf(revision, 0, this.#id);
+    const key = before > floor ? original : lane.keyAtFrontOf(revision, original);
     return {
       states: ['ready'],
       key,

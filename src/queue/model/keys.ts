@@ -1,4 +1,5 @@
 import { decodeName, encodeName, linePrefix, placeText } from '../../base/keys.js';
+import { type KeyRange, range } from '../../store/model/operations.js';
 import { Lane } from './lane.js';
 import type { State, WaitingState } from './state.js';
 
@@ -268,6 +269,12 @@ export class Lanes {
   constructor(prefix: string, floors: string) {
     this.prefix = prefix;
     this.floors = floors;
+  }
+
+  /** Returns the range of the lanes of higher priority, or undefined if there are none. */
+  above(priority: number): KeyRange | undefined {
+    if (!priorities.includes(priority + 1)) return undefined;
+    return range(this.lane(priority + 1).prefix, `${this.prefix}:`); // sorts after all digits
   }
 
   lane(priority: number): Lane {

@@ -3,6 +3,9 @@ import { decodeName, encodeName } from '../../base/keys.js';
 import { compare, type Compare, get, type GetOp, range } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 
+/** The length of `<revision>-<index>` in a key. */
+const positionLength = 21;
+
 /** Formats a revision so that keys sort in revision order. */
 export function hex16(revision: bigint): string {
   return revision.toString(16).padStart(16, '0');
@@ -32,6 +35,15 @@ export class Lane {
   /** @param index the job's position within its transaction */
   keyOf(revision: bigint, index: number, id: string): string {
     return `${this.prefix}${hex16(revision)}-${index.toString(16).padStart(4, '0')}/${encodeName(id)}`;
+  }
+
+  /**
+   * Moves a key to a later revision, ahead of all jobs that were enqueued there. The new key ends with the
+   * job's original position, so jobs that are moved to the same revision keep their order.
+   */
+  keyAtFrontOf(revision: bigint, key: string): string {
+    const original = key.slice(key.lastIndexOf('/') - positionLength);
+    return `${this.prefix}${hex16(revision)}-0000-${original}`; // "-" sorts before "/"
   }
 
   /** Compares that this revision is above the floor. False if there is no floor yet. */

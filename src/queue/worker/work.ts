@@ -10,12 +10,23 @@ import { backoffMs, restartBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import { StartToken } from './at-rate.js';
 import type { Delivery } from './delivery.js';
+import { Prefetcher } from './prefetch/prefetcher.js';
+import { Settlements } from './prefetch/settlements.js';
 import type { WorkerSlot } from './receive-call.js';
 import { Supervisor } from './supervisor.js';
 
 export interface WorkOptions {
   /** The maximum number of jobs that this call runs concurrently. @default 1 */
   readonly concurrency?: number;
+  /**
+   * The maximum number of jobs to claim in advance, up to 1,000, so that short jobs do not each wait for a
+   * round trip. A job that does not start within 250 ms returns to the queue without using up an attempt. In
+   * etcd, prefetched jobs count as running, so a crash counts against them. Cannot be combined with `rate` or
+   * `maxRunning`.
+   *
+   * @default 0
+   */
+  readonly prefetch?: number;
   /** Limits how often jobs start, across all processes that specify the same rate. @default no limit */
   readonly rate?: Rate;
   /** Stops the worker when it aborts. @default never */
@@ -37,11 +48,14 @@ export interface WorkOptions {
 
 export const knownOptions: readonly (keyof WorkOptions)[] = [
   'concurrency',
+  'prefetch',
   'rate',
   'signal',
   'drainTimeoutMs',
   'onError',
 ];
+
+const maxPrefetch = 1_000;
 
 /** Claims the next job for a slot. */
 export type Receive<T> = (
@@ -51,24 +65,48 @@ export type Receive<T> = (
 
 type Handler<T> = (delivery: Delivery<T>) => unknown;
 
-/** Implements `Queue.work`. */
+/**
+ * Implements `Queue.work`.
+ *
+ * @param wrap adds a step to each receive of a slot, but not to the claims that prefetch jobs
+ */
 export async function work<T>(
   context: QueueContext,
   receive: Receive<T>,
   handler: Handler<T>,
   options: WorkOptions,
+  wrap: (receive: Receive<T>) => Receive<T> = (each) => each,
 ): Promise<void> {
   const title = `${context.layout.title}: work`;
   checkOptions(options, knownOptions, title);
-  const { concurrency = 1 } = options;
+  const { concurrency = 1, prefetch = 0 } = options;
   checkIntegerRange(concurrency, 'concurrency');
+  checkIntegerRange(prefetch, 'prefetch', { min: 0, max: maxPrefetch });
+  if (prefetch > 0 && options.rate !== undefined)
+    throw new TypeError(
+      `${title}: prefetch cannot be combined with rate, which leaves jobs in the queue until they may start. Remove one of them.`,
+    );
   if (typeof handler !== 'function')
     throw new TypeError(
       `${title} requires a function or a module URL, such as new URL('./handler.js', import.meta.url) or pathToFileURL(path)`,
     );
   const supervisor = new Supervisor(context, options, title);
-  const worker = new Worker(context, receive, handler, supervisor);
+  const prefetching =
+    prefetch === 0
+      ? undefined
+      : {
+          jobs: new Prefetcher(context, { prefetch, concurrency, signal: supervisor.stop.signal, receive }),
+          settlements: new Settlements(prefetch),
+        };
+  const next: Receive<T> = prefetching ? (_, slot) => prefetching.jobs.receive(slot) : receive;
+  const worker = new Worker(context, wrap(next), handler, supervisor, prefetching);
   return supervisor.run(() => Array.from({ length: concurrency }, () => worker.runSlot()));
+}
+
+/** What a worker with `prefetch` has in progress besides its handlers. */
+interface Prefetching<T> {
+  readonly jobs: Prefetcher<T>;
+  readonly settlements: Settlements;
 }
 
 /** The state that the slots of one `work` call share. */
@@ -77,12 +115,20 @@ class Worker<T> {
   readonly #receive: Receive<T>;
   readonly #handler: Handler<T>;
   readonly #supervisor: Supervisor;
+  readonly #prefetching: Prefetching<T> | undefined;
 
-  constructor(context: QueueContext, receive: Receive<T>, handler: Handler<T>, supervisor: Supervisor) {
+  constructor(
+    context: QueueContext,
+    receive: Receive<T>,
+    handler: Handler<T>,
+    supervisor: Supervisor,
+    prefetching: Prefetching<T> | undefined,
+  ) {
     this.#context = context;
     this.#receive = receive;
     this.#handler = (delivery) => inOwnContext(() => handler(delivery));
     this.#supervisor = supervisor;
+    this.#prefetching = prefetching;
   }
 
   /** Runs jobs sequentially until `stop` aborts. Never rejects. */
@@ -94,7 +140,8 @@ class Worker<T> {
     const token = supervisor.tokens && new StartToken(connection, supervisor.tokens);
     // The consumer is shared, so it runs in the async context of whichever call started it.
     const onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
-    const receive = (): Promise<Delivery<T>> => this.#receive({ signal }, { token, onError });
+    const slot: WorkerSlot = { token, onError };
+    const receive = (): Promise<Delivery<T>> => this.#receive({ signal }, slot);
     /** The next job, requested while the previous one is being settled, so that one request does both. */
     let next: Promise<Delivery<T>> | undefined;
     const onHandled = (): void => {
@@ -115,7 +162,8 @@ class Worker<T> {
         failures = 0;
         supervisor.claimed();
         // Nothing may be awaited between spending the token and starting the handler.
-        if (!token || token.spend() || (await token.spendLate(signal, delivery.signal)))
+        if (this.#prefetching) await this.#handleWithOverlap(delivery, this.#prefetching.settlements);
+        else if (!token || token.spend() || (await token.spendLate(signal, delivery.signal)))
           await this.#handle(delivery, onHandled);
         else await delivery[Symbol.asyncDispose]();
       } catch (error) {
@@ -132,6 +180,17 @@ class Worker<T> {
     await next?.then(
       (unwanted) => unwanted[Symbol.asyncDispose](),
       () => {},
+    );
+    await this.#prefetching?.settlements.drain();
+    await this.#prefetching?.jobs.drain();
+  }
+
+  /** Like `#handle`, but leaves the settlement to run in the background. */
+  #handleWithOverlap(delivery: Delivery<T>, settlements: Settlements): Promise<void> {
+    return settlements.overlap((onHandled) =>
+      this.#handle(delivery, onHandled).catch((error: unknown) => {
+        if (!this.#supervisor.stop.signal.aborted) this.#supervisor.stopOrReport(error, delivery);
+      }),
     );
   }
 

@@ -51,22 +51,24 @@ export async function workInProcesses<T>(
   };
 
   /** Acquires a process before claiming, so that loading uses up neither an attempt nor `timeoutMs`. */
-  const receiveWithProcess: Receive<T> = async (wait, slot) => {
-    for (let deaths = 0; ; deaths++) {
-      const child = await pool.acquire(wait.signal, slot.onError);
-      const delivery = await receive(wait, slot).catch((error: unknown) => {
-        pool.release(child);
-        throw error;
-      });
-      if (child.isReusable) return reserve(delivery, child);
-      // The process died while it was idle. Replacing it may take long, so let any worker have the job.
-      await delivery[Symbol.asyncDispose]();
-      if (deaths === 0) continue;
-      const text = `the processes of ${module.href} keep exiting before they get a job; check their stderr`;
-      slot.onError(new Error(`${title} will retry because ${text}`));
-      await sleep(runtime, backoffMs(runtime, deaths - 1, restartBackoff), wait);
-    }
-  };
+  const withProcess =
+    (receiveJob: Receive<T>): Receive<T> =>
+    async (wait, slot) => {
+      for (let deaths = 0; ; deaths++) {
+        const child = await pool.acquire(wait.signal, slot.onError);
+        const delivery = await receiveJob(wait, slot).catch((error: unknown) => {
+          pool.release(child);
+          throw error;
+        });
+        if (child.isReusable) return reserve(delivery, child);
+        // The process died while it was idle. Replacing it may take long, so let any worker have the job.
+        await delivery[Symbol.asyncDispose]();
+        if (deaths === 0) continue;
+        const text = `the processes of ${module.href} keep exiting before they get a job; check their stderr`;
+        slot.onError(new Error(`${title} will retry because ${text}`));
+        await sleep(runtime, backoffMs(runtime, deaths - 1, restartBackoff), wait);
+      }
+    };
 
   const handler = async (delivery: Delivery): Promise<unknown> => {
     const child = reserved.get(delivery);
@@ -82,7 +84,7 @@ export async function workInProcesses<T>(
   };
 
   try {
-    await work(context, receiveWithProcess, handler, workOptions);
+    await work(context, receive, handler, workOptions, withProcess);
   } finally {
     const interrupted = [...unsettled];
     await pool.close();

@@ -5,6 +5,8 @@ import type { Transition } from './timeline.js';
 
 /** The tolerance for events at the same virtual time. */
 const instantMs = 1;
+/** How long a prefetched job may wait for its handler, on a clock up to 10% slow. */
+const prefetchedMs = 250 / 0.9;
 
 /** Checks that each handler runs under a claim of its own, and gets the value as it was enqueued. */
 export function checkDeliveries(history: JobHistory): Violation[] {
@@ -64,7 +66,7 @@ export function checkAcks(history: JobHistory): Violation[] {
 /**
  * Checks that no job is claimed while the queue is paused, and that no handler starts after its job expired.
  * Until `undisturbedUntil`, no handler may start after a pause, cancel or clear either. Later, the response to
- * a claim may have been delayed.
+ * a claim may have been delayed. `clear` does not remove a prefetched job, which must start soon instead.
  */
 export function checkStarts(history: JobHistory, undisturbedUntil: number): Violation[] {
   const pauses = history.changes.filter(({ key }) => key === `${history.prefix}workers/paused`);
@@ -75,12 +77,16 @@ export function checkStarts(history: JobHistory, undisturbedUntil: number): Viol
     const justBefore = start.at - instantMs;
     const isLate = start.at < undisturbedUntil && claim.at < justBefore;
     const job = history.transitionsOf(claim.id).findLast(({ at }) => at < justBefore)?.after;
+    const isPrefetching = 'prefetch' in start.facts;
     const obstacles = {
       pause: isPaused(claim.at) || (isLate && isPaused(justBefore) && isPaused(start.at)),
       expiry: numberOf(start.facts, 'wallNow') > (claim.after.content?.options.expiresAt ?? Infinity),
       cancel: isLate && job?.isCancelRequested,
       clear:
-        isLate && history.calls('clear').some((c) => claim.at < c.invokedAt && c.returnedAt < justBefore),
+        isLate &&
+        !isPrefetching &&
+        history.calls('clear').some((c) => claim.at < c.invokedAt && c.returnedAt < justBefore),
+      'a long wait': isLate && isPrefetching && claim.at < justBefore - prefetchedMs,
     };
     return Object.entries(obstacles)
       .filter(([, isPresent]) => isPresent)

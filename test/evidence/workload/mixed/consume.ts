@@ -8,10 +8,18 @@ export const rate: Rate = { max: 2, perMs: 300 };
 /** Runs a worker with an erratic handler until `signal` aborts. */
 export function work(actor: Actor, signal: AbortSignal): Promise<void> {
   const hasRate = actor.chance(0.25);
-  const options = { signal, concurrency: actor.integer(1, 3), drainTimeoutMs: 300, ...(hasRate && { rate }) };
+  const prefetch = hasRate ? undefined : prefetchOf(actor);
+  const options = {
+    signal,
+    concurrency: actor.integer(1, 3),
+    drainTimeoutMs: 300,
+    ...(hasRate && { rate }),
+    ...prefetch,
+  };
   const handler = async (delivery: Delivery): Promise<unknown> => {
-    const tag = start(actor, delivery, hasRate);
-    await perform(actor, delivery, tag);
+    const tag = start(actor, delivery, { hasRate, ...prefetch });
+    // A worker prefetches only while its jobs are short.
+    await perform(actor, delivery, tag, prefetch && actor.chance(0.9) ? 40 : 250);
     return settle(actor, delivery, tag);
   };
   return actor.call('work', {}, () => actor.queue.work(handler, options));
@@ -19,12 +27,19 @@ export function work(actor: Actor, signal: AbortSignal): Promise<void> {
 
 /** Runs a worker that completes every job until `signal` aborts. */
 export function completeAll(actor: Actor, signal: AbortSignal): Promise<void> {
-  const handler = (delivery: Delivery): string => complete(actor, delivery, start(actor, delivery, false));
-  return actor.call('work', {}, () => actor.queue.work(handler, { signal, concurrency: 8 }));
+  const prefetch = prefetchOf(actor);
+  const handler = (delivery: Delivery): string =>
+    complete(actor, delivery, start(actor, delivery, { hasRate: false, ...prefetch }));
+  return actor.call('work', {}, () => actor.queue.work(handler, { signal, concurrency: 8, ...prefetch }));
+}
+
+/** Returns the option for some of the workers. Released versions do not have it. */
+function prefetchOf(actor: Actor): { readonly prefetch: number } | undefined {
+  return actor.library.isCurrent && actor.chance(0.4) ? { prefetch: actor.integer(1, 6) } : undefined;
 }
 
 /** Records the start of a handler. @returns the tag of its value */
-function start(actor: Actor, delivery: Delivery, hasRate: boolean): string {
+function start(actor: Actor, delivery: Delivery, worker: { hasRate: boolean; prefetch?: number }): string {
   const payload = delivery.value as Payload;
   const { tag } = payload;
   actor.note('started', {
@@ -32,12 +47,12 @@ function start(actor: Actor, delivery: Delivery, hasRate: boolean): string {
     tag,
     value: fingerprint(payload),
     wallNow: actor.wallNow(),
-    hasRate,
+    ...worker,
   });
   return tag;
 }
 
-async function perform(actor: Actor, delivery: Delivery, tag: string): Promise<void> {
+async function perform(actor: Actor, delivery: Delivery, tag: string, maxMs: number): Promise<void> {
   const payload = delivery.value as Payload;
   // JSON cannot represent a bigint.
   if (actor.isCareless && actor.chance(0.1))
@@ -47,7 +62,7 @@ async function perform(actor: Actor, delivery: Delivery, tag: string): Promise<v
   if (payload.padding !== undefined)
     for (const bytes of [500_000, 150_000, 20_000])
       await delivery.step(`${bytes} bytes`, () => 'x'.repeat(bytes));
-  if (actor.chance(0.6)) await actor.desk.pause(actor.integer(0, 250));
+  if (actor.chance(0.6)) await actor.desk.pause(actor.integer(0, maxMs));
   if (actor.isCareless && actor.chance(0.1)) for (const percent of [50, 100]) void delivery.progress(percent);
 }
 

@@ -1,0 +1,179 @@
+import type { Timer } from '../../../base/runtime.js';
+import { whenAborted } from '../../../base/when-aborted.js';
+import type { QueueContext } from '../../model/context.js';
+import type { Delivery } from '../delivery.js';
+import type { WorkerSlot } from '../receive-call.js';
+import { Depth, maxWaitMs } from './depth.js';
+import { Preemption } from './preemption.js';
+
+export interface PrefetcherOptions<T> {
+  /** The maximum number of jobs that wait for a slot. */
+  readonly prefetch: number;
+  readonly concurrency: number;
+  /** Aborts when the worker stops. */
+  readonly signal: AbortSignal;
+  /** Claims one job. Concurrent calls share a request. */
+  readonly receive: (options: { readonly signal: AbortSignal }, slot: WorkerSlot) => Promise<Delivery<T>>;
+}
+
+interface Prefetched<T> {
+  readonly delivery: Delivery<T>;
+  /** The time at which the job goes back to the queue. */
+  readonly deadline: number;
+}
+
+interface Waiter<T> {
+  readonly slot: WorkerSlot;
+  readonly resolve: (delivery: Delivery<T>) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/**
+ * A buffer of jobs that a worker has claimed but not started. If one of them may not start, all of them go
+ * back to the queue, where the next claim applies the usual rules to them in their original order.
+ */
+export class Prefetcher<T> {
+  readonly #context: QueueContext;
+  readonly #options: PrefetcherOptions<T>;
+  readonly #depth: Depth;
+  readonly #preemption: Preemption;
+  /** The jobs in claim order. It is empty while a slot is waiting. */
+  readonly #buffer: Prefetched<T>[] = [];
+  readonly #waiters: Waiter<T>[] = [];
+  /** When each busy slot got its job. */
+  readonly #busySince = new Map<WorkerSlot, number>();
+  /** The releases in flight. Nothing is claimed until they end, because it would overtake their jobs. */
+  readonly #releases = new Set<Promise<void>>();
+  /** The number of pending claims, and the controller that cancels them. */
+  #claims = { count: 0, controller: new AbortController() };
+  #startedAt = -Infinity;
+  #timer: Timer | undefined;
+
+  constructor(context: QueueContext, options: PrefetcherOptions<T>) {
+    const { prefetch, concurrency, signal } = options;
+    this.#context = context;
+    this.#options = options;
+    this.#depth = new Depth(prefetch, concurrency);
+    this.#preemption = new Preemption(context, () => {
+      if (this.#buffer.some(({ delivery }) => this.#preemption.affects(delivery))) this.#reset();
+    });
+    whenAborted(signal, () => {
+      for (const { reject } of this.#waiters.splice(0)) reject(signal.reason);
+      this.#timer?.cancel();
+      this.#preemption.close();
+      this.#reset();
+    });
+  }
+
+  /** Returns the next job, which the slot must start immediately. Each slot passes the same object. */
+  receive(slot: WorkerSlot): Promise<Delivery<T>> {
+    return new Promise((resolve, reject) => {
+      const since = this.#busySince.get(slot);
+      if (since !== undefined) this.#depth.finished(this.#now() - since);
+      this.#busySince.delete(slot);
+
+      const [first] = this.#buffer;
+      if (first && !this.#mayStart(first)) this.#reset();
+      this.#options.signal.throwIfAborted();
+      const waiter = { slot, resolve, reject };
+      const next = this.#buffer.shift();
+      if (next) this.#start(waiter, next.delivery);
+      else this.#waiters.push(waiter);
+      this.#refill(slot);
+    });
+  }
+
+  /** Resolves when the jobs that are being returned to the queue have been released. */
+  async drain(): Promise<void> {
+    await Promise.all(this.#releases);
+  }
+
+  /** Checks the clock as well, because handlers that block the event loop delay the timer and the watches. */
+  #mayStart({ delivery, deadline }: Prefetched<T>): boolean {
+    const { runtime } = this.#context.connection;
+    const { expiresAt = Infinity } = delivery.job.body;
+    return runtime.now() < deadline && runtime.wallNow() <= expiresAt && delivery.isHeld();
+  }
+
+  #start({ slot, resolve }: Waiter<T>, delivery: Delivery<T>): void {
+    this.#startedAt = this.#now();
+    this.#busySince.set(slot, this.#startedAt);
+    this.#setTimer(maxWaitMs);
+    resolve(delivery);
+  }
+
+  /** Claims in bulk once the buffer is half empty, and immediately for a slot that would get no job. */
+  #refill(slot: WorkerSlot | undefined = this.#waiters[0]?.slot): void {
+    if (!slot || this.#releases.size > 0) return;
+    const claims = this.#claims;
+    const depth = this.#depth.value;
+    const ahead = this.#buffer.length + claims.count - this.#waiters.length;
+    if (ahead > depth / 2) return;
+    const { signal } = claims.controller;
+    const onClaimed = (delivery: Delivery<T>): void => {
+      claims.count--;
+      if (signal.aborted) this.#release(delivery);
+      else this.#add(delivery);
+    };
+    const onFailed = (error: unknown): void => {
+      if (!signal.aborted) this.#fail(error, slot);
+    };
+    for (let i = ahead; i < depth; i++) {
+      claims.count++;
+      this.#options.receive({ signal }, slot).then(onClaimed, onFailed);
+    }
+  }
+
+  #add(delivery: Delivery<T>): void {
+    const waiter = this.#waiters.shift();
+    if (waiter) return this.#start(waiter, delivery);
+    this.#buffer.push({ delivery, deadline: this.#now() + maxWaitMs });
+    this.#setTimer(maxWaitMs);
+    this.#preemption.cover(delivery.job.body.priority, this.#buffer[0]?.delivery ?? delivery);
+    if (this.#preemption.affects(delivery)) this.#reset();
+  }
+
+  /** Passes on the error of a claim. A permanent error recurs when a slot needs its next job. */
+  #fail(error: unknown, slot: WorkerSlot): void {
+    const waiter = this.#waiters.shift();
+    this.#reset();
+    if (waiter) waiter.reject(error);
+    else slot.onError(error);
+  }
+
+  /** Returns all prefetched jobs to the queue, and keeps claiming only for the slots that are waiting. */
+  #reset(): void {
+    const { controller } = this.#claims;
+    this.#claims = { count: 0, controller: new AbortController() };
+    this.#depth.restart();
+    for (const { delivery } of this.#buffer.splice(0)) this.#release(delivery);
+    this.#refill(); // before the abort, so that the process keeps its position among the idle workers
+    controller.abort();
+  }
+
+  #release(delivery: Delivery<T>): void {
+    const release = delivery[Symbol.asyncDispose]().then(() => {
+      this.#releases.delete(release);
+      this.#refill();
+    });
+    this.#releases.add(release);
+  }
+
+  /** Sets the timer unless it is running. It is not moved for each job; `#onTimer` sets it again instead. */
+  #setTimer(delayMs: number): void {
+    this.#timer ??= this.#context.connection.runtime.setTimer(delayMs, () => this.#onTimer());
+  }
+
+  #onTimer(): void {
+    this.#timer = undefined;
+    const remainingMs = (this.#buffer[0]?.deadline ?? this.#startedAt + maxWaitMs) - this.#now();
+    if (remainingMs > 0) return this.#setTimer(remainingMs);
+    this.#preemption.close();
+    // With all slots busy, pending claims would take jobs from workers that can start them.
+    if (this.#waiters.length === 0) this.#reset();
+  }
+
+  #now(): number {
+    return this.#context.connection.runtime.now();
+  }
+}
