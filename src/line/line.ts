@@ -142,6 +142,19 @@ export class Line {
     return get(this.#tickets, { ...older, limit: 1, sort: ['create', 'descend'] });
   }
 
+  /**
+   * Returns reads of the ticket with this create revision and of the `limit` nearest keys on each side. The
+   * `count` of each result is the number of all tickets, because etcd counts before it filters.
+   */
+  findsAround(createRevision: bigint, limit: number): readonly GetOp[] {
+    const older = { maxCreateRevision: createRevision, limit: limit + 1, keysOnly: true };
+    const younger = { minCreateRevision: createRevision + 1n, limit, keysOnly: true };
+    return [
+      get(this.#tickets, { ...older, sort: ['create', 'descend'] }),
+      get(this.#tickets, { ...younger, sort: ['create', 'ascend'] }),
+    ];
+  }
+
   opsToEnter(ticket: PutOp): readonly Op[] {
     const entering = this.#opsToEnter?.(ticket) ?? [ticket];
     return this.delay ? [...entering, this.delay.mark(this.#tickets, ticket.key)] : entering;

@@ -1,5 +1,5 @@
 import { toText } from '../base/bytes.js';
-import type { GetOp } from '../store/model/operations.js';
+import { get, type GetOp } from '../store/model/operations.js';
 import { type GetResult, kvsOf } from '../store/model/results.js';
 import type { Line, LineState } from './line.js';
 import { type LineReads, readsOf, type TicketEntry, statesOf, Ticket, type TicketRequest } from './ticket.js';
@@ -25,6 +25,7 @@ export interface ReadStrategy {
 }
 
 export function readStrategyOf({ spec, reads }: TicketRequest): ReadStrategy {
+  if (reads === 'short line') return shortRead;
   return spec.watches === 'predecessor' || reads === 'place' ? positionRead : fullRead;
 }
 
@@ -60,6 +61,21 @@ const positionRead: ReadStrategy = {
   },
 
   linesIn: () => [],
+};
+
+const maxShortLineKeys = 16;
+
+/** Reads a short wait queue like `fullRead`, and leaves a longer one unread. */
+const shortRead: ReadStrategy = {
+  ...positionRead,
+  readsOnCreate: (lines) => lines.map((line) => get(line.range, { limit: maxShortLineKeys })),
+
+  ticketFromCreate(seen, request, keys) {
+    const isWhole = (seen.results as readonly GetResult[]).every(({ count }) => count <= maxShortLineKeys);
+    if (isWhole) return fullRead.ticketFromCreate(seen, request, keys);
+    const entries = entriesOf(request, keys, seen, 1, () => false);
+    return new Ticket(request, entries, seen.revision, true);
+  },
 };
 
 /** @param readsPerLine the number of results per wait queue, excluding the read of its lock-delay marker */

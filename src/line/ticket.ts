@@ -31,11 +31,12 @@ export interface TicketRequest {
   readonly views: LineViews;
   /**
    * What to read when the ticket is created. `place` reads only whether the ticket is first, and leaves the
-   * rest to a view.
+   * rest to a view. `short line` reads the wait queue only if it has few keys, and requires a single wait
+   * queue without a lock-delay.
    *
    * @default depends on what the spec watches
    */
-  readonly reads?: 'line' | 'place';
+  readonly reads?: 'line' | 'short line' | 'place';
   /** The attributes of the `hold` activity. @default holds are not reported as activities */
   readonly lock?: LockFacts | undefined;
 }

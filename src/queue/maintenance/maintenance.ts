@@ -4,8 +4,7 @@ import { Acquirer } from '../../hold/acquirer.js';
 import type { ClientContext } from '../../hold/client-context.js';
 import { Hold } from '../../hold/hold.js';
 import { Line } from '../../line/line.js';
-import { noOlderTicket } from '../../line/rules.js';
-import { ticketSpec } from '../../line/ticket-spec.js';
+import { exclusive } from '../../line/ticket-spec.js';
 import { get, prefix } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, restartBackoff } from '../../store/request/retry.js';
@@ -24,8 +23,6 @@ const tasks: readonly Task[] = [
   fireSchedules,
   resolveDependencies,
 ];
-
-const leader = ticketSpec(noOlderTicket);
 
 /** The first and the longest interval at which a process checks whether an unused queue is empty. */
 const unusedMs = 60_000;
@@ -106,7 +103,7 @@ export class Maintenance {
     let failures = 0;
     while (!closing.aborted && !stop.aborted) {
       try {
-        const hold = await this.#acquirer.acquire(leader, { signal: stop }, (grant) => new Hold(grant));
+        const hold = await this.#acquirer.acquire(exclusive, { signal: stop }, (grant) => new Hold(grant));
         failures = 0;
         const context = { ...this.#context, signal: AbortSignal.any([hold.signal, stop]) };
         await connection.track(

@@ -1,8 +1,6 @@
 import type { WaitingJob } from '../model/search.js';
 
-/**
- * The maximum number of jobs to keep. A worker further back in the wait queue reloads as its turn approaches.
- */
+/** The maximum number of jobs to keep. A worker reloads when they run out. */
 export const maxFirstJobs = 256;
 
 /** A gapless prefix of the ready jobs: its first job is the first job of the queue. */

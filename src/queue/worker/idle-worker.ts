@@ -1,28 +1,29 @@
-import { toText } from '../../base/bytes.js';
-import type { Link } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { raceSignal, withOwnSignal } from '../../base/wait.js';
-import type { ClientContext } from '../../hold/client-context.js';
-import { ticketSpec } from '../../line/ticket-spec.js';
+import { Line } from '../../line/line.js';
 import { leaveLine } from '../../line/remove-ticket.js';
-import { Line, type LineState, positionOf } from '../../line/line.js';
 import { noOlderTicket } from '../../line/rules.js';
-import type { Session } from '../../session/session.js';
-import type { ResyncRead, Resyncable } from '../../line/resync.js';
 import { takeTicket } from '../../line/take.js';
-import type { Ticket } from '../../line/ticket.js';
-import { type Compare, prefix, remove, type RemoveOp } from '../../store/model/operations.js';
-import type { StoreEvent } from '../../store/model/results.js';
-import type { Watch } from '../../store/watch/watch.js';
+import { ticketSpec } from '../../line/ticket-spec.js';
+import type { Ticket, TicketRequest } from '../../line/ticket.js';
+import type { Session } from '../../session/session.js';
+import { compare, type Compare, put, remove, type RemoveOp } from '../../store/model/operations.js';
 import type { QueueContext } from '../model/context.js';
-import { FirstJobs, maxFirstJobs } from './first-jobs.js';
-import type { QueueLayout } from '../model/keys.js';
 import type { Search, WaitingJob } from '../model/search.js';
+import type { IdleContext } from './idle-context.js';
+import { PeerWatch } from './peer-watch.js';
+import { ReadyWatch } from './ready-watch.js';
+import { Standby } from './standby.js';
 
 /**
- * How long a job may stay first before any worker may claim it. The worker whose turn it is may be stalled.
+ * How long a job may stay first before any worker at the front may claim it. The worker whose turn it is may
+ * be stalled.
  */
 const headTimeoutMs = 250;
+/** How long a job may stay first before any worker may claim it. The whole front may be stalled. */
+const frontTimeoutMs = 2 * headTimeoutMs;
+/** How long every worker watches the jobs after an alert. */
+const alertMs = 15_000;
 
 /** The jobs that a worker may try to claim, in order, and the conditions for the claim. */
 export interface Candidates {
@@ -39,81 +40,72 @@ export interface Candidates {
  * the job at position i, so they do not all compete for the same job. A worker that is not first claims its
  * job only if all earlier jobs are claimed, so a stalled worker delays the others briefly but cannot change
  * the order.
+ *
+ * Only the workers at the two ends of the wait queue watch it and the jobs, and the others are on standby.
+ * The front claims the jobs. The back, whose workers were alive most recently, alerts all if the front stalls.
  */
-export class IdleWorker implements Resyncable {
+export class IdleWorker {
   readonly session: Session;
-  readonly #connection: ClientContext;
-  readonly #layout: QueueLayout;
-  readonly #search: Search;
-  readonly #ticket: Ticket;
-  readonly #line: Line;
-  readonly #jobs = new FirstJobs();
-  /** The latest known state of the wait queue. */
-  #workers: LineState | undefined;
-  #buffered: (readonly [revision: bigint, events: readonly StoreEvent[]])[] = [];
-  /** The revision up to which `#jobs` is current, or undefined while the jobs are being read. */
-  #syncedTo: bigint | undefined;
-  #watch: Watch | undefined;
-  #link: Link<Resyncable> | undefined;
-  /** Aborts when this worker leaves the wait queue. */
-  readonly #closed = new AbortController();
+  readonly #context: IdleContext;
+  #watching: { readonly peers: PeerWatch; readonly ready: ReadyWatch } | undefined;
+  #standby: Standby | undefined;
+  /** Set while an alert keeps this worker from going on standby. */
+  #alertTimer: Timer | undefined;
   #onChange: () => void = () => {};
   #onWoken: () => void = () => {};
   #onFailure: (error: unknown) => void = () => {};
 
   /** Joins the wait queue. Costs one round trip. */
   static async join(
-    { connection, layout }: QueueContext,
+    context: QueueContext,
     search: Search,
     session: Session,
     signal: AbortSignal,
   ): Promise<IdleWorker> {
-    const line = new Line({
-      prefix: layout.workers,
-      ticketPrefix: layout.waiting,
-      title: layout.title,
-    });
-    const request = {
+    const { connection, layout } = context;
+    const line = new Line({ prefix: layout.workers, ticketPrefix: layout.waiting, title: layout.title });
+    const request: TicketRequest = {
       session,
       lines: [line],
       title: `worker of ${layout.title}`,
       spec: workerSpec,
       views: connection.idleViews,
+      reads: 'short line',
     };
-    const ticket = await takeTicket(request, { signal });
-    return new IdleWorker(connection, layout, search, line, ticket);
+    return new IdleWorker(context, search, line, await takeTicket(request, { signal }));
   }
 
-  private constructor(
-    connection: ClientContext,
-    layout: QueueLayout,
-    search: Search,
-    line: Line,
-    ticket: Ticket,
-  ) {
+  private constructor(context: QueueContext, search: Search, line: Line, ticket: Ticket) {
     this.session = ticket.session;
-    this.#connection = connection;
-    this.#layout = layout;
-    this.#search = search;
-    this.#line = line;
-    this.#ticket = ticket;
+    this.#context = {
+      ...context,
+      search,
+      line,
+      ticket,
+      onChange: () => this.#changed(),
+      onAlert: () => this.#alerted(),
+      onFailure: (error) => {
+        this.#stop(); // the next call of `nextCandidates` starts again
+        this.#onFailure(error);
+      },
+    };
   }
 
   /** Returns the operations with which a successful claim leaves the wait queue. */
   opsToLeave(): readonly RemoveOp[] {
-    return [remove(this.#ticket.key)];
+    return [remove(this.#context.ticket.key)];
   }
 
   /** Cleans up after a claim has removed the ticket. */
   hasLeft(): void {
-    this.session.messages.end(this.#ticket.key);
-    this.#close();
+    this.session.messages.end(this.#context.ticket.key);
+    this.#stop();
   }
 
   /** Leaves the wait queue without a job. Never rejects. */
   async leave(): Promise<void> {
-    this.#close();
-    await leaveLine(this.#ticket);
+    this.#stop();
+    await leaveLine(this.#context.ticket);
   }
 
   /** Makes `nextCandidates` resolve with undefined. */
@@ -128,35 +120,30 @@ export class IdleWorker implements Resyncable {
    * @throws the signal's reason; SessionLostError; ConflictError if another client removed the ticket
    */
   async nextCandidates(signal: AbortSignal): Promise<Candidates | undefined> {
-    const { idleViews } = this.#connection;
-    const [entry] = this.#ticket.entries;
-    if (!entry) throw new TypeError('the worker has no position in the wait queue');
-    const headTimer = new HeadTimer(this.#connection.runtime);
+    const { connection, ticket } = this.#context;
+    const headTimer = new HeadTimer(connection.runtime);
     try {
       return await withOwnSignal(signal, async (ended) => {
-        const decided = new Promise<Candidates | undefined>((resolve, reject) => {
+        const decided = new Promise<Candidates | 'removed' | undefined>((resolve, reject) => {
           const decide = (isLate: boolean): void => {
-            const turn = this.#candidates(isLate);
+            const peers = this.#watching?.peers.peers;
+            const turn = peers?.isQueued === false ? 'removed' : this.#candidates(isLate);
             if (turn) return resolve(turn);
-            this.#reloadIfShort();
-            headTimer.track(this.#available[0]?.key, () => decide(true));
+            this.#watching?.ready.reach(peers?.position ?? 0);
+            const timeoutMs = peers?.position === undefined ? frontTimeoutMs : headTimeoutMs;
+            headTimer.track(this.#available[0]?.key, timeoutMs, () => {
+              if (timeoutMs === frontTimeoutMs) this.#raiseAlert(this.#watching?.peers.peers?.revision ?? 0n);
+              decide(true);
+            });
           };
           this.#onChange = () => decide(false);
           this.#onWoken = () => resolve(undefined);
           this.#onFailure = reject;
         });
-        this.#watch ??= this.#openWatch();
-        const removed = idleViews.view(this.#line).until(
-          entry.taken,
-          (state) => {
-            this.#workers = state;
-            this.#onChange();
-            return !this.#isQueued(state);
-          },
-          ended,
-        );
-        const gone = removed.then(() => this.#ticket.explainGone(ended));
-        return raceSignal(raceSignal(Promise.race([decided, gone]), ended), this.session.signal);
+        if (!this.#watching && !this.#standby) this.#watch();
+        this.#onChange();
+        const explained = decided.then((turn) => (turn === 'removed' ? ticket.explainGone(ended) : turn));
+        return raceSignal(raceSignal(explained, ended), this.session.signal);
       });
     } finally {
       headTimer.cancel();
@@ -164,129 +151,89 @@ export class IdleWorker implements Resyncable {
     }
   }
 
-  /** Checks for a missed job, because some etcd versions drop watch events (3.4.23 during compaction). */
-  resyncRead(): ResyncRead {
-    const watch = this.#watch;
-    const reads = this.#search.probeReads();
-    return {
-      reads,
-      keyCount: reads.length,
-      onResult: (_revision, results) => {
-        const isMissed = this.#jobs.all.length === 0 && this.#search.mayHaveJobs(results);
-        if (isMissed && watch && watch === this.#watch) void this.#reload(watch);
-      },
-    };
-  }
-
-  #isQueued({ revision, tickets }: LineState): boolean {
-    const { key, createRevision } = this.#ticket;
-    return revision < createRevision || positionOf(tickets, key, createRevision) >= 0;
-  }
-
   /** The known jobs that can be claimed. There are none while the queue is paused. */
   get #available(): readonly WaitingJob[] {
-    if (this.#syncedTo === undefined || !this.#workers) return [];
-    return isPaused(this.#workers.settings, this.#layout) ? [] : this.#jobs.all;
-  }
-
-  get #position(): number {
-    const { key, createRevision } = this.#ticket;
-    return Math.max(0, positionOf(this.#workers?.tickets ?? [], key, createRevision));
+    return this.#watching?.peers.peers?.isPaused === false ? this.#watching.ready.jobs : [];
   }
 
   #candidates(isLate: boolean): Candidates | undefined {
+    const peers = this.#watching?.peers.peers;
     const jobs = this.#available;
-    const position = isLate ? 0 : this.#position;
-    const mine = jobs[position];
-    if (!mine) return undefined;
-    const workers = this.#workers?.tickets.length ?? 1;
-    return position === 0
-      ? { jobs, workers, isLate, if: [] }
-      : { jobs: [mine], workers, isLate, if: this.#search.isFirst(mine, this.#syncedTo) };
+    const position = isLate ? 0 : peers?.position;
+    const mine = position === undefined ? undefined : jobs[position];
+    if (!peers || !mine) return undefined;
+    const workers = peers.count;
+    if (position === 0) return { jobs, workers, isLate, if: [] };
+    const isFirst = this.#context.search.isFirst(mine, this.#watching?.ready.syncedTo);
+    return { jobs: [mine], workers, isLate, if: isFirst };
   }
 
-  /** Reloads if so many known jobs were claimed that this worker's job may lie beyond the remaining ones. */
-  #reloadIfShort(): void {
-    if (this.#syncedTo === undefined || !this.#watch || !this.#jobs.isTruncated) return;
-    if (this.#jobs.all.length < Math.min(this.#position + 1, maxFirstJobs / 2))
-      void this.#reload(this.#watch);
+  /** Starts watching the jobs and the wait queue. */
+  #watch(): void {
+    // The transaction that created the ticket has read a short wait queue. That is no use after a standby.
+    const taken = this.#standby ? undefined : this.#context.ticket.entries[0]?.taken;
+    this.#closeWatches();
+    this.#watching = {
+      ready: new ReadyWatch(this.#context),
+      peers: new PeerWatch(this.#context, taken?.revision ? taken : undefined),
+    };
+  }
+
+  /** Goes on standby if this worker is far from both ends, and reconsiders its turn. */
+  #changed(): void {
+    const peers = this.#watching?.peers.peers;
+    const anchors = peers?.anchors;
+    if (anchors && peers.isQueued && !this.#alertTimer) {
+      this.#closeWatches();
+      this.#standby = new Standby(this.#context, {
+        anchors,
+        revision: peers.revision,
+        lateMs: frontTimeoutMs,
+        onMoved: () => this.#watch(),
+        onLate: (revision) => this.#raiseAlert(revision),
+      });
+    }
+    this.#onChange();
   }
 
   /**
-   * Watches from the next revision, because etcd is slow to serve a watch that starts earlier. Existing jobs
-   * are read once the watch is established.
+   * Makes all workers watch the jobs. Of the workers that raise an alert together, only one writes the key.
+   * A failure is ignored, because the resync of each worker also finds a late job.
+   *
+   * @param revision the revision up to which this worker knows of no alert
    */
-  #openWatch(): Watch {
-    this.#syncedTo = undefined;
-    this.#buffered = [];
-    const watch: Watch = this.#connection.store.listen(
-      prefix(this.#layout.ready.prefix),
-      {},
-      {
-        created: () => void this.#reload(watch),
-        events: (revision, events) => {
-          this.#buffered.push([revision, events]);
-          this.#apply(watch);
-        },
-        // After a compaction, for example, the next watch starts at the current revision again.
-        ended: (error) => this.#failed(watch, error),
-      },
-    );
-    return watch;
+  #raiseAlert(revision: bigint): void {
+    if (this.#alertTimer) return;
+    const { connection, layout } = this.#context;
+    const { leaseId: lease, signal } = this.session;
+    const isNew = compare.modRevision(layout.alert, '<', revision + 1n);
+    connection.store
+      .txn({ if: [isNew], then: [put(layout.alert, '', { lease })] }, { signal })
+      .catch(() => {});
+    this.#alerted();
   }
 
-  /** Reads the first jobs, and skips the events up to the revision of that read. Never rejects. */
-  async #reload(watch: Watch): Promise<void> {
-    this.#syncedTo = undefined;
-    try {
-      const limit = Math.min(maxFirstJobs, this.#position + 16);
-      const { revision, jobs } = await this.#search.first(limit, this.#closed.signal);
-      if (this.#watch !== watch) return;
-      this.#jobs.reset(jobs, limit);
-      this.#syncedTo = revision;
-      this.#link ??= this.#connection.idleViews.resync.add(this);
-      this.#onChange();
-      this.#apply(watch);
-    } catch (error) {
-      this.#failed(watch, error);
-    }
+  #alerted(): void {
+    const onElapsed = (): void => {
+      this.#alertTimer = undefined;
+      this.#changed();
+    };
+    this.#alertTimer?.cancel();
+    this.#alertTimer = this.#context.connection.runtime.setTimer(alertMs, onElapsed, { background: true });
+    if (this.#standby) this.#watch();
   }
 
-  #apply(watch: Watch): void {
-    if (this.#syncedTo === undefined) return;
-    try {
-      for (const [revision, events] of this.#buffered.splice(0)) {
-        if (revision <= this.#syncedTo) continue;
-        this.#syncedTo = revision;
-        for (const event of events) this.#applyEvent(event);
-      }
-      this.#onChange();
-    } catch (error) {
-      this.#failed(watch, error); // a newer version of Conclave enqueued a job
-    }
+  #closeWatches(): void {
+    this.#watching?.ready.close();
+    this.#watching?.peers.close();
+    this.#standby?.close();
+    this.#watching = this.#standby = undefined;
   }
 
-  #applyEvent({ type, kv }: StoreEvent): void {
-    if (type === 'delete') this.#jobs.remove(toText(kv.key));
-    else this.#jobs.put(this.#search.observe(kv));
-  }
-
-  #failed(watch: Watch, error: unknown): void {
-    if (this.#watch !== watch) return;
-    this.#stopWatching();
-    this.#onFailure(error);
-  }
-
-  #stopWatching(): void {
-    if (this.#link) this.#connection.idleViews.resync.remove(this.#link);
-    this.#link = undefined;
-    this.#watch?.cancel();
-    this.#watch = undefined;
-  }
-
-  #close(): void {
-    this.#stopWatching();
-    this.#closed.abort();
+  #stop(): void {
+    this.#closeWatches();
+    this.#alertTimer?.cancel();
+    this.#alertTimer = undefined;
   }
 }
 
@@ -301,21 +248,16 @@ class HeadTimer {
   }
 
   /** Tracks the key of the first job, which is undefined if there is none. */
-  track(key: string | undefined, onTimeout: () => void): void {
+  track(key: string | undefined, timeoutMs: number, onTimeout: () => void): void {
     if (key === this.#head) return;
     this.cancel();
     this.#head = key;
-    if (key !== undefined) this.#timer = this.#runtime.setTimer(headTimeoutMs, onTimeout);
+    if (key !== undefined) this.#timer = this.#runtime.setTimer(timeoutMs, onTimeout);
   }
 
   cancel(): void {
     this.#timer?.cancel();
   }
-}
-
-/** Checks the keys next to the workers' tickets for the pause marker. */
-function isPaused(settings: LineState['settings'], { paused }: QueueLayout): boolean {
-  return settings.some(({ key }) => toText(key) === paused);
 }
 
 /** The ticket only marks a position, and is never admitted. */
