@@ -33,12 +33,18 @@ const maxJsonBytes = 900_000;
  * @throws TypeError if it cannot be serialized; RangeError if it is too large
  */
 export function checkJson(value: unknown): unknown {
+  toJsonText(value);
+  return value;
+}
+
+/** Serializes a value that is to be stored. @throws the same errors as `checkJson` */
+export function toJsonText(value: unknown): string {
   const text = asJson(value);
   if (text === undefined) throw new TypeError(`cannot serialize this value as JSON: ${typeof value}`);
   const bytes = Buffer.byteLength(text);
   if (bytes > maxJsonBytes)
     throw new RangeError(`the value is ${bytes} bytes of JSON, which exceeds the limit of ${maxJsonBytes}`);
-  return value;
+  return text;
 }
 
 function asJson(value: unknown): string | undefined {

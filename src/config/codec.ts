@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { toText } from '../base/bytes.js';
 import { InvalidValueError, isConclaveError, type StoredAt } from '../base/errors.js';
-import { checkJson } from '../base/json.js';
+import { toJsonText } from '../base/json.js';
 import { type StandardSchema, validate, validateMaybeSync } from '../base/schema.js';
 import type { KeyValue } from '../store/model/results.js';
 
@@ -78,7 +78,7 @@ export function isSame(one: ValidValue<unknown>, other: ValidValue<unknown>): bo
 }
 
 function textOf(value: unknown): string {
-  return JSON.stringify(checkJson(value));
+  return toJsonText(value);
 }
 
 const decoder = new TextDecoder('utf-8', { fatal: true }); // also strips a byte order mark, which some editors write

@@ -8,7 +8,7 @@ import { fastBackoff, retry } from '../store/request/retry.js';
 import type { ClientContext } from './client-context.js';
 import { commitAndSettle, type SettledCommit } from '../session/commit-and-settle.js';
 import { readFinalValue } from '../session/read-final-value.js';
-import type { Receipt } from '../session/receipts.js';
+import type { Receipt, Witness } from '../session/receipts.js';
 import type { Session } from '../session/session.js';
 
 export interface ExactlyOnceParts extends Pick<SettledCommit<unknown>, 'withTurn' | 'unordered'> {
@@ -20,9 +20,10 @@ export interface ExactlyOnceParts extends Pick<SettledCommit<unknown>, 'withTurn
 
 /**
  * A transaction, or a function that builds one. The function receives a revision that etcd is certain to have
- * reached if the conditions hold.
+ * reached if the conditions hold, and `Session.latestWrite`, whose revision needs a condition of its own.
  */
-export type ExactlyOnceRequest = ExactlyOnceParts | ((reached: bigint) => ExactlyOnceParts);
+export type ExactlyOnceRequest =
+  ExactlyOnceParts | ((reached: bigint, latest: Witness | undefined) => ExactlyOnceParts);
 
 export type ExactlyOnceResult =
   | {
@@ -64,7 +65,7 @@ export async function commitExactlyOnce(
       // The transaction succeeds only if the session's epoch and the receipt's revision are unchanged, so
       // etcd has reached the higher of the two.
       const { revision } = session.epoch;
-      return request(receipt.modRevision > revision ? receipt.modRevision : revision);
+      return request(receipt.modRevision > revision ? receipt.modRevision : revision, session.latestWrite);
     };
     return retry(session.options.runtime, () => attempt(session, currentParts(), receipt, signal), {
       signal,

@@ -136,8 +136,8 @@ export class Queue<T = unknown> {
   }
 
   /**
-   * Adds several jobs to the queue, in the given order. Each batch of up to 40 jobs is enqueued atomically,
-   * in one transaction.
+   * Adds several jobs to the queue, in the given order. Each batch of up to 40 jobs is enqueued atomically.
+   * Up to 100 jobs without ids or groups share a transaction, unless the queue has a `maxSize`.
    *
    * @throws the same errors as `enqueue`. If the call needs several transactions, the jobs from those before
    *   the failure stay in the queue.

@@ -54,3 +54,9 @@ export interface Receipt extends Slot {
   /** A value that is unique within the session. */
   readonly value: string;
 }
+
+/** A key that was probably written at a revision. Comparing its mod revision proves that etcd has reached it. */
+export interface Witness {
+  readonly key: Uint8Array;
+  readonly revision: bigint;
+}

@@ -16,7 +16,7 @@ import type { SessionInThread, ThreadRenewal } from './session-in-thread.js';
 import { type Dependent, SessionMonitor } from './session-monitor.js';
 import { SessionMessages } from './ticket-messages.js';
 import { TicketNames } from './ticket-names.js';
-import { Receipts } from './receipts.js';
+import { Receipts, type Witness } from './receipts.js';
 
 /**
  * If the session notices its deadline more than this long after it passed, the deadline timer did not fire on
@@ -56,6 +56,8 @@ export class Session {
   readonly options: SessionOptions;
   readonly epoch: Epoch;
   readonly receipts: Receipts;
+  /** A key of the latest ticket, claim or receipt that this session committed. It may have been deleted since. */
+  latestWrite: Witness | undefined;
   readonly messages: SessionMessages = new SessionMessages();
   readonly names: TicketNames;
   readonly store: Store;

@@ -14,9 +14,15 @@ describe('bytes', () => {
 
   it('encode the whole string at any length', () => {
     for (const letter of ['a', 'é', '日', '🔒'])
-      for (const length of [60, 64, 85, 86, 128, 255, 256, 257, 10_000])
+      for (const length of [60, 64, 85, 86, 128, 255, 256, 257, 511, 512, 513, 10_000])
         for (const text of [letter.repeat(length), `a${letter.repeat(length)}`])
           expect(Buffer.from(text).equals(toBytes(text))).toBe(true);
+  });
+
+  it('keep their content while later ones fill the memory that they share', () => {
+    const texts = Array.from({ length: 2_000 }, (_, n) => `${n}${'日'.repeat(n % 510)}`);
+    const all = texts.map((text, n) => toBytes(n % 3 === 0 ? Buffer.from(text) : text));
+    expect(all.map(toText)).toEqual(texts);
   });
 
   it('reject a lone surrogate, which would silently become a different key', () => {

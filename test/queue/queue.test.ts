@@ -85,7 +85,7 @@ describe('a queue', () => {
     const working = queue.work(
       async (delivery) => {
         most = Math.max(most, ++running);
-        await new Promise<void>((resolve) => setImmediate(resolve));
+        await world.sleep(client, 10);
         running--;
         done.push(delivery.value);
       },

@@ -1,5 +1,5 @@
 import type { ClientContext } from '../../hold/client-context.js';
-import { Budget } from '../model/batch.js';
+import { Budget, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import type { PreparedJob } from '../model/prepare-job.js';
 import { type CreateRequest, JobCreator, type JobOutcome } from './job-creator.js';
@@ -41,6 +41,28 @@ export class Enqueuer {
   }
 
   /**
+   * Splits the jobs of one call into transactions. Batches of `jobsPerTransaction` jobs are merged where more
+   * jobs fit, and never divided, because `enqueueAll` promises that each of them is atomic.
+   */
+  split(jobs: readonly PreparedJob[]): readonly (readonly PreparedJob[])[] {
+    if (jobs.length === 1) return [jobs];
+    const merged: PreparedJob[][] = [];
+    let budget = new Budget();
+    for (const batch of splitForTransactions(jobs)) {
+      const capacity = this.#creator.capacityFor(batch);
+      const last = merged.at(-1);
+      if (last && budget.add(batch, capacity)) {
+        last.push(...batch);
+        continue;
+      }
+      budget = new Budget();
+      budget.add(batch, capacity);
+      merged.push([...batch]);
+    }
+    return merged;
+  }
+
+  /**
    * Enqueues jobs that fit in one transaction and have distinct ids. All `Queue` objects of one queue share an
    * enqueuer while it has pending calls, because their transactions would otherwise conflict.
    */
@@ -73,19 +95,25 @@ export class Enqueuer {
     const call = { jobs, creator, result, ...settlers };
     this.#calls.push(call);
     for (const { id, body } of jobs) if (body.isNamed) this.#lastCallFor.set(id, call);
-    void this.#send();
+    if (!this.#isSending) void this.#send();
     return result;
   }
 
   /** Never rejects. */
   async #send(): Promise<void> {
-    if (this.#isSending) return;
     this.#isSending = true;
-    await Promise.resolve(); // lets the calls that follow immediately join the first transaction
-    for (let calls = this.#nextBatch(); calls[0]; calls = this.#nextBatch())
+    while (this.#calls.length > 0) {
+      await this.#context.connection.store.untilNextBatch(); // lets the calls until then join the transaction
+      const calls = this.#nextBatch();
+      if (!calls[0]) break;
       await calls[0].creator.create(
-        calls.map((call) => ({ ...call, resolve: (all) => this.#onCreated(call, all) })),
+        calls.map((call) => ({
+          jobs: call.jobs,
+          resolve: (all) => this.#onCreated(call, all),
+          reject: call.reject,
+        })),
       );
+    }
     this.#isSending = false;
     if (this.#replacing.size === 0) active.get(this.#context.connection)?.delete(this.#context.layout.prefix);
   }
@@ -103,7 +131,11 @@ export class Enqueuer {
         for (const { id } of jobs) blocked.add(id);
         continue;
       }
-      if ((batch[0] ?? call).creator.maxSize !== call.creator.maxSize || !budget.add(jobs)) break;
+      if (
+        (batch[0] ?? call).creator.maxSize !== call.creator.maxSize ||
+        !budget.add(jobs, call.creator.capacityFor(jobs))
+      )
+        break;
       batch.push(call);
       for (const { id } of jobs) if (this.#lastCallFor.get(id) === call) this.#lastCallFor.delete(id);
     }
@@ -113,6 +145,7 @@ export class Enqueuer {
   }
 
   #onCreated({ jobs, creator, resolve, reject }: Call, outcomes: readonly JobOutcome[]): void {
+    if (!jobs.some(({ replaces }) => replaces)) return resolve(outcomes);
     const replacing = outcomes.map(async (outcome, i) => {
       const job = jobs[i];
       return job?.replaces && outcome.existing ? this.#replace(job, creator) : outcome;
@@ -128,7 +161,7 @@ export class Enqueuer {
       return await replaceJob(this.#context, job, create);
     } finally {
       this.#replacing.delete(job.id);
-      void this.#send();
+      if (!this.#isSending) void this.#send();
     }
   }
 }

@@ -6,18 +6,27 @@ import {
   type ExactlyOnceResult,
 } from '../../hold/exactly-once.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
-import { txn, type TxnOp } from '../../store/model/operations.js';
+import type { Witness } from '../../session/receipts.js';
+import { compare, get, prefix } from '../../store/model/operations.js';
 import type { GetResult, OpResult } from '../../store/model/results.js';
 import type { Reading } from '../../store/read/read-batcher.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { backoffMs, conflictBackoff } from '../../store/request/retry.js';
-import { atomically, noMove } from '../model/batch.js';
+import { atomically, jobsPerTransaction, type Move, noMove } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { assumedFloors, floorReads, type Floors, floorsIn, lanesOf } from '../model/floors.js';
 import { type KnownJobState, knownStateIn, knownStateReads } from '../model/locate.js';
 import type { PreparedJob } from '../model/prepare-job.js';
 import type { Target } from '../model/target.js';
-import { enqueueMove, firstTarget } from './enqueue-op.js';
+import { Contention } from './contention.js';
+import {
+  allOrNothing,
+  enqueueMove,
+  firstTarget,
+  isPlain,
+  plainJobsPerTransaction,
+  unlessTaken,
+} from './enqueue-op.js';
 import { newAmong, type QueueSize, SizeLimit } from './size-limit.js';
 
 /** What happened to one job. */
@@ -39,8 +48,8 @@ export interface CreateRequest {
 
 /** How long a group that had other jobs is assumed to be busy. */
 const busyGroupMs = 10_000;
-/** The number of transactions that read the revision first after a conflict with another producer. */
-const readsAfterConflict = 8;
+/** The number of attempts in the flat form. A further failure may be due to a generated id that is taken. */
+const flatAttempts = 2;
 
 /**
  * Creates a batch of jobs exactly once, in one transaction.
@@ -55,12 +64,18 @@ export class JobCreator {
   readonly #limit: SizeLimit | undefined;
   /** Ordered by time. These groups skip the check for an idle group, which makes etcd load their jobs. */
   readonly #busyUntil = new Map<string, number>();
-  #readsFirst = 0;
+  readonly #contention = new Contention();
 
   constructor(context: QueueContext, maxSize: number) {
     this.maxSize = maxSize;
     this.#context = context;
     this.#limit = maxSize === Infinity ? undefined : new SizeLimit(context.layout, maxSize);
+  }
+
+  /** Returns how many jobs a transaction may have if it includes these. */
+  capacityFor(jobs: readonly PreparedJob[]): number {
+    // The size limit of every release assumes that a transaction adds at most `jobsPerTransaction` jobs.
+    return !this.#limit && jobs.every(isPlain) ? plainJobsPerTransaction : jobsPerTransaction;
   }
 
   /** Settles every request, and never rejects. The jobs must fit in one transaction. */
@@ -81,8 +96,8 @@ export class JobCreator {
     return withStoreTimeout(connection, `${layout.title}: enqueue`, async (wait) => {
       const { signal } = wait;
       const read = (): Promise<Reading> => readTogether(store, reads, { signal });
-      let seen = this.#limit || this.#readsFirst > 0 ? await read() : undefined;
-      if (this.#readsFirst > 0) this.#readsFirst--;
+      const source = this.#limit ? 'read' : this.#contention.next();
+      let seen = source === 'read' ? await read() : undefined;
       let admitted = requests;
       for (let conflicts = 1; ; conflicts++) {
         const size = seen && this.#limit?.sizeIn(seen.results.slice(lanes.length));
@@ -91,18 +106,27 @@ export class JobCreator {
         const jobs = jobsOf(admitted);
         const room = (size && this.#limit?.guard(size, jobs)) ?? noMove;
         const readFloors = seen && floorsIn(lanes, seen.results, seen.revision);
+        const isFlat = conflicts <= flatAttempts && jobs.every(isPlain);
         let targets: readonly Target[] = [];
-        const request = (reached: bigint): ExactlyOnceParts => {
-          const floors = readFloors ?? assumedFloors(layout, bodies, reached);
+        let witness: Witness | undefined;
+        const request = (reached: bigint, latest: Witness | undefined): ExactlyOnceParts => {
+          witness = !seen && source === 'witness' && latest && latest.revision > reached ? latest : undefined;
+          const floors = readFloors ?? assumedFloors(layout, bodies, witness?.revision ?? reached);
           targets = this.#targets(jobs, floors);
-          const then = jobs.flatMap((job, i) =>
-            targets[i] ? [enqueueOp(this.#context, job, targets[i])] : [],
-          );
-          return { ...atomically([{ if: [], then }, floors, room]), else: reads };
+          const move = this.#move(jobs, targets, [floors, room, proofBy(witness)], isFlat);
+          const otherwise = witness ? [...reads, get(witness.key, { keysOnly: true })] : reads;
+          return {
+            if: move.if,
+            then: move.then,
+            else: otherwise,
+            withTurn: true,
+            unordered: prefix(layout.ready.prefix),
+          };
         };
         const result = await commitExactlyOnceAcrossSessions(connection, request, signal);
         if (result.isDone) {
-          const existing = await this.#existing(jobs, result);
+          if (!seen) this.#contention.onCommit();
+          const existing = isFlat ? [] : await this.#existing(jobs, result);
           const outcomes = jobs.map((job, i) => ({
             existing: existing[i],
             groups: this.#groupsToPromote(job, targets[i], result.responses?.[i]),
@@ -111,9 +135,10 @@ export class JobCreator {
           return;
         }
         // Another producer enqueued jobs, a floor moved, or a lane has no floor yet.
-        seen = { revision: result.revision, results: result.responses as readonly GetResult[] };
-        const hadFloors = seen.results.slice(0, lanes.length).every(({ kvs }) => kvs.length > 0);
-        if (hadFloors) this.#readsFirst = readsAfterConflict;
+        const results = result.responses as readonly GetResult[];
+        const hadFloors = results.slice(0, lanes.length).every(({ kvs }) => kvs.length > 0);
+        if (!seen && hadFloors) this.#contention.onConflict(jobs.length, results[reads.length]?.count === 0);
+        seen = { revision: result.revision, results };
         if (conflicts === 1) continue;
         wait.waitReason =
           ': concurrent enqueues from other processes kept conflicting with this one. Nothing was enqueued. Retry the call.';
@@ -121,6 +146,22 @@ export class JobCreator {
         seen = await read();
       }
     });
+  }
+
+  /** Unless the move is flat, its first operations are the nested transactions of the jobs. */
+  #move(
+    jobs: readonly PreparedJob[],
+    targets: readonly Target[],
+    guards: readonly Move[],
+    isFlat: boolean,
+  ): Move {
+    const enqueues = jobs.map((job, i) => {
+      const to = targets[i];
+      if (!to) return noMove;
+      const enqueue = enqueueMove(this.#context, job, to);
+      return isFlat ? enqueue : unlessTaken(this.#context, job.id, enqueue);
+    });
+    return isFlat ? allOrNothing(enqueues, guards) : atomically([...enqueues, ...guards]);
   }
 
   /** Rejects the requests for which the queue has no room, and returns the others. */
@@ -203,17 +244,19 @@ export class JobCreator {
   }
 }
 
-/** Returns a nested transaction that creates the job, or runs `knownStateReads` if its id is taken. */
-function enqueueOp(context: QueueContext, job: PreparedJob, to: Target): TxnOp {
-  return txn({ ...enqueueMove(context, job, to), else: knownStateReads(context.layout, job.id) });
+/** Compares that etcd has reached the revision of a witness, which a restored snapshot may not have. */
+function proofBy(witness: Witness | undefined): Move {
+  return witness ? { if: [compare.modRevision(witness.key, '>', witness.revision - 1n)], then: [] } : noMove;
 }
 
-/** @param response the response to `enqueueOp` */
+/** @param response the response to `unlessTaken` */
 function existingIn(response: OpResult | undefined): KnownJobState | undefined {
   if (response?.kind !== 'txn' || response.succeeded) return undefined;
   return knownStateIn(response.responses as readonly GetResult[]);
 }
 
 function jobsOf(requests: readonly CreateRequest[]): readonly PreparedJob[] {
-  return requests.flatMap(({ jobs }) => jobs);
+  const all: PreparedJob[] = [];
+  for (const { jobs } of requests) all.push(...jobs);
+  return all;
 }

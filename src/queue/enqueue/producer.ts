@@ -1,9 +1,8 @@
 import type { ClientContext } from '../../hold/client-context.js';
-import { splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import type { KnownJobState } from '../model/locate.js';
 import type { CheckedQueueOptions, EnqueueOptions } from '../model/options.js';
-import { prepareJob, type PreparedJob } from '../model/prepare-job.js';
+import { prepareJob, type PreparedJob, prepareWithoutSchema } from '../model/prepare-job.js';
 import { Enqueuer } from './enqueuer.js';
 import { beginSending, withTrace } from './tracing.js';
 
@@ -48,12 +47,14 @@ export class Producer {
   async enqueue(
     jobs: readonly (readonly [value: unknown, options: EnqueueOptions])[],
   ): Promise<readonly Enqueued[]> {
-    const preparing = jobs.map(([value, options]) =>
-      prepareJob(this.#context, this.#options, value, options),
-    );
+    const context = this.#context;
+    // Without a schema there is nothing to wait for, and a promise per job would cost as much as preparing it.
+    const preparing = this.#options.schema
+      ? Promise.all(jobs.map(([value, options]) => prepareJob(context, this.#options, value, options)))
+      : jobs.map(([value, options]) => prepareWithoutSchema(context, this.#options, value, options));
     const turn = this.#takeTurn(jobs.map(([, options]) => options));
     try {
-      const prepared = await Promise.all(preparing);
+      const prepared = preparing instanceof Promise ? await preparing : preparing;
       if (turn?.earlier) await turn.earlier;
       return await this.send(prepared, turn?.end);
     } finally {
@@ -64,10 +65,10 @@ export class Producer {
   /** Sends one transaction at a time. @param onSubmitted called when the enqueuer has the last batch */
   async send(jobs: readonly PreparedJob[], onSubmitted?: () => void): Promise<readonly Enqueued[]> {
     const enqueued: Enqueued[] = [];
-    const batches = splitForTransactions(jobs);
+    const batches = this.#enqueuer.split(jobs);
     for (const batch of batches) {
       const sending = beginSending(this.#context, batch);
-      const enqueueing = this.#enqueue(batch.map((job) => withTrace(job, sending)));
+      const enqueueing = this.#enqueue(sending ? batch.map((job) => withTrace(job, sending)) : batch);
       sending?.endWith(enqueueing);
       if (batch === batches.at(-1)) onSubmitted?.();
       enqueued.push(...(await enqueueing));
@@ -77,7 +78,8 @@ export class Producer {
 
   async #enqueue(jobs: readonly PreparedJob[]): Promise<readonly Enqueued[]> {
     const outcomes = await this.#enqueuer.enqueue(jobs);
-    for (const group of new Set(outcomes.flatMap(({ groups }) => groups))) this.#listener.onGroup(group);
+    if (outcomes.some(({ groups }) => groups.length > 0))
+      for (const group of new Set(outcomes.flatMap(({ groups }) => groups))) this.#listener.onGroup(group);
     if (outcomes.some(({ isNextRun }) => isNextRun)) this.#listener.onNextRun();
     return jobs.map(({ id }, i) => {
       const reason = outcomes[i]?.existing;
@@ -87,11 +89,11 @@ export class Producer {
 
   /** @param options not validated yet @returns undefined if the call replaces no job */
   #takeTurn(options: readonly (EnqueueOptions | null)[]): Turn | undefined {
+    if (!options.some((each) => each?.replace)) return undefined;
     const { connection, layout } = this.#context;
     const keys = options.flatMap((each) =>
       each?.replace && typeof each.id === 'string' ? layout.prefix + each.id : [],
     );
-    if (keys.length === 0) return undefined;
     const latest = submitting.get(connection) ?? new Map<string, Promise<unknown>>();
     submitting.set(connection, latest);
     const pending = keys.flatMap((key) => latest.get(key) ?? []);

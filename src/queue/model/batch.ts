@@ -23,15 +23,15 @@ export function atomically(moves: readonly Move[]): Move {
   return { if: compares, then: ops };
 }
 
-/** The longest list of operations that `packed` nests. */
+/** The longest list of operations that `packed` nests by default. */
 export const packedLength = 32;
 
 /**
  * Nests a long list of operations in unconditional transactions. etcd's limit of 128 operations applies to the
  * sum of the longest lists along the nesting, and not to their total.
  */
-export function packed(ops: readonly Op[]): readonly Op[] {
-  return ops.length <= packedLength ? ops : chunks(ops, packedLength).map((then) => txn({ then }));
+export function packed(ops: readonly Op[], length: number = packedLength): readonly Op[] {
+  return ops.length <= length ? ops : chunks(ops, length).map((then) => txn({ then }));
 }
 
 /** The number of jobs that fit in one transaction, given etcd's default limit of 128 operations. */
@@ -71,18 +71,26 @@ export function splitForTransactions<Job extends Sized>(
 export class Budget {
   readonly #ids = new Set<string>();
   #freeBytes: number;
+  #maxJobs = Infinity;
 
   constructor(maxBytes: number = bytesPerTransaction) {
     this.#freeBytes = maxBytes;
   }
 
-  /** Adds all the jobs if they fit, or if the transaction is empty. @returns whether they were added */
-  add(jobs: readonly Sized[]): boolean {
+  /**
+   * Adds all the jobs if they fit, or if the transaction is empty.
+   *
+   * @param maxJobs the number of jobs that a transaction may have if it includes these
+   * @returns whether they were added
+   */
+  add(jobs: readonly Sized[], maxJobs: number = jobsPerTransaction): boolean {
     const bytes = jobs.reduce((sum, job) => sum + job.bytes, 0);
-    const isFull = this.#ids.size + jobs.length > jobsPerTransaction || bytes > this.#freeBytes;
+    const limit = Math.min(this.#maxJobs, maxJobs);
+    const isFull = this.#ids.size + jobs.length > limit || bytes > this.#freeBytes;
     if (this.#ids.size > 0 && (isFull || jobs.some(({ id }) => this.#ids.has(id)))) return false;
     for (const { id } of jobs) this.#ids.add(id);
     this.#freeBytes -= bytes;
+    this.#maxJobs = limit;
     return true;
   }
 }

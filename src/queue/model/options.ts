@@ -165,6 +165,7 @@ const queueOptionNames = [
   'keepMs',
 ] satisfies (keyof QueueOptions)[];
 
+const noBackoff: Backoff = {};
 const defaultBackoff: Required<Backoff> = { minMs: 1_000, maxMs: 3_600_000 };
 
 /** @throws TypeError, RangeError */
@@ -218,6 +219,7 @@ export function checkEnqueueOptions(
 ): CheckedEnqueueOptions {
   checkOptions(options, enqueueOptionNames, what);
   const { id, group, priority = 0, attempts = defaults.attempts, delayMs, timeoutMs } = options;
+  const backoff = options.backoff ?? noBackoff;
   if (delayMs !== undefined && options.runAt !== undefined)
     throw new TypeError(`${what}: runAt and delayMs are mutually exclusive. Pass only one of them.`);
   if (delayMs !== undefined && checkDuration(delayMs, `${what}: delayMs`) === Infinity)
@@ -232,16 +234,16 @@ export function checkEnqueueOptions(
   if (group !== undefined) checkName(group, `${what}: group`);
   checkIntegerRange(priority, `${what}: priority`, { min: 0, max: 9 });
   return {
-    ...(id !== undefined && { id }),
-    ...(group !== undefined && { group }),
-    ...(timeoutMs !== undefined && { timeoutMs: checkFinite(checkTimeLimit(timeoutMs, what), what) }),
     priority,
     attempts: checkIntegerRange(attempts, `${what}: attempts`),
-    backoff: checkBackoff(options.backoff ?? {}, defaults.backoff, what),
+    backoff: backoff === noBackoff ? defaults.backoff : checkBackoff(backoff, defaults.backoff, what),
     delayMs,
     maxWaitMs: checkMaxWait(options, what),
     runAt: checkTime(delayMs === undefined ? options.runAt : now + delayMs, `${what}: runAt`),
     expiresAt: checkTime(options.expiresAt, `${what}: expiresAt`),
+    ...(id !== undefined && { id }),
+    ...(group !== undefined && { group }),
+    ...(timeoutMs !== undefined && { timeoutMs: checkFinite(checkTimeLimit(timeoutMs, what), what) }),
   };
 }
 

@@ -1,4 +1,4 @@
-import { checkJson } from '../../base/json.js';
+import { toJsonText } from '../../base/json.js';
 import { encodeName } from '../../base/keys.js';
 import { validate } from '../../base/schema.js';
 import type { Sized } from './batch.js';
@@ -35,24 +35,29 @@ export const maxTraceBytes = 1_000;
  * @throws InvalidValueError, TypeError, RangeError, ClosedError
  */
 export async function prepareJob(
-  { layout, connection }: QueueContext,
+  context: QueueContext,
   queueOptions: CheckedQueueOptions,
   value: unknown,
   options: EnqueueOptions,
 ): Promise<PreparedJob> {
+  const job = prepareWithoutSchema(context, queueOptions, value, options);
+  await checkAgainstSchema(queueOptions, job.body.value, `value for ${context.layout.title}`);
+  return job;
+}
+
+/** The synchronous part of `prepareJob`, which is all of it for a queue that has no schema. */
+export function prepareWithoutSchema(
+  { layout, connection }: QueueContext,
+  queueOptions: CheckedQueueOptions,
+  value: unknown,
+  options: EnqueueOptions,
+): PreparedJob {
   const now = connection.runtime.wallNow();
-  const what = `${layout.title}: enqueue`;
-  const {
-    id: name,
-    runAt,
-    delayMs,
-    maxWaitMs,
-    ...checked
-  } = checkEnqueueOptions(options, queueOptions, now, what);
+  const checked = checkEnqueueOptions(options, queueOptions, now, `${layout.title}: enqueue`);
   const { replace = false, reuseId = false } = options;
   connection.closing.throwIfAborted();
-  const snapshot = await snapshotValue(queueOptions, value, maxValueBytes, `value for ${layout.title}`);
-  const { priority, attempts, backoff, group, expiresAt, timeoutMs } = checked;
+  const snapshot = snapshotOf(value, maxValueBytes, `value for ${layout.title}`);
+  const { id: name, priority, attempts, backoff, group, expiresAt, timeoutMs } = checked;
   const body = {
     value: snapshot.value,
     priority,
@@ -66,7 +71,11 @@ export async function prepareJob(
   };
   const id = name ?? connection.runtime.id().toString(16).padStart(16, '0');
   return {
-    ...{ id, body, runAt, delayMs, maxWaitMs },
+    id,
+    body,
+    runAt: checked.runAt,
+    delayMs: checked.delayMs,
+    maxWaitMs: checked.maxWaitMs,
     reusesId: reuseId || replace,
     replaces: replace,
     valueBytes: snapshot.bytes,
@@ -97,15 +106,28 @@ interface Snapshot {
  * @throws InvalidValueError, TypeError; RangeError if the value is too large
  */
 export async function snapshotValue(
-  { schema }: Pick<CheckedQueueOptions, 'schema'>,
+  options: Pick<CheckedQueueOptions, 'schema'>,
   value: unknown,
   maxBytes: number,
   what: string,
 ): Promise<Snapshot> {
-  const text = JSON.stringify(checkJson(value));
+  const snapshot = snapshotOf(value, maxBytes, what);
+  await checkAgainstSchema(options, snapshot.value, what);
+  return snapshot;
+}
+
+function snapshotOf(value: unknown, maxBytes: number, what: string): Snapshot {
+  const text = toJsonText(value);
   const bytes = Buffer.byteLength(text);
   if (bytes > maxBytes) throw new RangeError(`${what}: ${bytes} bytes exceeds the maximum of ${maxBytes}`);
-  // The schema sees what a worker will read, such as a string for a Date. It gets a copy of its own to mutate.
-  if (schema) await validate(schema, JSON.parse(text), what);
   return { value: JSON.parse(text), bytes };
+}
+
+/** The schema sees what a worker will read, such as a string for a Date. It gets a copy of its own to mutate. */
+async function checkAgainstSchema(
+  { schema }: Pick<CheckedQueueOptions, 'schema'>,
+  snapshot: unknown,
+  what: string,
+): Promise<void> {
+  if (schema) await validate(schema, JSON.parse(JSON.stringify(snapshot)), what);
 }

@@ -185,6 +185,34 @@ export const queueMutants: readonly Mutant[] = [
     test: 'queue-15',
   },
   {
+    name: 'queue: a producer trusts a revision that a restored etcd has not reached',
+    file: 'src/queue/enqueue/job-creator.ts',
+    find: '[floors, room, proofBy(witness)]',
+    replace: '[floors, room]',
+    test: 'enqueue-witness',
+  },
+  {
+    name: 'queue: a flat enqueue overwrites the job that has its id',
+    file: 'src/queue/enqueue/enqueue-op.ts',
+    find: 'return { if: compares, then: packed(',
+    replace: 'return { if: atomically(guards).if, then: packed(',
+    test: 'enqueue-flat-taken',
+  },
+  {
+    name: 'queue: a full flat enqueue exceeds the operations of a transaction',
+    file: 'src/queue/enqueue/enqueue-op.ts',
+    find: 'packed(then, length)',
+    replace: 'packed(then)',
+    test: 'enqueue-depth',
+  },
+  {
+    name: 'queue: a producer with maxSize adds more jobs at once than other producers expect',
+    file: 'src/queue/enqueue/job-creator.ts',
+    find: '!this.#limit && jobs.every(isPlain)',
+    replace: 'jobs.every(isPlain)',
+    test: 'enqueue-capacity',
+  },
+  {
     name: 'queue: concurrent producers exceed maxSize',
     file: 'src/queue/enqueue/size-limit.ts',
     find: "if: [compare.version(this.#layout.puts, '<', size.puts + others + 1n)],",
@@ -837,9 +865,9 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue: a job is enqueued even though its id already exists',
-    file: 'src/queue/enqueue/job-creator.ts',
-    find: 'txn({ ...enqueueMove(context, job, to), else:',
-    replace: 'txn({ ...enqueueMove(context, job, to), if: [], else:',
+    file: 'src/queue/enqueue/enqueue-op.ts',
+    find: 'txn({ if: enqueue.if,',
+    replace: 'txn({ if: [],',
     simulation: { workload: 'queue', size: 'micro', seed: 2, rule: 'I5' },
   },
   {
