@@ -83,7 +83,7 @@ async function busyWorker(world: World, queue: Queue, ms: number, setup: Setup =
 }
 
 async function readyValues(queue: Queue): Promise<unknown[]> {
-  return (await queue.jobs()).jobs.map(({ value }) => value);
+  return (await queue.jobs({ limit: 100 })).jobs.map(({ value }) => value);
 }
 
 function count(world: World, { client }: Worker, matches: typeof isClaim): number {
@@ -191,8 +191,7 @@ describe('prefetched jobs return to the queue', () => {
     await (how === 'stop' ? worker.stop() : world.run(worker.client.close()));
 
     expect((await queue.inspect()).running).toEqual([]);
-    const { jobs } = await queue.jobs();
-    expect(jobs).toMatchObject(range(slowJob, 40).map((value) => ({ value })));
+    expect(await readyValues(queue)).toEqual(range(slowJob, 40));
     const next = await startWorker(world);
     await world.advance(100);
     expect(next.attempts).toEqual(new Set([1]));

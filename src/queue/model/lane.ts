@@ -43,7 +43,7 @@ export class Lane {
    */
   keyAtFrontOf(revision: bigint, key: string): string {
     const original = key.slice(key.lastIndexOf('/') - positionLength);
-    return `${this.prefix}${hex16(revision)}-0000-${original}`; // "-" sorts before "/"
+    return this.prefix + hex16(revision) + `-0000-${original}`; // "-" sorts before "/"
   }
 
   /** Compares that this revision is above the floor. False if there is no floor yet. */
