@@ -221,6 +221,28 @@ export async function withGrace<T>(
   }
 }
 
+/** Settles like `promise`, unless `graceMs` pass after `signal` aborts. It then rejects with the abort reason. */
+export function raceWithGrace<T>(
+  runtime: Runtime,
+  promise: Promise<T>,
+  { signal, graceMs }: GraceOptions,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    let timer: Timer | undefined;
+    const unsubscribe = whenAborted(signal, () => {
+      timer = runtime.setTimer(graceMs, () => reject(signal.reason));
+    });
+    const ending =
+      <Outcome>(settle: (outcome: Outcome) => void) =>
+      (outcome: Outcome): void => {
+        unsubscribe();
+        timer?.cancel();
+        settle(outcome);
+      };
+    promise.then(ending(resolve), ending(reject));
+  });
+}
+
 /** Resolves when `work` settles or the timeout elapses, whichever comes first. */
 export async function settledWithin(
   runtime: Runtime,

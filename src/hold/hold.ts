@@ -53,7 +53,7 @@ export class Hold implements AsyncDisposable {
    * valid, and the holder decides whether to release it.
    */
   get releaseRequested(): AbortSignal {
-    return this.#messages.releaseRequested;
+    return this.#messages.releaseRequest.signal;
   }
 
   /** The grant behind this hold. */
@@ -234,6 +234,11 @@ export class Hold implements AsyncDisposable {
     this.#activity = activity;
     if (this.#loss) activity.fail(this.#loss);
     if (this.#state !== 'held') activity.end();
+  }
+
+  /** Aborts together with `signal`, but is much cheaper to create. @internal */
+  get stopped(): Cancellation {
+    return this.#stopped;
   }
 
   /** Aborts `signal` without releasing the hold. */

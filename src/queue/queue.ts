@@ -219,11 +219,11 @@ export class Queue<T = unknown> {
     const { layout } = this.#context;
     const wait = Wait.start(this.#connection.runtime, options, `${layout.title}: receive`);
     wait.abortOn(this.#connection.closing);
-    const keeper = keepProcessAlive(this.#connection.runtime);
+    const keeper = worker?.keepsProcessAlive ? undefined : keepProcessAlive(this.#connection.runtime);
     const limit = wait.immediate ? this.#limitAttempt(wait) : undefined;
     let endUse = (): void => {};
     try {
-      wait.signal.throwIfAborted();
+      wait.ended.throwIfAborted();
       this.#groups.isWorker = true;
       endUse = this.#maintenance.use();
       const call = { wait, worker };
@@ -232,7 +232,7 @@ export class Queue<T = unknown> {
     } finally {
       endUse();
       limit?.cancel();
-      keeper.cancel();
+      keeper?.cancel();
       wait.end();
     }
   }

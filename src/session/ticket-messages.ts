@@ -8,7 +8,8 @@ import { ForcedRelease, type ReleaseMessage, readMessage, ReleaseRequest } from 
 /** The messages that other clients have sent to a session about one of its tickets. */
 export class TicketMessages {
   readonly #title: string;
-  readonly #releaseRequest = new Cancellation();
+  /** Aborts with a `ReleaseRequest` when another client requests the release of the ticket. */
+  readonly releaseRequest: Cancellation = new Cancellation();
   /** Set once the ticket is known to have been force-released. */
   forced: ForcedRelease | undefined;
   /**
@@ -25,11 +26,6 @@ export class TicketMessages {
     this.#title = title;
   }
 
-  /** Aborts with a `ReleaseRequest` when another client requests the release of the ticket. */
-  get releaseRequested(): AbortSignal {
-    return this.#releaseRequest.signal;
-  }
-
   /**
    * Sets the create revision of the ticket. Older messages refer to an earlier ticket with the same name and
    * are ignored.
@@ -44,15 +40,14 @@ export class TicketMessages {
     if (this.#createRevision === undefined) {
       (this.#early ??= []).push(message);
     } else if (message.revision > this.#createRevision) {
-      if (message.kind === 'ask')
-        this.#releaseRequest.abort(new ReleaseRequest(this.#title, message.content));
+      if (message.kind === 'ask') this.releaseRequest.abort(new ReleaseRequest(this.#title, message.content));
       else this.#force(message);
     }
   }
 
   /** Forwards release requests from `next`, the ticket that replaced this one. */
   forwardFrom(next: TicketMessages): void {
-    whenAborted(next.#releaseRequest, () => this.#releaseRequest.abort(next.#releaseRequest.reason));
+    whenAborted(next.releaseRequest, () => this.releaseRequest.abort(next.releaseRequest.reason));
   }
 
   /** Returns the error that explains why a waiter's ticket is gone. */

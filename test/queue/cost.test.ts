@@ -33,7 +33,7 @@ async function ready(world: World): Promise<Conclave> {
 }
 
 /** Measures the virtual time that `processes` need to complete `jobs`, with 2 ms per round trip. */
-async function timeToDo(jobs: number, processes: number): Promise<number> {
+async function timeToDo(jobs: number, processes: number, concurrency: number): Promise<number> {
   await using world = await World.open();
   const clients = await Promise.all(Array.from({ length: processes }, () => world.client()));
   await clients[0]!.queue('q').enqueueAll(Array.from({ length: jobs }, (_, value) => ({ value })));
@@ -44,7 +44,7 @@ async function timeToDo(jobs: number, processes: number): Promise<number> {
     if (--left === 0) stop.abort();
   };
   const startedAt = world.now();
-  const options = { concurrency: 50, signal: stop.signal };
+  const options = { concurrency, signal: stop.signal };
   await world.run(Promise.all(clients.map((client) => client.queue('q').work(handler, options))));
   return world.now() - startedAt;
 }
@@ -121,9 +121,17 @@ describe('the cost of queue operations', () => {
   });
 
   it('four processes finish a backlog in less than two thirds of the time that one needs', async () => {
-    const [one, four] = [await timeToDo(600, 1), await timeToDo(600, 4)];
+    const [one, four] = [await timeToDo(600, 1, 16), await timeToDo(600, 4, 16)];
     expect(four / one).toBeLessThan(2 / 3);
   });
+
+  it.each([1, 4])(
+    '%i processes with concurrency 50 need at most two round trips per 50 jobs',
+    async (processes) => {
+      const setupMs = 20;
+      expect(await timeToDo(1_000, processes, 50)).toBeLessThanOrEqual(setupMs + (1_000 / 50) * 2 * 2);
+    },
+  );
 
   it('concurrent receives share two round trips and one commit, and an ack takes one of each', async () => {
     await using world = await World.open();

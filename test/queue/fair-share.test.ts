@@ -42,12 +42,12 @@ it('a claim tries extra candidates for a second after it lost a race', () => {
   expect(fair.candidatesFor(5)).toBe(5);
 });
 
-it('a process prefetches only while it is busy and no peer is idle', () => {
+it('a process reads ahead only while it is busy and no peer is idle', () => {
   fair.claimed(1, 1, false);
-  expect(fair.shouldPrefetch).toBe(false);
+  expect(fair.shouldReadAhead).toBe(false);
   now = 99;
   fair.claimed(1, 1, false);
-  expect(fair.shouldPrefetch).toBe(true);
+  expect(fair.shouldReadAhead).toBe(true);
   fair.shareOf(1, 2);
-  expect(fair.shouldPrefetch).toBe(false);
+  expect(fair.shouldReadAhead).toBe(false);
 });

@@ -1,32 +1,23 @@
-import { toBytes, toText } from '../../base/bytes.js';
+import { ticketSpec } from '../../line/ticket-spec.js';
+import { Line, type LineState } from '../../line/line.js';
+import { noOlderTicket } from '../../line/rules.js';
+import { Ticket } from '../../line/ticket.js';
+import type { ClientContext } from '../../hold/client-context.js';
+import { commitAndSettle, type CommitResponse } from '../../session/commit-and-settle.js';
+import type { Session } from '../../session/session.js';
+import { type Compare, get, type GetOp, prefix, put, type RemoveOp } from '../../store/model/operations.js';
+import type { GetResult, KeyValue } from '../../store/model/results.js';
+import type { Reading } from '../../store/read/read-batcher.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, retry } from '../../store/request/retry.js';
-import type { ClientContext } from '../../hold/client-context.js';
-import { ticketSpec } from '../../line/ticket-spec.js';
-import { Line } from '../../line/line.js';
-import { noOlderTicket } from '../../line/rules.js';
-import type { Session } from '../../session/session.js';
-import { Ticket } from '../../line/ticket.js';
-import { kvsOf } from '../../store/model/results.js';
-import { commitAndSettle } from '../../session/commit-and-settle.js';
-import {
-  compare,
-  type Compare,
-  get,
-  type GetOp,
-  put,
-  type RemoveOp,
-  txn,
-  type TxnOp,
-} from '../../store/model/operations.js';
-import type { Reading } from '../../store/read/read-batcher.js';
-import type { GetResult, KeyValue, OpResult } from '../../store/model/results.js';
+import { packed } from '../model/batch.js';
+import type { QueueLayout } from '../model/keys.js';
 import type { WaitingLocation } from '../model/location.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import type { JobRun } from '../model/records.js';
-import type { QueueLayout } from '../model/keys.js';
 import type { WaitingJob } from '../model/search.js';
 import { transition } from '../model/transition.js';
+import { allOrNone, type ClaimMove, type FoundClaim, jobByJob, readsIn } from './claim-plan.js';
 import type { OwnedJob } from './settle.js';
 
 /** A job that this session has claimed, before its body is decoded. */
@@ -43,13 +34,15 @@ export interface ClaimRequest {
   readonly jobs: readonly WaitingJob[];
   /** The number of jobs to claim. */
   readonly count: number;
+  /** Whether other processes are expected to claim some of the candidates first. */
+  readonly isContended: boolean;
   /** Additional conditions of the transaction. */
   readonly if: readonly Compare[];
   /** The worker's queue options. Maintenance reads some of them from the running job's record. */
   readonly options: Pick<CheckedQueueOptions, 'maxCrashes' | 'groupConcurrency' | 'strictGroupOrder'>;
   /** Removes the worker from the wait queue of idle workers if a job is claimed. */
   readonly opsToLeave: readonly RemoveOp[];
-  /** Reads to run after the claims, in the same transaction. */
+  /** Reads to run in the same transaction, after the claims. */
   readonly ahead: readonly GetOp[];
   /** Called with the results of `ahead`, unless the response is lost. */
   readonly onAhead: (reading: Reading) => void;
@@ -57,11 +50,16 @@ export interface ClaimRequest {
   readonly onOverQuota: (error: unknown) => void;
 }
 
+/** A candidate and the key of its claim. */
+interface Candidate {
+  readonly job: WaitingJob;
+  readonly title: string;
+  readonly key: string;
+}
+
 /**
- * Claims jobs in one transaction. It claims those of the first `count` jobs that are still ready. If there are
- * none, it tries the next `count` jobs, and so on, so an earlier job is always claimed before a later one.
- *
- * If the response is lost, it finds out what was claimed, so every claim is in the result.
+ * Claims up to `count` jobs in one transaction, always an earlier job before a later one. If the response is
+ * lost, it finds out what was claimed, so every claim is in the result.
  *
  * @returns an empty array if other workers claimed the jobs first, or if the conditions failed
  * @throws SessionLostError or UnavailableError, in which case nothing was claimed
@@ -70,187 +68,116 @@ export async function claim(
   connection: ClientContext,
   request: ClaimRequest,
 ): Promise<readonly ClaimedJob[]> {
-  const { session, layout } = request;
-  const claims = request.jobs.map((job) => {
+  const { session, layout, jobs, count, isContended } = request;
+  const candidates = (isContended ? jobs : jobs.slice(0, count)).map((job): Candidate => {
     const title = `job ${JSON.stringify(job.id)} of ${layout.title}`;
     return { job, title, key: layout.claimsOf(job.id) + session.nextTicketName(title) };
   });
-  const claimed = new Map<string, ClaimedJob>();
+  let found: readonly FoundClaim<Candidate>[] = [];
   try {
-    const found = await retry(session.options.runtime, () => claimOnce(request, claims), {
-      backoff: fastBackoff,
-    });
-    for (const { key, ...seen } of found) {
-      const planned = claims.find((each) => each.key === key);
-      if (planned)
-        claimed.set(key, {
-          id: planned.job.id,
-          record: planned.job.record,
-          priority: planned.job.lane.priority,
-          readyKey: planned.job.key,
-          keepsSlot: request.options.strictGroupOrder,
-          body: seen.body,
-          ticket: ticketOf(connection, session, planned, seen),
-        });
-    }
-    return [...claimed.values()];
+    const attempt = (): Promise<typeof found> => claimOnce(request, candidates);
+    found = await retry(session.options.runtime, attempt, { backoff: fastBackoff });
+    return found.map((each) => claimedJob(connection, request, each));
   } finally {
-    for (const { key } of claims) if (!claimed.has(key)) session.messages.end(key);
+    const claimed = new Set(found.map(({ candidate }) => candidate));
+    for (const each of candidates) if (!claimed.has(each)) session.messages.end(each.key);
   }
-}
-
-interface PlannedClaim {
-  readonly job: WaitingJob;
-  readonly title: string;
-  readonly key: string;
-}
-
-interface FoundClaim {
-  readonly key: string;
-  readonly claim: KeyValue;
-  readonly body: KeyValue | undefined;
 }
 
 async function claimOnce(
   request: ClaimRequest,
-  claims: readonly PlannedClaim[],
-): Promise<readonly FoundClaim[]> {
-  const { session, layout, count } = request;
-  const chunks = Array.from({ length: Math.ceil(claims.length / count) }, (_, i) =>
-    claims.slice(i * count, (i + 1) * count),
-  );
-  return commitAndSettle<readonly FoundClaim[]>(session, {
+  candidates: readonly Candidate[],
+): Promise<readonly FoundClaim<Candidate>[]> {
+  const { session, layout, ahead, opsToLeave } = request;
+  const moves = movesOf(request, candidates);
+  const plan = request.isContended
+    ? jobByJob(moves, request.count, opsToLeave)
+    : allOrNone(moves, opsToLeave);
+  const readAhead = ({ responses, revision }: CommitResponse): void =>
+    request.onAhead({ revision, results: responses.slice(responses.length - ahead.length) as GetResult[] });
+  const found = await commitAndSettle<readonly FoundClaim<Candidate>[] | 'duplicate'>(session, {
     probes: ['queue.claim', 'queue.claimed'],
-    withTurn: true, // shares a request with the previous job's settlement
-    if: request.if,
-    then: [...claimFirst(request, chunks), ...request.ahead],
-    else: claims.map((each) => readIfClaimed(layout, each)),
-    done: ({ responses, revision }) => {
-      const results = responses.slice(responses.length - request.ahead.length) as readonly GetResult[];
-      request.onAhead({ revision, results });
-      return claimsIn(responses, chunks, revision);
+    withTurn: true,
+    // Jobs that enter the lanes at the same revision are concurrent with this claim, and the next claim checks
+    // that none precedes the jobs that were read ahead.
+    unordered: prefix(layout.ready.prefix),
+    if: [...request.if, ...plan.if],
+    then: [...plan.then, ...ahead],
+    else: [...packed(moves.map(({ readClaim }) => readClaim)), ...ahead],
+    done: (response) => {
+      readAhead(response);
+      return plan.claimsIn(response);
     },
-    refused: ({ responses }) => claims.flatMap((each, i) => earlierClaimIn(responses[i], each)),
+    refused: (response) => {
+      readAhead(response);
+      const claims = readsIn(response.responses).slice(0, moves.length);
+      return claims.some(({ kvs }) => kvs.length > 0) ? 'duplicate' : [];
+    },
     settle: (error) => {
       session.assertAlive();
       if (isSpaceExceeded(error)) request.onOverQuota(error);
-      return readClaims(session, layout, claims);
+      return readClaims(request, candidates);
     },
   });
+  return found === 'duplicate' ? readClaims(request, candidates) : found;
 }
 
-/** Claims the jobs of the first chunk that has any left. */
-function claimFirst(
-  request: ClaimRequest,
-  [chunk = [], ...others]: readonly (readonly PlannedClaim[])[],
-): readonly TxnOp[] {
-  const claims = chunk.map((each) => claimOp(request, each));
-  if (others.length === 0) return claims;
-  // A duplicate of this request must not move on to the next chunk.
-  const areGone = chunk.flatMap(({ job, key }) =>
-    [job.key, key].map((each) => compare.createRevision(each, '=', 0n)),
-  );
-  return [txn({ if: areGone, then: claimFirst(request, others), else: claims })];
-}
-
-/** Decodes what `claimFirst` claimed. */
-function claimsIn(
-  responses: readonly OpResult[],
-  [chunk = [], ...others]: readonly (readonly PlannedClaim[])[],
-  revision: bigint,
-): readonly FoundClaim[] {
-  if (others.length === 0) return chunk.flatMap((each, i) => claimIn(responses[i], each, revision));
-  const [response] = responses;
-  if (response?.kind !== 'txn') return [];
-  return claimsIn(response.responses, response.succeeded ? others : [chunk], revision);
-}
-
-/** Claims one job if it is still ready. */
-function claimOp({ session, layout, options, opsToLeave }: ClaimRequest, { job, key }: PlannedClaim): TxnOp {
+function movesOf(
+  { session, layout, options: { maxCrashes, groupConcurrency } }: ClaimRequest,
+  candidates: readonly Candidate[],
+): readonly ClaimMove<Candidate>[] {
   const { holder, runtime } = session.options;
-  const { maxCrashes, groupConcurrency } = options;
   const run: JobRun = { holder, since: runtime.wallNow(), maxCrashes, groupConcurrency };
-  const from: WaitingLocation = { ...job, state: 'ready', routing: job.lane };
-  const claim = put(key, claimSpec.ticketValue(session), { lease: session.leaseId });
-  const move = transition(layout, { cause: 'claim', from, to: { kind: 'running', run, claim } });
-  return txn({
-    if: move.if,
-    then: [...move.then, get(layout.job(job.id)), ...opsToLeave],
-    else: [readIfClaimed(layout, { job, key })],
+  const value = claimSpec.ticketValue(session);
+  return candidates.map((candidate) => {
+    const { id, key, modRevision, record, lane } = candidate.job;
+    const from: WaitingLocation = { id, state: 'ready', key, modRevision, record, routing: lane };
+    const claim = put(candidate.key, value, { lease: session.leaseId });
+    return {
+      candidate,
+      move: transition(layout, { cause: 'claim', from, to: { kind: 'running', run, claim } }),
+      readyKey: key,
+      readClaim: get(candidate.key, { keysOnly: true }),
+      readBody: get(layout.job(id)),
+    };
   });
-}
-
-/** Reads a claim that an earlier duplicate of this request made. */
-function readIfClaimed(layout: QueueLayout, { job, key }: Pick<PlannedClaim, 'job' | 'key'>): TxnOp {
-  return txn({
-    if: [compare.createRevision(key, '>', 0n)],
-    then: [get(key), get(layout.job(job.id))],
-  });
-}
-
-/** @param response the response to `claimOp` */
-function claimIn(
-  response: OpResult | undefined,
-  claim: PlannedClaim,
-  revision: bigint,
-): readonly FoundClaim[] {
-  if (response?.kind !== 'txn') return [];
-  const { succeeded, responses } = response;
-  if (succeeded) return [{ key: claim.key, claim: putAt(claim.key, revision), body: kvsOf(responses)[0] }];
-  return earlierClaimIn(responses[0], claim);
-}
-
-/** @param response the response to `readIfClaimed` */
-function earlierClaimIn(response: OpResult | undefined, { key }: PlannedClaim): readonly FoundClaim[] {
-  if (response?.kind !== 'txn' || !response.succeeded) return [];
-  const [claim, body] = kvsOf(response.responses);
-  return claim ? [{ key, claim, body }] : [];
 }
 
 /**
- * Finds out what was claimed after a lost response. After the fence, no request can add a claim, so the claims
- * that exist are the ones that this session owns. While etcd is over quota, the fence waits for space.
+ * Finds out what an earlier request claimed. After the fence, no request can add a claim, so the claims that
+ * exist are the ones that this session owns. While etcd is over quota, the fence waits for space.
  */
 async function readClaims(
-  session: Session,
-  layout: QueueLayout,
-  claims: readonly PlannedClaim[],
-): Promise<readonly FoundClaim[]> {
-  const reads = claims.flatMap(({ key, job }) => [get(key), get(layout.job(job.id))]);
+  { session, layout }: ClaimRequest,
+  candidates: readonly Candidate[],
+): Promise<readonly FoundClaim<Candidate>[]> {
+  const reads = candidates.flatMap(({ key, job }) => [get(key), get(layout.job(job.id))]);
   const { results } = await session.epoch.fenceThenRead(reads);
-  return claims.flatMap(({ key }, i) => {
+  return candidates.flatMap((candidate, i) => {
     const claim = results[2 * i]?.kvs[0];
-    return claim ? [{ key, claim, body: results[2 * i + 1]?.kvs[0] }] : [];
+    return claim ? [{ candidate, revision: claim.createRevision, body: results[2 * i + 1]?.kvs[0] }] : [];
   });
 }
 
 /** A claim is the only ticket in a wait queue of its own. */
 const claimSpec = ticketSpec(noOlderTicket);
+const notRead: LineState = { revision: 0n, tickets: [], settings: [] };
 
-function ticketOf(
+function claimedJob(
   { views }: ClientContext,
-  session: Session,
-  { title, key }: PlannedClaim,
-  { claim }: Pick<FoundClaim, 'claim'>,
-): Ticket {
+  { session, options }: ClaimRequest,
+  { candidate: { job, title, key }, revision, body }: FoundClaim<Candidate>,
+): ClaimedJob {
   const line = new Line({ prefix: key.slice(0, key.lastIndexOf('/') + 1), title });
-  const seen = {
-    revision: claim.modRevision,
-    results: [{ kind: 'get' as const, kvs: [claim], more: false, count: 1 }],
-  };
-  const ticket = Ticket.fromReads(seen, { lines: [line], title, session, spec: claimSpec, views }, [key]);
-  if (!ticket) throw new TypeError(`${toText(claim.key)} is not a claim`);
-  return ticket;
-}
-
-/** Describes the key that a transaction created at this revision. The value is omitted because it is never read. */
-function putAt(key: string, revision: bigint): KeyValue {
+  const request = { lines: [line], title, session, spec: claimSpec, views };
   return {
-    key: toBytes(key),
-    value: new Uint8Array(),
-    createRevision: revision,
-    modRevision: revision,
-    version: 1n,
-    lease: 0n,
+    id: job.id,
+    record: job.record,
+    priority: job.lane.priority,
+    readyKey: job.key,
+    isUntouched: body?.createRevision === job.modRevision && body.modRevision === job.modRevision,
+    keepsSlot: options.strictGroupOrder,
+    body,
+    ticket: new Ticket(request, [{ line, key, taken: notRead, isFirst: true }], revision, false),
   };
 }

@@ -20,7 +20,9 @@ import { type ReadJob, readJob } from './read-job.js';
 import { noteRetry, type ReceiveCall } from './receive-call.js';
 
 /** The maximum number of jobs that one transaction claims. */
-const maxClaims = 16;
+const maxClaims = 50;
+/** Each permit adds a comparison, and etcd limits their number. */
+const maxClaimsWithPermits = 16;
 /** Floors move once per this many claims, at random, so that the rate holds across all processes. */
 const claimsPerFloorMove = 128;
 /** How often to search again while the quarantine blocks, because another process may claim the suspect. */
@@ -54,6 +56,7 @@ export class Consumer {
   readonly #listener: ConsumerListener;
   readonly #fairShare: FairShare;
   readonly #quarantine: Quarantine;
+  readonly #maxClaims: number;
   #pending: PendingReceive[] = [];
   #isRunning = false;
   /** The transient error of the latest search or claim, if it failed. */
@@ -61,7 +64,7 @@ export class Consumer {
   /** True if the latest search found no job, and none has arrived since. */
   #isEmpty = false;
   /** Returns the jobs that the latest claim read ahead. */
-  #prefetched: ((signal: AbortSignal) => Promise<Candidates | undefined>) | undefined;
+  #readAhead: ((signal: AbortSignal) => Promise<Candidates | undefined>) | undefined;
   /** Resolves when all jobs of the latest claim are delivered or returned to the queue. */
   #delivering: Promise<void> = Promise.resolve();
   /** This process's entry in the wait queue of idle workers. */
@@ -83,6 +86,7 @@ export class Consumer {
     this.#listener = listener;
     this.#fairShare = new FairShare(() => context.connection.runtime.now());
     this.#quarantine = new Quarantine(context, options.maxCrashes);
+    this.#maxClaims = options.maxRunning < Infinity ? maxClaimsWithPermits : maxClaims;
   }
 
   /**
@@ -92,13 +96,12 @@ export class Consumer {
    */
   receive(call: ReceiveCall, permit: Hold | undefined): Promise<Delivery> {
     const received = new Promise<Delivery>((resolve, reject) => {
-      const { signal } = call.wait;
-      const receive: PendingReceive = { ...call, permit, resolve, reject };
-      whenAborted(signal, () => this.#abort(receive, signal.reason));
-      if (!signal.aborted) this.#add(receive);
+      const { wait, worker } = call;
+      const receive: PendingReceive = { wait, worker, permit, resolve, reject };
+      whenAborted(wait.ended, () => this.#abort(receive, wait.ended.reason));
+      if (!wait.ended.aborted) this.#add(receive);
     });
-    const releasePermit = (): void => void permit?.release().catch(() => {});
-    received.catch(() => void this.#delivering.then(releasePermit));
+    if (permit) received.catch(() => void this.#delivering.then(() => permit[Symbol.asyncDispose]()));
     return received;
   }
 
@@ -141,17 +144,20 @@ export class Consumer {
    * @returns false if other processes claimed the jobs first
    */
   async #fetch(signal: AbortSignal): Promise<boolean> {
-    const session = await raceSignal(this.#context.connection.session(), signal);
+    const { connection } = this.#context;
+    // A claim without a search would be sent no earlier, and would miss the calls that arrive until then.
+    if (this.#readAhead) await connection.store.untilNextBatch();
+    const session = await raceSignal(connection.session(), signal);
     if (this.#idleWorker?.session !== session) this.#leaveWaitQueue();
     this.#changed = new Cancellation();
     // With `maxRunning`, further calls acquire permits only after a search has found jobs for them.
-    const isLimited = this.#pending.some(({ permit }) => permit);
-    const wanted = Math.min(this.#pending.length, maxClaims);
-    const limit = isLimited ? maxClaims : this.#fairShare.candidatesFor(wanted);
+    const wanted = Math.min(this.#pending.length, this.#maxClaims);
+    const limit =
+      this.#options.maxRunning < Infinity ? this.#maxClaims : this.#fairShare.candidatesFor(wanted);
     const immediate = this.#immediate();
-    const prefetched = this.#prefetched;
-    this.#prefetched = undefined;
-    const known = prefetched && immediate.length === 0 && (await prefetched(signal));
+    const readAhead = this.#readAhead;
+    this.#readAhead = undefined;
+    const known = readAhead && immediate.length === 0 && (await readAhead(signal));
     if (known) return this.#serve(session, known, signal);
     const { jobs, others } = await this.#search.first(limit, signal, this.#statusReads());
     this.#setFailure(undefined);
@@ -204,7 +210,7 @@ export class Consumer {
     const isBlocked = admitted.length === 0;
     const jobs = isBlocked ? candidates.jobs : admitted;
     const share = this.#fairShare.shareOf(candidates.jobs.length, candidates.workers);
-    const count = Math.min(maxClaims, jobs.length, Math.max(share, this.#immediate().length));
+    const count = Math.min(this.#maxClaims, jobs.length, Math.max(share, this.#immediate().length));
     const receives: PendingReceive[] = [];
     for (const receive of this.#pending) {
       if (receives.length === count) break;
@@ -254,7 +260,8 @@ export class Consumer {
   /** @returns false if other processes claimed the jobs first */
   async #claimFor(receives: PendingReceive[], session: Session, candidates: Candidates): Promise<boolean> {
     const wanted = receives.length;
-    this.#pending = this.#pending.filter((each) => !receives.includes(each));
+    const served = new Set(receives);
+    this.#pending = this.#pending.filter((each) => !served.has(each));
     const untrack = this.#quarantine.track(candidates.jobs.slice(0, 1));
     try {
       const claiming = this.#claim(receives, session, candidates).then((claimed) =>
@@ -278,7 +285,7 @@ export class Consumer {
       return true;
     } finally {
       untrack();
-      this.#pending.unshift(...receives.filter(({ wait }) => !wait.signal.aborted));
+      this.#pending.unshift(...receives.filter(({ wait }) => !wait.ended.aborted));
     }
   }
 
@@ -293,6 +300,7 @@ export class Consumer {
       layout,
       jobs: candidates.jobs.slice(0, this.#fairShare.candidatesFor(receives.length)),
       count: receives.length,
+      isContended: this.#fairShare.isContended,
       options: this.#options,
       if: [
         compare.createRevision(layout.paused, '=', 0n),
@@ -301,7 +309,7 @@ export class Consumer {
       ],
       opsToLeave: this.#idleWorker?.opsToLeave() ?? [],
       onOverQuota: (error) => this.#setFailure(error, receives),
-      ...this.#prefetch(Math.min(maxClaims, receives.length + this.#pending.length)),
+      ...this.#planReadAhead(receives.length + this.#pending.length),
     });
   }
 
@@ -309,8 +317,9 @@ export class Consumer {
    * Lets the claim of a busy process also read the next jobs. Only jobs of one priority are used, and only if
    * no job was inserted ahead of them.
    */
-  #prefetch(wanted: number): Pick<ClaimRequest, 'ahead' | 'onAhead'> {
-    if (!this.#fairShare.shouldPrefetch) return { ahead: [], onAhead: () => {} };
+  #planReadAhead(calls: number): Pick<ClaimRequest, 'ahead' | 'onAhead'> {
+    if (!this.#fairShare.shouldReadAhead) return { ahead: [], onAhead: () => {} };
+    const wanted = Math.min(this.#maxClaims, Math.floor(1.5 * calls)); // the next claim may be larger
     const { reads, finish } = this.#search.prepare(
       this.#fairShare.candidatesFor(wanted),
       this.#statusReads(),
@@ -318,10 +327,10 @@ export class Consumer {
     return {
       ahead: reads,
       onAhead: (reading) => {
-        this.#prefetched = async (signal) => {
+        this.#readAhead = async (signal) => {
           const { jobs, others } = await finish(reading, signal);
           const [first] = jobs;
-          if (!first || (others[1]?.count ?? 0) > 0) return undefined;
+          if (!first || others.some(({ count }) => count > 0)) return undefined; // paused, or peers are idle
           const inLane = jobs.filter(({ lane }) => lane.priority === first.lane.priority);
           return { jobs: inLane, workers: 1, isLate: false, if: this.#search.isFirst(first) };
         };
@@ -344,9 +353,12 @@ export class Consumer {
         refused: (error) => receive?.worker?.onError(error),
       });
       if (job) {
-        await session.untilValid(session.signal); // nothing is granted while the session is in doubt
-        if (receive?.wait.signal.aborted) receiver = this.#shift();
-        await this.#handOver(job, receiver, onEnd);
+        // Nothing is granted while the session is in doubt.
+        if (!session.isValid()) await session.untilValid(session.signal);
+        if (receive?.wait.ended.aborted) receiver = this.#shift();
+        const delivery = this.#deliveryOf(job, receiver, onEnd);
+        if (receiver) receiver.resolve(delivery);
+        else await delivery[Symbol.asyncDispose]();
         return;
       }
     } catch (error) {
@@ -356,20 +368,15 @@ export class Consumer {
       } else if (session.isAlive()) receiver?.worker?.onError(error);
       // Otherwise the claim was lost with the session, and another worker gets the job.
     }
-    if (receiver && !receiver.wait.signal.aborted) this.#pending.unshift(receiver); // it has waited longest
+    if (receiver && !receiver.wait.ended.aborted) this.#pending.unshift(receiver); // it has waited longest
     if (receiver?.worker?.token) this.#idleWorker?.wake(); // the next fetch uses or refunds the token
     onEnd();
   }
 
-  /** Creates the delivery. Without a receiver, returns the job to the queue. */
-  async #handOver(
-    { job, value }: ReadJob,
-    receiver: PendingReceive | undefined,
-    onEnd: () => void,
-  ): Promise<void> {
+  #deliveryOf({ job, value }: ReadJob, receiver: PendingReceive | undefined, onEnd: () => void): Delivery {
     // The producer may have been configured with fewer slots.
     if (this.#options.groupConcurrency > 1) this.#listener.onGroup(job.body.group);
-    const delivery = Delivery.of(this.#context, job, value, {
+    return Delivery.of(this.#context, job, value, {
       waitedMs: receiver?.wait.waitedMs() ?? 0,
       timeoutMs: job.body.timeoutMs ?? this.#options.timeoutMs,
       onEnd: () => {
@@ -378,8 +385,6 @@ export class Consumer {
         onEnd();
       },
     });
-    if (receiver) receiver.resolve(delivery);
-    else await delivery[Symbol.asyncDispose]();
   }
 
   /** Returns the pending calls with `timeoutMs: 0`. */
@@ -448,7 +453,7 @@ export class Consumer {
   /** Backs off after a transient error. Any other error rejects all pending calls. Never rejects. */
   async #onError(error: unknown, failures: number, signal: AbortSignal): Promise<void> {
     this.#leaveWaitQueue();
-    this.#prefetched = undefined; // the next session may belong to another cluster
+    this.#readAhead = undefined; // the next session may belong to another cluster
     if (!isTransient(this.#context.connection, error, 'COMPACTED')) {
       for (const receive of this.#pending) this.#reject(receive, error);
       return;

@@ -3,7 +3,7 @@ import { ConflictError, isConclaveError, WaitTimeoutError } from '../../base/err
 import { checkJson, type Json } from '../../base/json.js';
 import { checkDuration } from '../../base/numbers.js';
 import { type Timer, toDate } from '../../base/runtime.js';
-import { checkOptions, raceSignal, withGrace } from '../../base/wait.js';
+import { checkOptions, raceWithGrace } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { commitExactlyOnce } from '../../hold/exactly-once.js';
 import { Grant } from '../../hold/grant.js';
@@ -68,10 +68,10 @@ export class Delivery<T = unknown> extends Hold {
   /** The time the job was enqueued, by the clock of the enqueuing process. */
   readonly enqueuedAt: Date;
   readonly #context: QueueContext;
-  readonly #steps: Steps;
   #job: OwnedJob;
   readonly #decision: Decision;
-  readonly #progress: ProgressWriter;
+  #steps: Steps | undefined;
+  #progress: ProgressWriter | undefined;
   /** Aborts when the job is canceled, lost or timed out. */
   readonly #unwanted = new Cancellation();
   /** Identifies the follow-up jobs of the `ack` that decided the delivery. */
@@ -118,14 +118,11 @@ export class Delivery<T = unknown> extends Hold {
     this.enqueuedAt = toDate(job.body.enqueuedAt);
     this.#context = context;
     this.#job = job;
-    this.#steps = new Steps(context, job.ticket.title, job.body, (steps) => this.#saveSteps(steps));
     this.#decision = decision;
-    const claim = new TicketWriter(job.ticket);
-    this.#progress = new ProgressWriter((report) => this.#writeProgress(claim, report));
-    const { releaseRequested } = this;
-    whenAborted(releaseRequested, () => {
-      this.requestStop(releaseRequested.reason);
-      this.#unwanted.abort(releaseRequested.reason);
+    const { releaseRequest } = job.ticket.messages;
+    whenAborted(releaseRequest, () => {
+      this.requestStop(releaseRequest.reason);
+      this.#unwanted.abort(releaseRequest.reason);
     });
   }
 
@@ -134,7 +131,7 @@ export class Delivery<T = unknown> extends Hold {
    * acknowledge the job. If you do not, it is not retried.
    */
   get isCancelled(): boolean {
-    return this.releaseRequested.aborted;
+    return this.#job.ticket.messages.releaseRequest.aborted;
   }
 
   /** Aborts when the job is lost or its settlement starts, before any request is sent. @internal */
@@ -239,6 +236,8 @@ export class Delivery<T = unknown> extends Hold {
       throw new TypeError('the step name must be a non-empty string');
     if (typeof work !== 'function') throw new TypeError(`step ${JSON.stringify(name)} requires a function`);
     this.assertActive();
+    const { ticket, body } = this.#job;
+    this.#steps ??= new Steps(this.#context, ticket.title, body, (steps) => this.#saveSteps(steps));
     return this.#steps.run(name, work);
   }
 
@@ -297,7 +296,7 @@ export class Delivery<T = unknown> extends Hold {
     this.#decision.processing = beginProcessing(this.#context, this.#job, this);
     if (this.#decision.processing) this.reportAs(this.#decision.processing);
     const timeoutMs = this.#timeoutMs;
-    if (timeoutMs === Infinity || isConclaveError(this.signal.reason, 'HOLD_LOST')) return;
+    if (timeoutMs === Infinity || isConclaveError(this.stopped.reason, 'HOLD_LOST')) return;
     const { runtime } = this.grant.ticket.session.options;
     this.#limit = runtime.setTimer(timeoutMs, () => this.#onTimeout(timeoutMs), { isLimit: true });
   }
@@ -317,20 +316,20 @@ export class Delivery<T = unknown> extends Hold {
       return undefined;
     }
     this.begin();
-    const { signal } = this;
-    whenAborted(signal, () => {
-      if (isConclaveError(signal.reason, 'HOLD_LOST')) this.#unwanted.abort(signal.reason);
+    const { stopped } = this;
+    whenAborted(stopped, () => {
+      if (isConclaveError(stopped.reason, 'HOLD_LOST')) this.#unwanted.abort(stopped.reason);
     });
     const { runtime } = this.grant.ticket.session.options;
     let trouble: Trouble | undefined;
     await this.runAndRelease(async () => {
       const running = this.#run(handler, ending);
       const grace = { signal: this.#unwanted, graceMs };
-      trouble = await withGrace(runtime, grace, (over) => raceSignal(running, over)).catch(() => {
-        // The handler keeps running without its job.
-        this.#decision.decide('cancel', { kind: 'cancelled' });
-        return undefined;
-      });
+      try {
+        trouble = await raceWithGrace(runtime, running, grace);
+      } catch {
+        this.#decision.decide('cancel', { kind: 'cancelled' }); // the handler keeps running without its job
+      }
       onHandled();
     }, ending);
     return this.#timeoutError ? { error: this.#timeoutError, hasFailed: true } : trouble;
@@ -399,7 +398,13 @@ export class Delivery<T = unknown> extends Hold {
   async #report(value: unknown): Promise<void> {
     this.assertActive();
     const { holder, runtime } = this.grant.ticket.session.options;
+    this.#progress ??= this.#progressWriter();
     await this.#progress.write(encodeTicket(holder, runtime.wallNow(), { progress: checkJson(value) }));
+  }
+
+  #progressWriter(): ProgressWriter {
+    const claim = new TicketWriter(this.#job.ticket);
+    return new ProgressWriter((report) => this.#writeProgress(claim, report));
   }
 
   async #writeProgress(claim: TicketWriter, report: string): Promise<void> {

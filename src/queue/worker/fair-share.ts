@@ -3,6 +3,8 @@ const contendedMs = 1_000;
 /** Under contention, a claim tries this many candidates for each job that it wants. */
 const contendedFactor = 3;
 const minContendedCandidates = 8;
+/** More candidates would not fit in one transaction. */
+const maxContendedCandidates = 48;
 /** How long to skip fair sharing after idle workers left a job unclaimed; they may be stalled. */
 const skipFairShareMs = 15_000;
 /** How long a process still counts as idle after it was seen idle, because it may be about to claim. */
@@ -30,8 +32,13 @@ export class FairShare {
   }
 
   /** Whether a claim should also read the next jobs. Idle peers get their share first. */
-  get shouldPrefetch(): boolean {
+  get shouldReadAhead(): boolean {
     return this.#isBusy && !this.#hasIdlePeers();
+  }
+
+  /** Whether another process has recently claimed a job that this one tried to claim. */
+  get isContended(): boolean {
+    return this.#now() < this.#contendedUntil;
   }
 
   /** Checks whether to queue behind the other idle processes before claiming again. */
@@ -48,8 +55,9 @@ export class FairShare {
 
   /** Returns how many jobs a claim should try in order to get `wanted` of them. */
   candidatesFor(wanted: number): number {
-    if (this.#now() >= this.#contendedUntil) return wanted;
-    return Math.max(minContendedCandidates, contendedFactor * wanted);
+    if (!this.isContended) return wanted;
+    const factor = Math.min(contendedFactor, Math.floor(maxContendedCandidates / wanted));
+    return Math.max(wanted, minContendedCandidates, factor * wanted);
   }
 
   /** Records that this process has joined the wait queue of idle workers. */

@@ -44,8 +44,12 @@ export class Permits {
   /**
    * Acquires a permit and calls `receive`, which must release it when the job finishes or no job is claimed.
    */
-  async with<T>(call: ReceiveCall, receive: (permit?: Hold) => Promise<T>): Promise<T> {
+  with<T>(call: ReceiveCall, receive: (permit?: Hold) => Promise<T>): Promise<T> {
     if (this.#maxRunning === Infinity) return receive();
+    return this.#withPermit(call, receive);
+  }
+
+  async #withPermit<T>(call: ReceiveCall, receive: (permit: Hold) => Promise<T>): Promise<T> {
     while (true) {
       await this.#enter(call.wait);
       try {

@@ -38,9 +38,17 @@ export async function readJob(
 ): Promise<ReadJob | undefined> {
   const { connection, layout } = context;
   const { runtime } = connection;
-  const stored = await bodyOf(context, claimed);
+  let stored: JobBody | undefined;
+  try {
+    stored = bodyIn(claimed.body);
+  } catch (error) {
+    // Requeuing needs only the priority.
+    const unread = withBody(claimed, { ...placeholderBody, priority: claimed.priority });
+    await settle(context, unread, { kind: 'requeue', delayMs: 0 });
+    throw error;
+  }
   const body = stored ?? { ...placeholderBody, value: claimed.body && toText(claimed.body.value) };
-  const job: OwnedJob = { ...claimed, body };
+  const job = withBody(claimed, body);
   const settleAs = async (disposition: Disposition): Promise<undefined> => {
     await settle(context, job, disposition);
     listener.ended(body.group);
@@ -63,13 +71,9 @@ export async function readJob(
   }
 }
 
-async function bodyOf(context: QueueContext, claimed: ClaimedJob): Promise<JobBody | undefined> {
-  try {
-    return bodyIn(claimed.body);
-  } catch (error) {
-    // Requeuing needs only the priority.
-    const job = { ...claimed, body: { ...placeholderBody, priority: claimed.priority } };
-    await settle(context, job, { kind: 'requeue', delayMs: 0 });
-    throw error;
-  }
+function withBody(
+  { id, record, ticket, readyKey, isUntouched, keepsSlot }: ClaimedJob,
+  body: JobBody,
+): OwnedJob {
+  return { id, body, record, ticket, readyKey, isUntouched, keepsSlot };
 }

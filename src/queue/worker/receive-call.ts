@@ -14,6 +14,8 @@ export interface ReceiveCall {
 export interface WorkerSlot {
   /** Undefined if the worker has no `rate`. */
   readonly token: StartToken | undefined;
+  /** Whether the caller keeps the process alive, so that the call needs no timer for it. @default false */
+  readonly keepsProcessAlive?: boolean;
   /** Called with errors after which the call keeps waiting. */
   readonly onError: (error: unknown) => void;
 }

@@ -10,7 +10,7 @@ import { get, txn } from '../../store/model/operations.js';
 import { type KeyValue, kvsOf } from '../../store/model/results.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry, tryAgain } from '../../store/request/retry.js';
-import { atomically, type Move, noMove } from '../model/batch.js';
+import { atomically, type Move } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { deletionOf, readHistory } from '../model/history.js';
 import { floorIn } from '../model/lane.js';
@@ -19,6 +19,7 @@ import type { JobBody, JobRecord } from '../model/records.js';
 import type { Target } from '../model/target.js';
 import { type Transition, transition } from '../model/transition.js';
 import type { Disposition } from './disposition.js';
+import { settleTogether } from './settle-together.js';
 
 /** A job that this process has claimed. */
 export interface OwnedJob {
@@ -29,16 +30,19 @@ export interface OwnedJob {
   readonly ticket: Ticket;
   /** The key at which the job was waiting. */
   readonly readyKey: string;
+  /** Neither the job's record nor its body was written between its enqueue and this claim. */
+  readonly isUntouched: boolean;
   /** The job keeps its group slot while it is delayed (`strictGroupOrder`). */
   readonly keepsSlot: boolean;
 }
 
+/** @param failsIfCancelled makes a transition from this location compare that the job is not canceled */
 export function locationOf(
   { layout }: QueueContext,
-  { id, body, record, ticket }: OwnedJob,
+  { id, body, record, ticket, readyKey, isUntouched }: OwnedJob,
+  failsIfCancelled = false,
 ): RunningLocation {
   const { key, createRevision } = ticket;
-  const claim = { key, createRevision };
   return {
     id,
     state: 'running',
@@ -47,7 +51,10 @@ export function locationOf(
     record,
     body,
     routing: body,
-    claim,
+    claim: { key, createRevision },
+    cancelRevision: failsIfCancelled ? 0n : undefined,
+    // The enqueue of a job with a group may write a pointer.
+    hasNoPointer: isUntouched && readyKey === body.place && body.group === undefined,
   };
 }
 
@@ -110,10 +117,21 @@ export async function settle(
 
 type Result = 'applied' | 'claim lost' | 'unknown';
 
+/** The parts of a settlement that may take a request to obtain. */
+interface Inputs {
+  /** The lease that retains the outcome. */
+  readonly lease?: bigint | undefined;
+  /** The current revision, for a job that goes to the back of its lane without a delay. */
+  readonly revision?: bigint;
+  /** Enqueues the follow-up jobs. */
+  readonly next?: Move | undefined;
+}
+
 class Settlement {
   readonly #context: QueueContext;
   readonly #job: OwnedJob;
   #disposition: Disposition;
+  #isFirstAttempt = true;
   /** An earlier request got no response and may have been applied. */
   #mayBeApplied = false;
   /** The job was canceled, but its handler completed it. */
@@ -130,19 +148,37 @@ class Settlement {
   }
 
   async attempt(): Promise<Result> {
+    const { session } = this.#job.ticket;
+    session.assertAlive();
+    const move = this.#move(this.#needsInputs() ? await this.#readInputs() : {});
+    session.assertAlive(); // from here on, the request may be sent
+    const mayShare =
+      this.#isFirstAttempt && !(this.#disposition.kind === 'completed' && this.#disposition.next);
+    this.#isFirstAttempt = false;
+    try {
+      if (mayShare && (await settleTogether(session, move))) {
+        session.options.runtime.probe('queue.settled');
+        return 'applied';
+      }
+    } catch (error) {
+      this.#noteFailure(error); // another job may have caused it
+    }
+    return this.#commitAlone(move);
+  }
+
+  /** Commits the move with the reads that explain a failed comparison. */
+  async #commitAlone(move: Move): Promise<Result> {
     const { layout, connection, retention } = this.#context;
     const { ticket, id, body } = this.#job;
     const { session } = ticket;
     session.assertAlive();
-    const move = await this.#move();
-    session.assertAlive(); // from here on, the request may be sent
     const keysToRead = [ticket.key, layout.cancelOf(id), session.key, layout.activeOf(id)];
     const { floorKey } = layout.ready.lane(body.priority);
     const response = await connection.store
       .commit(
         txn({
           if: move.if,
-          then: [ticket.removeRequest(), ...move.then],
+          then: move.then,
           else: [...keysToRead.map((key) => get(key, { keysOnly: true })), get(floorKey)],
         }),
         // No signal: even after the session ends, the response shows whether the job was settled. `withTurn`
@@ -150,7 +186,7 @@ class Settlement {
         { timeoutMs: session.requestTimeoutMs, withTurn: true },
       )
       .catch((error: unknown) => {
-        if (isConclaveError(error, 'OUTCOME_UNKNOWN') || session.signal.aborted) this.#mayBeApplied = true;
+        this.#noteFailure(error);
         if (!isConclaveError(error, 'NOT_FOUND')) throw error;
         retention.forget(); // the only lease that this transaction uses
         throw tryAgain;
@@ -167,6 +203,11 @@ class Settlement {
     else if (cancel) this.#disposition = { kind: 'cancelled' };
     if (floor) this.#floor = floorIn(floor);
     throw tryAgain;
+  }
+
+  #noteFailure(error: unknown): void {
+    const { signal } = this.#job.ticket.session;
+    if (isConclaveError(error, 'OUTCOME_UNKNOWN') || signal.aborted) this.#mayBeApplied = true;
   }
 
   /**
@@ -214,54 +255,64 @@ class Settlement {
     );
   }
 
-  async #move(): Promise<Move> {
+  #needsInputs(): boolean {
     const disposition = this.#disposition;
-    const { kind } = disposition;
-    const next = (kind === 'completed' && (await disposition.next?.())) || noMove;
-    // A canceled job is not retried. It may still complete, but then its outcome must be stored.
-    const failsIfCancelled = kind === 'completed' ? this.#needsNoOutcome() : kind !== 'cancelled';
-    const from = { ...locationOf(this.#context, this.#job), ...(failsIfCancelled && { cancelRevision: 0n }) };
-    return atomically([transition(this.#context.layout, { ...(await this.#transition()), from }), next]);
+    if (disposition.kind === 'requeue') return disposition.delayMs <= 0;
+    return (disposition.kind === 'completed' && disposition.next !== undefined) || this.#storesOutcome();
   }
 
-  async #transition(): Promise<Omit<Transition, 'from'>> {
+  async #readInputs(): Promise<Inputs> {
+    const { connection, layout, retention } = this.#context;
+    const disposition = this.#disposition;
+    if (disposition.kind === 'requeue') {
+      const { header } = await connection.store.get(layout.paused, { keysOnly: true });
+      return { revision: header.revision };
+    }
+    const next = disposition.kind === 'completed' ? await disposition.next?.() : undefined;
+    return { next, lease: this.#storesOutcome() ? await retention.leaseIfRetained() : undefined };
+  }
+
+  #move(inputs: Inputs): Move {
+    const { kind } = this.#disposition;
+    // A canceled job is not retried. It may still complete, but then its outcome must be stored.
+    const failsIfCancelled = kind === 'completed' ? this.#needsNoOutcome() : kind !== 'cancelled';
+    const from = locationOf(this.#context, this.#job, failsIfCancelled);
+    const own = transition(this.#context.layout, this.#transition(from, inputs));
+    const move = { if: own.if, then: [this.#job.ticket.removeRequest(), ...own.then] };
+    return inputs.next ? atomically([move, inputs.next]) : move;
+  }
+
+  #transition(from: RunningLocation, { lease, revision }: Inputs): Transition {
     const disposition = this.#disposition;
     const at = this.#context.connection.runtime.wallNow();
     switch (disposition.kind) {
       case 'completed':
-        return {
-          cause: 'ack',
-          to: { kind: 'completed', result: disposition.result, at, lease: await this.#lease() },
-        };
+        return { cause: 'ack', from, to: { kind: 'completed', result: disposition.result, at, lease } };
       case 'cancelled':
-        return { cause: 'stop', to: { kind: 'cancelled', at, lease: await this.#lease() } };
+        return { cause: 'stop', from, to: { kind: 'cancelled', at, lease } };
       case 'returned':
-        return { cause: 'release', to: { kind: 'front', key: this.#job.readyKey, floor: this.#floor } };
+        return { cause: 'release', from, to: { kind: 'front', key: this.#job.readyKey, floor: this.#floor } };
       case 'dead': {
         const { reason, counted, error } = disposition;
         const to = { kind: 'dead', reason, at } as const;
-        return counted ? { cause: 'fail', to, failure: counted } : { cause: 'reject', to, error };
+        return counted ? { cause: 'fail', from, to, failure: counted } : { cause: 'reject', from, to, error };
       }
       case 'requeue': {
         const { delayMs, counted } = disposition;
-        const to = await this.#requeueTarget(at, delayMs);
-        return counted ? { cause: 'fail', to, failure: counted } : { cause: 'release', to };
+        const to: Target =
+          revision === undefined
+            ? { kind: 'delayed', runAt: at + delayMs, delayMs, keepsSlot: this.#job.keepsSlot }
+            : { kind: 'lane', position: { revision } };
+        return counted ? { cause: 'fail', from, to, failure: counted } : { cause: 'release', from, to };
       }
     }
   }
 
-  async #requeueTarget(now: number, delayMs: number): Promise<Target> {
-    const { connection, layout } = this.#context;
-    if (delayMs > 0)
-      return { kind: 'delayed', runAt: now + delayMs, delayMs, keepsSlot: this.#job.keepsSlot };
-    const { header } = await connection.store.get(layout.paused, { keysOnly: true });
-    return { kind: 'lane', position: { revision: header.revision } };
-  }
-
-  async #lease(): Promise<bigint | undefined> {
-    return this.#isOutcomeDropped || this.#needsNoOutcome()
-      ? undefined
-      : this.#context.retention.leaseIfRetained();
+  #storesOutcome(): boolean {
+    const { kind } = this.#disposition;
+    return (
+      (kind === 'completed' || kind === 'cancelled') && !this.#isOutcomeDropped && !this.#needsNoOutcome()
+    );
   }
 
   /** Returns whether the outcome could be stored but has no reader: no result, no chosen id, and no cancel. */

@@ -550,15 +550,15 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a claim with an unknown outcome is treated as not applied',
     file: 'src/queue/worker/claim.ts',
-    find: 'return readClaims(session, layout, claims);',
+    find: 'return readClaims(request, candidates);',
     replace: 'return [];',
     simulation: { workload: 'queue', size: 'micro', seed: 95, rule: 'error' },
   },
   {
     name: 'queue: a claim is not guarded by the key of the job',
-    file: 'src/queue/worker/claim.ts',
-    find: 'if: move.if,',
-    replace: 'if: [],',
+    file: 'src/queue/worker/claim-plan.ts',
+    find: 'compares.push(...move.if);',
+    replace: '',
     simulation: { workload: 'queue', size: 'micro', seed: 15, rule: 'I5' },
   },
   {
@@ -592,14 +592,14 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a handler that ignores a cancel keeps its job forever',
     file: 'src/queue/worker/delivery.ts',
-    find: 'this.#unwanted.abort(releaseRequested.reason);',
+    find: 'this.#unwanted.abort(releaseRequest.reason);',
     replace: '',
     test: 'queue-47',
   },
   {
     name: 'queue: a handler whose job is lost blocks its worker forever',
     file: 'src/queue/worker/delivery.ts',
-    find: "if (isConclaveError(signal.reason, 'HOLD_LOST')) this.#unwanted.abort(signal.reason);",
+    find: "if (isConclaveError(stopped.reason, 'HOLD_LOST')) this.#unwanted.abort(stopped.reason);",
     replace: '',
     test: 'queue-48',
   },
@@ -1202,8 +1202,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a permit is released while a claim that uses it is in flight',
     file: 'src/queue/worker/consumer.ts',
-    find: 'received.catch(() => void this.#delivering.then(releasePermit));',
-    replace: 'received.catch(releasePermit);',
+    find: 'this.#delivering.then(() => permit[Symbol.asyncDispose]())',
+    replace: 'permit[Symbol.asyncDispose]()',
     test: 'queue-permit-claiming',
   },
   {
