@@ -92,7 +92,7 @@ async function costsOf(count: number): Promise<Record<'start' | 'idle' | 'job' |
   let done = 0;
   const start = await traffic.during(async () => {
     for (const [i, worker] of workers.entries()) {
-      void outcome(worker.queue('q').work(() => void done++, { signal: stops[i]!.signal }));
+      void outcome(worker.queue('q').work(() => ++done, { signal: stops[i]!.signal }));
       if (i % 5 === 4) await world.advance(1);
     }
   });

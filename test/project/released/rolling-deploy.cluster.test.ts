@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { type Conclave, toText } from '../../../src/index.js';
+import { type Conclave, prefix, toText } from '../../../src/index.js';
 import type { OutboxRow } from '../../../src/outbox/index.js';
 import { Client } from '../../support/rig/client.js';
 import { Cluster } from '../../support/rig/cluster.js';
@@ -200,6 +200,25 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
       await delivery.ack();
     }
     expect(taken).toEqual(taken.map((_, i) => i));
+  });
+
+  it('idle workers of both versions share a long wait queue, and each gets a job', async () => {
+    const workers = await Promise.all(
+      Array.from({ length: 24 }, (_, i) => connectAs(i % 3 ? one : other, namespace, `worker ${i}`)),
+    );
+    try {
+      const receiving = workers.map((worker) => worker.queue('idle').receive(patient));
+      const tickets = prefix(`${namespace}/queue/idle/workers/t/`);
+      await vi.waitFor(async () => expect((await first.store.get(tickets)).count).toBe(24), patience);
+
+      await first.queue('idle').enqueueAll(workers.map((_, value) => ({ value })));
+
+      const deliveries = await Promise.all(receiving);
+      expect(new Set(deliveries.map(({ value }) => value)).size).toBe(24);
+      await Promise.all(deliveries.map((delivery) => delivery.ack()));
+    } finally {
+      await Promise.all(workers.map((worker) => worker.close()));
+    }
   });
 
   it('jobs of a group run one at a time, even if they are delayed or retried', async () => {
