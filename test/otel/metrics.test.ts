@@ -39,7 +39,7 @@ it('counts each job and distinguishes up to 50 error types', async () => {
   await seen.work(({ id }) => Promise.reject(Object.assign(new Error(), { name: id })));
   expect(
     seen.spans('enqueue mails').map(({ attributes }) => attributes['messaging.batch.message_count']),
-  ).toEqual([40, 20]);
+  ).toEqual([60]);
   expect(await seen.points('messaging.client.sent.messages')).toMatchObject([{ count: 60 }]);
   const consumed = await seen.points('messaging.client.consumed.messages');
   expect(consumed.slice(50)).toMatchObject([{ count: 10, labels: { 'error.type': '_OTHER' } }]);

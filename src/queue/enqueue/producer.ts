@@ -4,6 +4,7 @@ import type { KnownJobState } from '../model/locate.js';
 import type { CheckedQueueOptions, EnqueueOptions } from '../model/options.js';
 import { prepareJob, type PreparedJob, prepareWithoutSchema } from '../model/prepare-job.js';
 import { Enqueuer } from './enqueuer.js';
+import type { JobOutcome } from './job-creator.js';
 import { beginSending, withTrace } from './tracing.js';
 
 export interface Enqueued {
@@ -26,6 +27,8 @@ export interface ProducerListener {
   readonly onNextRun: () => void;
 }
 
+type JobInput = readonly [value: unknown, options: EnqueueOptions];
+
 /** For each job key, resolves when the latest call that replaces the job has reached the enqueuer. */
 const submitting = new WeakMap<ClientContext, Map<string, Promise<unknown>>>();
 
@@ -43,16 +46,26 @@ export class Producer {
     this.#enqueuer = new Enqueuer(context, options.maxSize);
   }
 
-  /** Replacements reach the enqueuer in call order, even if an asynchronous schema validates them out of order. */
-  async enqueue(
-    jobs: readonly (readonly [value: unknown, options: EnqueueOptions])[],
-  ): Promise<readonly Enqueued[]> {
+  /**
+   * Without a schema or a replacement there is nothing to wait for. That path avoids `async`, because the
+   * promises of a call would cost as much as encoding its job.
+   *
+   * @throws synchronously or as a rejection
+   */
+  enqueue(jobs: readonly JobInput[]): Promise<readonly Enqueued[]> {
     const context = this.#context;
-    // Without a schema there is nothing to wait for, and a promise per job would cost as much as preparing it.
-    const preparing = this.#options.schema
+    const prepared = this.#options.schema
       ? Promise.all(jobs.map(([value, options]) => prepareJob(context, this.#options, value, options)))
       : jobs.map(([value, options]) => prepareWithoutSchema(context, this.#options, value, options));
     const turn = this.#takeTurn(jobs.map(([, options]) => options));
+    return turn || prepared instanceof Promise ? this.#sendInTurn(prepared, turn) : this.send(prepared);
+  }
+
+  /** Replacements reach the enqueuer in call order, even if an asynchronous schema validates them out of order. */
+  async #sendInTurn(
+    preparing: PreparedJob[] | Promise<PreparedJob[]>,
+    turn: Turn | undefined,
+  ): Promise<readonly Enqueued[]> {
     try {
       const prepared = preparing instanceof Promise ? await preparing : preparing;
       if (turn?.earlier) await turn.earlier;
@@ -63,21 +76,32 @@ export class Producer {
   }
 
   /** Sends one transaction at a time. @param onSubmitted called when the enqueuer has the last batch */
-  async send(jobs: readonly PreparedJob[], onSubmitted?: () => void): Promise<readonly Enqueued[]> {
-    const enqueued: Enqueued[] = [];
+  send(jobs: readonly PreparedJob[], onSubmitted?: () => void): Promise<readonly Enqueued[]> {
     const batches = this.#enqueuer.split(jobs);
-    for (const batch of batches) {
-      const sending = beginSending(this.#context, batch);
-      const enqueueing = this.#enqueue(sending ? batch.map((job) => withTrace(job, sending)) : batch);
-      sending?.endWith(enqueueing);
-      if (batch === batches.at(-1)) onSubmitted?.();
-      enqueued.push(...(await enqueueing));
-    }
+    return batches.length === 1 ? this.#sendBatch(jobs, onSubmitted) : this.#sendEach(batches, onSubmitted);
+  }
+
+  async #sendEach(
+    batches: readonly (readonly PreparedJob[])[],
+    onSubmitted?: () => void,
+  ): Promise<readonly Enqueued[]> {
+    const enqueued: Enqueued[] = [];
+    for (const batch of batches)
+      enqueued.push(...(await this.#sendBatch(batch, batch === batches.at(-1) ? onSubmitted : undefined)));
     return enqueued;
   }
 
-  async #enqueue(jobs: readonly PreparedJob[]): Promise<readonly Enqueued[]> {
-    const outcomes = await this.#enqueuer.enqueue(jobs);
+  #sendBatch(jobs: readonly PreparedJob[], onSubmitted?: () => void): Promise<readonly Enqueued[]> {
+    const sending = beginSending(this.#context, jobs);
+    const enqueueing = this.#enqueuer
+      .enqueue(jobs.map((job) => withTrace(job, sending)))
+      .then((outcomes) => this.#report(jobs, outcomes));
+    sending?.endWith(enqueueing);
+    onSubmitted?.();
+    return enqueueing;
+  }
+
+  #report(jobs: readonly PreparedJob[], outcomes: readonly JobOutcome[]): readonly Enqueued[] {
     if (outcomes.some(({ groups }) => groups.length > 0))
       for (const group of new Set(outcomes.flatMap(({ groups }) => groups))) this.#listener.onGroup(group);
     if (outcomes.some(({ isNextRun }) => isNextRun)) this.#listener.onNextRun();

@@ -285,7 +285,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a call gets the size limit of an earlier call in its batch',
     file: 'src/queue/enqueue/enqueuer.ts',
-    find: '(batch[0] ?? call).creator.maxSize !== call.creator.maxSize || ',
+    find: '(batch[0] ?? call).creator.maxSize !== call.creator.maxSize ||',
     replace: '',
     test: 'own-max-size',
   },
@@ -880,8 +880,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: jobs enqueued at nearby revisions are not ordered by revision',
     file: 'src/queue/model/lane.ts',
-    find: 'return `${this.prefix}${hex16(revision)}-',
-    replace: 'return `${this.prefix}${hex16(revision - (revision % 8n))}-',
+    find: '${hex16(revision)}-${index',
+    replace: '${hex16(revision - (revision % 8n))}-${index',
     simulation: { workload: 'queue', size: 'micro', seed: 3, rule: 'I5 order' },
   },
   {
