@@ -51,6 +51,8 @@ export type { DeadLetters, DropOptions } from './queue/manage/dead-letters.js';
 export type { DeadLetter } from './queue/read/dead-letter.js';
 export type { JobChange } from './queue/manage/change.js';
 export type { ClearOptions } from './queue/manage/clear.js';
+export type { BatchContext, BatchHandler } from './queue/worker/batches/run-batch.js';
+export type { BatchWorkOptions } from './queue/worker/batches/work-batches.js';
 export type { AckOptions, Delivery, RetryOptions } from './queue/worker/delivery.js';
 export { FailJob } from './queue/worker/fail-job.js';
 export type {

@@ -13,6 +13,8 @@ import type { Timing } from './schedule/calendar.js';
 import { cancel } from './manage/cancel.js';
 import { changeJob, type JobChange } from './manage/change.js';
 import { clear, type ClearOptions } from './manage/clear.js';
+import type { BatchHandler } from './worker/batches/run-batch.js';
+import { type BatchWorkOptions, workBatches } from './worker/batches/work-batches.js';
 import { Consumer, type JobsLeft } from './worker/consumer.js';
 import { DeadLetters } from './manage/dead-letters.js';
 import type { Delivery } from './worker/delivery.js';
@@ -285,6 +287,26 @@ export class Queue<T = unknown> {
     const receive: Receive<OutputOf<T>> = (wait, slot) => this.#receive(wait, slot);
     if (!(handler instanceof URL)) return work(this.#context, receive, handler, options);
     return workInProcesses(this.#context, receive, handler, options);
+  }
+
+  /**
+   * Like `work`, but passes up to `maxBatchSize` jobs to each call of the handler, in queue order. A batch
+   * starts when it is full, or `maxWaitMs` after its first job was claimed. `concurrency` counts batches, while
+   * `rate` and `maxRunning` count jobs.
+   *
+   * The handler can settle each delivery itself. If it returns, the remaining jobs are acknowledged without a
+   * result. If it throws, their attempts fail, or they are dead-lettered if the error is a `FailJob`.
+   *
+   * Guarantees: a job that is canceled, lost or timed out does not affect the other jobs of its batch. When
+   * the worker stops, a batch that has not started returns to the queue without using an attempt.
+   *
+   * Not guaranteed: that the jobs of a batch are settled atomically.
+   *
+   * @throws the same errors as `work`
+   */
+  workBatches(handler: BatchHandler<OutputOf<T>>, options: BatchWorkOptions = {}): Promise<void> {
+    const receive: Receive<OutputOf<T>> = (wait, slot) => this.#receive(wait, slot);
+    return handledOnClose(this.#connection, workBatches(this.#context, receive, handler, options));
   }
 
   /**

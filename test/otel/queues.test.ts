@@ -21,6 +21,24 @@ it("each job continues its producer's trace, not its worker's", async () => {
   ]);
 });
 
+it('each job of a batch has its own span and is counted, and the handler runs in none of the spans', async () => {
+  await using seen = await Observed.open();
+  for (const id of ['a', 'b']) await inSpan(id, () => seen.queue.enqueue(1, { id }));
+  const stop = new AbortController();
+  const handler = async ([first]: readonly Delivery[]): Promise<void> => {
+    await inSpan('batch');
+    await first!.ack();
+    throw new Bounced();
+  };
+  await seen.world.run(seen.queue.workBatches(handler, { signal: stop.signal, onError: () => stop.abort() }));
+  expect(seen.traces()).toEqual([
+    'a(enqueue mails(process mails(ack mails)))',
+    'b(enqueue mails(process mails!Bounced(retry mails)))',
+    'batch',
+  ]);
+  expect(await seen.points('messaging.client.consumed.messages')).toMatchObject([{ count: 1 }, { count: 1 }]);
+});
+
 it.each([
   ['enqueue', 'send', SpanKind.PRODUCER],
   ['process', 'process', SpanKind.CONSUMER],

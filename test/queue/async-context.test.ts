@@ -34,6 +34,12 @@ it('each job handler starts in the context of the work call #work-context', asyn
   ).toEqual(clean);
 });
 
+it('each batch handler starts in the context of the workBatches call', async () => {
+  const loop: Loop = (client, handler, onError) =>
+    client.queue('q').workBatches(handler, { maxBatchSize: 1, onError });
+  expect(await contextsIn(loop)).toEqual(clean);
+});
+
 it('each lead callback starts in the context of the lead call #lead-context', async () => {
   expect(await contextsIn((client, work, onError) => client.election('e').lead(work, { onError }))).toEqual(
     clean,

@@ -65,6 +65,10 @@ it('a queue with a schema accepts its input type and delivers its output type', 
   expectTypeOf<(typeof queue)['enqueue']>().parameter(0).toEqualTypeOf<string>();
   expectTypeOf<(typeof queue)['enqueueAll']>().parameter(0).toEqualTypeOf<readonly NewJob<string>[]>();
   expectTypeOf<(typeof queue)['receive']>().returns.resolves.toEqualTypeOf<Delivery<number>>();
+  expectTypeOf<(typeof queue)['workBatches']>()
+    .parameter(0)
+    .parameter(0)
+    .toEqualTypeOf<readonly Delivery<number>[]>();
 });
 
 it('queues with the same input and output types are interchangeable, with or without a schema', () => {

@@ -59,6 +59,32 @@ export function workContract(stage: Stage): void {
     expect(started).toEqual(values.map((value) => [value, 1]));
   });
 
+  it('passes a batch in queue order, and acknowledges the jobs that its handler did not settle', async () => {
+    const { one, other } = pairOn(stage);
+    const ids = ['ack', 'retry', 'fail', 'postpone', 'release', ...Array.from({ length: 65 }, (_, i) => `${i}`)];
+    await one.enqueueAll(ids.map((id) => ({ id, value: null })));
+    const stop = new AbortController();
+    const batches: string[][] = [];
+    await other.workBatches(
+      async (jobs) => {
+        batches.push(jobs.map(({ id }) => id));
+        stop.abort();
+        await Promise.all([
+          jobs[0]!.ack('result'),
+          jobs[1]!.retry({ delayMs: 600_000 }),
+          jobs[2]!.fail('invalid'),
+          jobs[3]!.postpone({ delayMs: 600_000 }),
+          jobs[4]!.release(),
+        ]);
+      },
+      { maxBatchSize: ids.length, maxWaitMs: 30_000, signal: stop.signal, drainTimeoutMs: 60_000 },
+    );
+    expect(batches).toEqual([ids]);
+    expect(await one.inspect()).toMatchObject({ ready: 1, delayed: 2, dead: 1, running: [] });
+    expect(await one.waitFor('ack')).toEqual({ state: 'completed', result: 'result' });
+    expect(await one.waitFor('64')).toMatchObject({ state: 'completed' });
+  });
+
   it('runs up to `concurrency` jobs concurrently', async () => {
     const { one, other } = pairOn(stage);
     await one.enqueueAll([1, 2, 3, 4].map((value) => ({ value })));

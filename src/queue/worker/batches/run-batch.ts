@@ -42,7 +42,7 @@ export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: Batch
 
   const stopped = new Cancellation();
   const forget = [ending, unwanted].map((cause) => whenAborted(cause, () => stopped.abort(cause.reason)));
-  const call = async (): Promise<void> => void (await handler(deliveries, { signal: stopped.signal }));
+  const call = async (): Promise<undefined> => void (await handler(deliveries, { signal: stopped.signal }));
   const grace = { signal: unwanted, graceMs: supervisor.drainTimeoutMs };
   const failure = await withGrace(context.connection.runtime, grace, (abandoned) =>
     raceSignal(inOwnContext(call), abandoned),
@@ -50,7 +50,7 @@ export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: Batch
   for (const each of forget) each();
   // As in `work`, a handler is expected to throw once it has been signaled to stop.
   const isReported = failure && (!stopped.aborted || failure.error instanceof FailJob);
-  finish(failure ?? undefined);
+  finish(failure);
   onHandled();
   await Promise.all(settled);
   if (isReported) supervisor.report(failure.error);
@@ -79,8 +79,10 @@ async function handleJob(
     const trouble = await delivery.handle(awaitBatch, handling);
     if (!trouble) return;
     if (trouble.hasFailed) supervisor.publishFailure(trouble.error, delivery);
-    const isShared = failure && trouble.error === failure.error && trouble.error !== delivery.unwanted.reason;
-    if (!isShared) supervisor.report(trouble.error, delivery);
+    // The error of the batch is reported once, unless it is this job's own timeout.
+    const isOfBatch = failure && trouble.error === failure.error;
+    if (!isOfBatch || (delivery.unwanted.aborted && delivery.unwanted.reason === trouble.error))
+      supervisor.report(trouble.error, delivery);
   } catch (error) {
     if (!ending.aborted) supervisor.stopOrReport(error, delivery);
   }

@@ -67,6 +67,7 @@ export function checkAcks(history: JobHistory): Violation[] {
  * Checks that no job is claimed while the queue is paused, and that no handler starts after its job expired.
  * Until `undisturbedUntil`, no handler may start after a pause, cancel or clear either. Later, the response to
  * a claim may have been delayed. `clear` does not remove a prefetched job, which must start soon instead.
+ * Neither a pause nor a clear stops the jobs of a batch that is filling.
  */
 export function checkStarts(history: JobHistory, undisturbedUntil: number): Violation[] {
   const pauses = history.changes.filter(({ key }) => key === `${history.prefix}workers/paused`);
@@ -76,14 +77,15 @@ export function checkStarts(history: JobHistory, undisturbedUntil: number): Viol
     if (!claim) return [];
     const justBefore = start.at - instantMs;
     const isLate = start.at < undisturbedUntil && claim.at < justBefore;
+    const isStoppable = isLate && !start.facts['isBatched'];
     const job = history.transitionsOf(claim.id).findLast(({ at }) => at < justBefore)?.after;
     const isPrefetching = 'prefetch' in start.facts;
     const obstacles = {
-      pause: isPaused(claim.at) || (isLate && isPaused(justBefore) && isPaused(start.at)),
+      pause: isPaused(claim.at) || (isStoppable && isPaused(justBefore) && isPaused(start.at)),
       expiry: numberOf(start.facts, 'wallNow') > (claim.after.content?.options.expiresAt ?? Infinity),
       cancel: isLate && job?.isCancelRequested,
       clear:
-        isLate &&
+        isStoppable &&
         !isPrefetching &&
         history.calls('clear').some((c) => claim.at < c.invokedAt && c.returnedAt < justBefore),
       'a long wait': isLate && isPrefetching && claim.at < justBefore - prefetchedMs,

@@ -1,5 +1,6 @@
-import type { Delivery, Rate } from '../../../../src/index.js';
+import type { BatchWorkOptions, Delivery, Rate } from '../../../../src/index.js';
 import { fingerprint, type Payload } from '../../history/jobs/payload.js';
+import type { Facts } from '../../history/record.js';
 import { type Actor, sharedIds } from './actor.js';
 import { replace } from './produce.js';
 
@@ -8,7 +9,8 @@ export const rate: Rate = { max: 2, perMs: 300 };
 /** Runs a worker with an erratic handler until `signal` aborts. */
 export function work(actor: Actor, signal: AbortSignal): Promise<void> {
   const hasRate = actor.chance(0.25);
-  const prefetch = hasRate ? undefined : prefetchOf(actor);
+  const isBatched = actor.library.isCurrent && actor.chance(0.25);
+  const prefetch = hasRate || isBatched ? undefined : prefetchOf(actor);
   const options = {
     signal,
     concurrency: actor.integer(1, 3),
@@ -17,12 +19,28 @@ export function work(actor: Actor, signal: AbortSignal): Promise<void> {
     ...prefetch,
   };
   const handler = async (delivery: Delivery): Promise<unknown> => {
-    const tag = start(actor, delivery, { hasRate, ...prefetch });
+    const tag = start(actor, delivery, { hasRate, isBatched, ...prefetch });
     // A worker prefetches only while its jobs are short.
     await perform(actor, delivery, tag, prefetch && actor.chance(0.9) ? 40 : 250);
     return settle(actor, delivery, tag);
   };
+  if (isBatched) return workBatches(actor, handler, options);
   return actor.call('work', {}, () => actor.queue.work(handler, options));
+}
+
+/** Runs `handler` for all jobs of a batch concurrently. The batch fails if one of them does. */
+function workBatches(
+  actor: Actor,
+  handler: (delivery: Delivery) => Promise<unknown>,
+  options: BatchWorkOptions,
+): Promise<void> {
+  const batching = { maxBatchSize: actor.integer(2, 4), maxWaitMs: actor.pick([0, 50, 300]) };
+  const handleAll = async (deliveries: readonly Delivery[]): Promise<void> => {
+    const running = deliveries.map(handler);
+    await Promise.allSettled(running);
+    await Promise.all(running);
+  };
+  return actor.call('work', {}, () => actor.queue.workBatches(handleAll, { ...options, ...batching }));
 }
 
 /** Runs a worker that completes every job until `signal` aborts. */
@@ -39,7 +57,7 @@ function prefetchOf(actor: Actor): { readonly prefetch: number } | undefined {
 }
 
 /** Records the start of a handler. @returns the tag of its value */
-function start(actor: Actor, delivery: Delivery, worker: { hasRate: boolean; prefetch?: number }): string {
+function start(actor: Actor, delivery: Delivery, worker: Facts): string {
   const payload = delivery.value as Payload;
   const { tag } = payload;
   actor.note('started', {
