@@ -229,17 +229,20 @@ describe('a batch handler', () => {
     ['an error', new Error('no'), 'delayed'],
     ['undefined', undefined, 'delayed'],
     ['a FailJob', new FailJob('no'), 'dead'],
-  ])('that throws %s fails its unsettled jobs, and onError is called once #batch-throws', async (_, error, state) => {
-    await using rig = await Rig.open();
-    await rig.enqueue('abc');
-    rig.work({}, (jobs) => {
-      void jobs[1]!.ack();
-      throw error;
-    });
-    await rig.world.advance(100);
-    expect(await rig.states('abc')).toBe(`${state} completed ${state}`);
-    expect(rig.errors).toEqual([{ error, id: undefined }]);
-  });
+  ])(
+    'that throws %s fails its unsettled jobs, and onError is called once #batch-throws',
+    async (_, error, state) => {
+      await using rig = await Rig.open();
+      await rig.enqueue('abc');
+      rig.work({}, (jobs) => {
+        void jobs[1]!.ack();
+        throw error;
+      });
+      await rig.world.advance(100);
+      expect(await rig.states('abc')).toBe(`${state} completed ${state}`);
+      expect(rig.errors).toEqual([{ error, id: undefined }]);
+    },
+  );
 
   it('continues if some of its jobs are canceled, lost or timed out', async () => {
     await using rig = await Rig.open();

@@ -61,7 +61,14 @@ export function workContract(stage: Stage): void {
 
   it('passes a batch in queue order, and acknowledges the jobs that its handler did not settle', async () => {
     const { one, other } = pairOn(stage);
-    const ids = ['ack', 'retry', 'fail', 'postpone', 'release', ...Array.from({ length: 65 }, (_, i) => `${i}`)];
+    const ids = [
+      'ack',
+      'retry',
+      'fail',
+      'postpone',
+      'release',
+      ...Array.from({ length: 65 }, (_, i) => `${i}`),
+    ];
     await one.enqueueAll(ids.map((id) => ({ id, value: null })));
     const stop = new AbortController();
     const batches: string[][] = [];

@@ -100,7 +100,8 @@ export class BatchBuffer<T> {
     const { signal } = this.#unneeded;
     const token = supervisor.tokens && new StartToken(connection, supervisor.tokens);
     try {
-      const delivery = await this.#receive({ signal }, { token, onError: this.#onError });
+      const slot = { token, onError: this.#onError, keepsProcessAlive: true };
+      const delivery = await this.#receive({ signal }, slot);
       this.#failures = 0;
       supervisor.claimed();
       return { delivery, token };

@@ -1,6 +1,6 @@
 import { Cancellation } from '../../../base/cancellation.js';
 import { inOwnContext } from '../../../base/in-own-context.js';
-import { raceSignal, withGrace } from '../../../base/wait.js';
+import { raceWithGrace } from '../../../base/wait.js';
 import { whenAborted } from '../../../base/when-aborted.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
@@ -44,9 +44,8 @@ export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: Batch
   const forget = [ending, unwanted].map((cause) => whenAborted(cause, () => stopped.abort(cause.reason)));
   const call = async (): Promise<undefined> => void (await handler(deliveries, { signal: stopped.signal }));
   const grace = { signal: unwanted, graceMs: supervisor.drainTimeoutMs };
-  const failure = await withGrace(context.connection.runtime, grace, (abandoned) =>
-    raceSignal(inOwnContext(call), abandoned),
-  ).catch((error: unknown) => ({ error }));
+  const running = raceWithGrace(context.connection.runtime, inOwnContext(call), grace);
+  const failure = await running.catch((error: unknown) => ({ error }));
   for (const each of forget) each();
   // As in `work`, a handler is expected to throw once it has been signaled to stop.
   const isReported = failure && (!stopped.aborted || failure.error instanceof FailJob);
