@@ -42,7 +42,7 @@ export interface Candidates {
  * the order.
  *
  * Only the workers at the two ends of the wait queue watch it and the jobs, and the others are on standby.
- * The front claims the jobs. The back, whose workers were alive most recently, alerts all if the front stalls.
+ * The front claims the jobs. If it stalls, the back, whose workers were alive most recently, alerts all.
  */
 export class IdleWorker {
   readonly session: Session;
