@@ -153,6 +153,49 @@ describe('an internal transaction', () => {
     await Promise.all(others);
   });
 
+  it('includes the transactions that are built after untilNextBatch resolves', async () => {
+    const turns: (() => void)[] = [];
+    Object.assign(runtime, { afterThisTurn: (callback: () => void) => void turns.push(callback) });
+    const { others } = await gathered([writing('a')]);
+    let key = 'early';
+    const late = store.untilNextBatch().then(() => store.commit(writing(key)));
+    await settled();
+    key = 'late';
+    await answerFirst();
+    expect(transport.calls).toHaveLength(1);
+
+    await store.untilNextBatch(); // must not postpone the batch again
+    turns.shift()?.();
+    await settled();
+
+    expect(sentTogether()).toEqual([['a', 'late']]);
+    await answerAll();
+    await Promise.all([...others, late]);
+  });
+
+  it('makes untilNextBatch wait at most 20 ms for a request that gets no response', async () => {
+    await gathered([]);
+    let isDue = false;
+    void store.untilNextBatch().then(() => (isDue = true));
+    await runtime.advance(19);
+    expect(isDue).toBe(false);
+    await runtime.advance(1);
+    expect(isDue).toBe(true);
+    await answerFirst();
+  });
+
+  it.each([
+    ['a read in the unordered range', get(prefix('lane/')), 'lane/1', 1],
+    ['a read elsewhere', get('other'), 'other', 2],
+    ['a write in the unordered range', remove('lane/1'), 'lane/1', 2],
+  ])('orders %s as declared', async (_, op, written, requests) => {
+    const { others } = await gathered([writing('a', op), writing(written)], { unordered: prefix('lane/') });
+    await answerFirst();
+    expect(sentTogether()).toHaveLength(requests);
+    await answerAll();
+    await Promise.all(others);
+  });
+
   it('is sent immediately if it is urgent and few urgent transactions are in flight', async () => {
     await gathered([]);
     const names = Array.from({ length: 6 }, (_, i) => `lock${i}`);

@@ -1,5 +1,5 @@
 import type { CommitResponse } from '../../session/commit-and-settle.js';
-import { compare, type GetOp, type Op, txn, type TxnOp } from '../../store/model/operations.js';
+import { compare, type Compare, type GetOp, type Op, txn, type TxnOp } from '../../store/model/operations.js';
 import type { GetResult, KeyValue, OpResult } from '../../store/model/results.js';
 import { chunks, type Move, packed } from '../model/batch.js';
 
@@ -30,15 +30,16 @@ export function allOrNone<Candidate>(
   moves: readonly ClaimMove<Candidate>[],
   onClaim: readonly Op[],
 ): ClaimPlan<Candidate> {
-  const compares = [];
-  const ops = [...onClaim];
+  const compares: Compare[] = [];
+  const ops: Op[] = [];
   for (const { move, readBody } of moves) {
     compares.push(...move.if);
     ops.push(...move.then, readBody);
   }
   return {
     if: compares,
-    then: packed(ops),
+    // Idle workers see the events in this order, and must not move up before they see that the jobs are gone.
+    then: packed([...ops, ...onClaim]),
     claimsIn: ({ responses, revision }) => {
       const bodies = readsIn(responses);
       return moves.map(({ candidate }, i) => ({ candidate, revision, body: bodies[i]?.kvs[0] }));

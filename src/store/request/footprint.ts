@@ -1,31 +1,53 @@
-import { contains, type KeyText, type Span, spanOf } from '../model/key-text.js';
+import { contains, keyText, type KeyText, type Span, spanOf } from '../model/key-text.js';
 import type { KeyRange, Op, TxnOp } from '../model/operations.js';
 
 /**
- * A set of keys and key ranges, kept sorted and disjoint, because a large batch is checked against every
- * transaction that may join it.
+ * A set of keys and key ranges. The ranges are kept sorted and disjoint, because a large batch is checked
+ * against every transaction that may join it.
  */
 class KeySet {
+  readonly #keys = new Set<KeyText>();
   readonly #spans: Span[] = [];
 
   get isEmpty(): boolean {
-    return this.#spans.length === 0;
+    return this.#keys.size === 0 && this.#spans.length === 0;
+  }
+
+  /** @param first the first key of the range */
+  add(range: KeyRange, first: KeyText): void {
+    if (range.end === undefined || range.end.length === 0) this.#keys.add(first);
+    else this.#addSpan(spanOf(range));
   }
 
   addAll(other: KeySet): void {
-    for (const span of other.#spans) this.add(span);
+    for (const key of other.#keys) this.#keys.add(key);
+    for (const span of other.#spans) this.#addSpan(span);
   }
 
   /** Returns whether the two sets have a key in common. */
   intersects(other: KeySet): boolean {
-    if (this.#spans.length > other.#spans.length) return other.intersects(this);
-    return this.#spans.some((span) => {
-      const next = other.#spans[other.#indexOf(span.first)];
-      return next !== undefined && startsBeforeEndOf(next, span);
-    });
+    if (this.#keys.size > other.#keys.size) return other.intersects(this);
+    for (const key of this.#keys) if (other.#keys.has(key)) return true;
+    return (
+      this.#spansContainAny(other.#keys) ||
+      other.#spansContainAny(this.#keys) ||
+      this.#spans.some((span) => {
+        const next = other.#spans[other.#indexOf(span.first)];
+        return next !== undefined && startsBeforeEndOf(next, span);
+      })
+    );
   }
 
-  add(span: Span): void {
+  #spansContainAny(keys: ReadonlySet<KeyText>): boolean {
+    if (this.#spans.length === 0) return false;
+    for (const key of keys) {
+      const next = this.#spans[this.#indexOf(key)];
+      if (next !== undefined && next.first <= key) return true;
+    }
+    return false;
+  }
+
+  #addSpan(span: Span): void {
     const index = this.#indexOf(span.first);
     let { first, end } = span;
     let next = index;
@@ -106,7 +128,7 @@ export class Footprint {
 
   /** Treats a range as written, regardless of the actual operations. */
   claim(range: KeyRange): void {
-    this.#writes.add(spanOf(range));
+    this.#writes.add(range, keyText(range.key));
   }
 
   /** Merges another footprint into this one, as if both transactions were siblings in one request. */
@@ -139,8 +161,9 @@ export class Footprint {
   }
 
   #note(keys: KeySet, range: KeyRange): void {
-    const span = spanOf(range);
-    if (keys === this.#writes || !this.#unordered || !contains(this.#unordered, span.first)) keys.add(span);
+    const first = keyText(range.key);
+    const isUnordered = keys === this.#reads && this.#unordered && contains(this.#unordered, first);
+    if (!isUnordered) keys.add(range, first);
     this.#bytes += range.key.length + (range.end?.length ?? 0);
   }
 }
