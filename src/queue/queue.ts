@@ -291,8 +291,8 @@ export class Queue<T = unknown> {
 
   /**
    * Like `work`, but passes up to `maxBatchSize` jobs to each call of the handler, in queue order. A batch
-   * starts when it is full, or `maxWaitMs` after its first job was claimed. `concurrency` counts batches, while
-   * `rate` and `maxRunning` count jobs.
+   * starts when it is full, or `maxWaitMs` after its first job was claimed. `concurrency` counts batches,
+   * while `rate` and `maxRunning` count jobs.
    *
    * The handler can settle each delivery itself. If it returns, the remaining jobs are acknowledged without a
    * result. If it throws, their attempts fail, or they are dead-lettered if the error is a `FailJob`.

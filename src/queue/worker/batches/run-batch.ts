@@ -42,7 +42,10 @@ export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: Batch
 
   const stopped = new Cancellation();
   const forget = [ending, unwanted].map((cause) => whenAborted(cause, () => stopped.abort(cause.reason)));
-  const call = async (): Promise<undefined> => void (await handler(deliveries, { signal: stopped.signal }));
+  const call = async (): Promise<undefined> => {
+    await handler(deliveries, { signal: stopped.signal });
+    return undefined;
+  };
   const grace = { signal: unwanted, graceMs: supervisor.drainTimeoutMs };
   const running = raceWithGrace(context.connection.runtime, inOwnContext(call), grace);
   const failure = await running.catch((error: unknown) => ({ error }));
