@@ -161,7 +161,7 @@ class Worker<T> {
         delivery = await takeNext();
         failures = 0;
         supervisor.claimed();
-        // Nothing may be awaited between spending the token and starting the handler.
+        // Nothing may be awaited between spending the token, or checking a prefetched job, and the handler.
         if (this.#prefetching) await this.#handleWithOverlap(delivery, this.#prefetching.settlements);
         else if (!token || token.spend() || (await token.spendLate(signal, delivery.signal)))
           await this.#handle(delivery, onHandled);

@@ -2,12 +2,12 @@ import type { BatchWorkOptions, Delivery, Rate } from '../../../../src/index.js'
 import { fingerprint, type Payload } from '../../history/jobs/payload.js';
 import type { Facts } from '../../history/record.js';
 import { type Actor, sharedIds } from './actor.js';
-import { replace } from './produce.js';
+import { enqueueAll, replace } from './produce.js';
 
 export const rate: Rate = { max: 2, perMs: 300 };
 
 /** Runs a worker with an erratic handler until `signal` aborts. */
-export function work(actor: Actor, signal: AbortSignal): Promise<void> {
+export async function work(actor: Actor, signal: AbortSignal): Promise<void> {
   const hasRate = actor.chance(0.25);
   const isBatched = actor.library.isCurrent && actor.chance(0.25);
   const prefetch = hasRate || isBatched ? undefined : prefetchOf(actor);
@@ -25,6 +25,8 @@ export function work(actor: Actor, signal: AbortSignal): Promise<void> {
     return settle(actor, delivery, tag);
   };
   if (isBatched) return workBatches(actor, handler, options);
+  // Without a backlog, there is nothing to prefetch.
+  if (prefetch) await Promise.all([enqueueAll(actor), enqueueAll(actor)]);
   return actor.call('work', {}, () => actor.queue.work(handler, options));
 }
 
@@ -53,7 +55,7 @@ export function completeAll(actor: Actor, signal: AbortSignal): Promise<void> {
 
 /** Returns the option for some of the workers. Released versions do not have it. */
 function prefetchOf(actor: Actor): { readonly prefetch: number } | undefined {
-  return actor.library.isCurrent && actor.chance(0.4) ? { prefetch: actor.integer(1, 6) } : undefined;
+  return actor.library.isCurrent && actor.chance(0.3) ? { prefetch: actor.integer(1, 6) } : undefined;
 }
 
 /** Records the start of a handler. @returns the tag of its value */
