@@ -20,7 +20,7 @@ export interface ExactlyOnceParts extends Pick<SettledCommit<unknown>, 'withTurn
 
 /**
  * A transaction, or a function that builds one. The function receives a revision that etcd is certain to have
- * reached if the conditions hold, and `Session.latestWrite`, whose revision needs a condition of its own.
+ * reached if the conditions hold, and `Session.latestClaim`, whose revision needs a condition of its own.
  */
 export type ExactlyOnceRequest =
   ExactlyOnceParts | ((reached: bigint, latest: Witness | undefined) => ExactlyOnceParts);
@@ -65,7 +65,7 @@ export async function commitExactlyOnce(
       // The transaction succeeds only if the session's epoch and the receipt's revision are unchanged, so
       // etcd has reached the higher of the two.
       const { revision } = session.epoch;
-      return request(receipt.modRevision > revision ? receipt.modRevision : revision, session.latestWrite);
+      return request(receipt.modRevision > revision ? receipt.modRevision : revision, session.latestClaim);
     };
     return retry(session.options.runtime, () => attempt(session, currentParts(), receipt, signal), {
       signal,

@@ -2,7 +2,7 @@ import { isConclaveError, type OutcomeUnknownError } from '../base/errors.js';
 import type { Probe } from '../base/probes.js';
 import type { Compare, KeyRange, Op } from '../store/model/operations.js';
 import { kvsOf, type OpResult } from '../store/model/results.js';
-import { type Apart, firstPut } from '../store/request/group-commit.js';
+import type { Apart } from '../store/request/group-commit.js';
 import { tryAgain } from '../store/request/retry.js';
 import type { Session } from './session.js';
 
@@ -91,11 +91,7 @@ export async function commitAndSettle<Result>(
     );
     runtime.probe(responded);
     const { revision } = response.header;
-    if (response.succeeded) {
-      const written = firstPut(commit.then);
-      if (written) session.latestWrite = { key: written.key, revision };
-      return commit.done({ revision, responses: response.responses });
-    }
+    if (response.succeeded) return commit.done({ revision, responses: response.responses });
     const [self, ...responses] = response.responses;
     const refusal = { revision, responses };
     const before = commit.doneBefore?.(refusal);

@@ -55,8 +55,8 @@ export interface Receipt extends Slot {
   readonly value: string;
 }
 
-/** A key that was probably written at a revision. Comparing its mod revision proves that etcd has reached it. */
+/** A key that was written at a revision. Comparing its mod revision proves that etcd has reached it. */
 export interface Witness {
-  readonly key: Uint8Array;
+  readonly key: string;
   readonly revision: bigint;
 }

@@ -56,8 +56,8 @@ export class Session {
   readonly options: SessionOptions;
   readonly epoch: Epoch;
   readonly receipts: Receipts;
-  /** A key of the latest ticket, claim or receipt that this session committed. It may have been deleted since. */
-  latestWrite: Witness | undefined;
+  /** The latest job claim of this session, which may have been deleted since. */
+  latestClaim: Witness | undefined;
   readonly messages: SessionMessages = new SessionMessages();
   readonly names: TicketNames;
   readonly store: Store;

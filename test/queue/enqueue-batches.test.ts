@@ -113,6 +113,23 @@ describe('a producer that has conflicted with another', () => {
     expect(await takeAll(queue, 4)).toEqual([1, 2, 3, 4]);
   });
 
+  it('enqueues in one request after its claim has competed with other workers', async () => {
+    await using world = await World.open();
+    const { client, queue, theirs } = await afterConflict(world);
+    await theirs.enqueueAll(jobs(20));
+    const requests: number[] = [];
+
+    for (let i = 0; i < 4; i++) {
+      const deliveries = await world.run(Promise.all([theirs.receive(), queue.receive()]));
+      await world.settle();
+      requests.push(await requestsOf(world, client, () => queue.enqueue(i)));
+      await world.run(Promise.all(deliveries.map((delivery) => delivery.ack())));
+      await theirs.enqueue(i);
+    }
+
+    expect(requests).toEqual([1, 1, 1, 1]);
+  });
+
   it('returns to one request per job once it is the only producer', async () => {
     await using world = await World.open();
     const { client, queue } = await afterConflict(world);
@@ -141,12 +158,12 @@ describe('a producer that has conflicted with another', () => {
     expect(sent.filter(({ method, request }) => method === 'txn' && isEnqueue(request))).toHaveLength(6);
   });
 
-  it('keeps the order if etcd was restored to before its latest write #enqueue-witness', async () => {
+  it('keeps the order if etcd was restored to before its latest claim #enqueue-witness', async () => {
     await using world = await World.open();
     const { queue, theirs } = await afterConflict(world);
     const session = await Queue.contextOf(queue).connection.session();
-    session.latestWrite = {
-      key: Buffer.from('conclave/queue/q/active/a'),
+    session.latestClaim = {
+      key: 'conclave/queue/q/active/a/1',
       revision: world.revision + 1_000n,
     };
 

@@ -2,7 +2,7 @@
  * Where a transaction gets the revision for the keys of its jobs.
  *
  * - `receipt`: the session's previous exactly-once transaction. This is enough for the only producer of a queue.
- * - `witness`: the session's latest write of any kind, such as the claim of the job whose handler is enqueueing.
+ * - `witness`: the session's latest claim, which is usually for the job whose handler is enqueueing.
  *   It is more recent, but proves nothing once its key has been deleted.
  * - `read`: a read before the transaction, which costs a request but cannot be stale.
  */

@@ -77,6 +77,8 @@ export async function claim(
   try {
     const attempt = (): Promise<typeof found> => claimOnce(request, candidates);
     found = await retry(session.options.runtime, attempt, { backoff: fastBackoff });
+    const last = found.at(-1);
+    if (last) session.latestClaim = { key: last.candidate.key, revision: last.revision };
     return found.map((each) => claimedJob(connection, request, each));
   } finally {
     const claimed = new Set(found.map(({ candidate }) => candidate));

@@ -373,8 +373,7 @@ function hiddenPut(op: TxnOp): PutOp | undefined {
   return hidden;
 }
 
-/** Returns the first put at any depth and in any branch. */
-export function firstPut(ops: readonly Op[]): PutOp | undefined {
+function firstPut(ops: readonly Op[]): PutOp | undefined {
   for (const op of ops) {
     if (op.kind === 'put') return op;
     const found = op.kind === 'txn' ? (firstPut(op.then) ?? firstPut(op.else)) : undefined;
