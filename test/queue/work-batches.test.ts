@@ -335,17 +335,21 @@ describe('a batch worker', () => {
   });
 
   it.each([
-    ['a long maxWaitMs', 0],
-    ['validation that outlasts its tokens', 5_000],
-  ])('starts jobs at its rate, despite %s #batch-rate', async (_, validationMs) => {
-    const schema = z.string().refine(() => rig.sleep(validationMs).then(() => true));
+    ['a long maxWaitMs', () => 0, 5_000],
+    ['validation that outlasts its tokens', () => 5_000, 35_000],
+    ['validations that all finish together', (elapsedMs: number) => Math.max(0, 10_000 - elapsedMs), 20_000],
+  ])('starts jobs at its rate, despite %s #batch-rate', async (_, validationMs, limitMs) => {
+    const schema = z
+      .string()
+      .refine(() => rig.sleep(validationMs(rig.world.now() - startedAt)).then(() => true));
     await using rig: Rig = await Rig.open({ schema });
+    const startedAt = rig.world.now();
     await rig.enqueue('abcdefghijklmnopqrst');
     const starts: number[] = [];
     rig.work({ maxWaitMs: 30_000, rate: { max: 5, perMs: 1_000 } }, (jobs) =>
       starts.push(...jobs.map(() => rig.world.now())),
     );
-    await rig.world.advance(5_000 + 6 * validationMs);
+    await rig.world.advance(limitMs);
     expect(starts).toHaveLength(20);
     expect(starts.filter((at, i) => at - (starts[i - 5] ?? -Infinity) < 1_000)).toEqual([]);
   });
