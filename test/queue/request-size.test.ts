@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { Delivery, Queue } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 
 const text = (length: number): string => 'x'.repeat(length);
@@ -111,4 +112,35 @@ it('a settlement that etcd rejects gives up the claim, so that the job is recove
   await expect((await queue.receive()).fail('no room')).rejects.toThrow(/large/);
 
   expect(await world.run(queue.receive())).toMatchObject({ id: 'big', attempt: 2 });
+});
+
+describe('50 calls get their jobs although one request cannot claim them all,', () => {
+  const jobs = Array.from({ length: 50 }, (_, value) => ({ value }));
+  const receiveAll = (world: World, queue: Queue): Promise<Delivery[]> =>
+    world.run(Promise.all(jobs.map(() => queue.receive())));
+
+  it('because of their stored errors #claim-bytes', async () => {
+    await using world = await World.open({ trace: false });
+    const queue = (await world.client()).queue('q', { attempts: 3 });
+    const binary = '\0'.repeat(1_000);
+    const cause = new AggregateError([`1${binary}`, `2${binary}`], binary, {
+      cause: new Error(`3${binary}`, { cause: new Error(`4${binary}`, { cause: `5${binary}` }) }),
+    });
+    const error = Object.assign(new Error(binary, { cause }), { stack: `\n    at ${binary}` });
+    await queue.enqueueAll(jobs);
+    for (let attempt = 1; attempt <= 2; attempt++) {
+      const deliveries = await receiveAll(world, queue);
+      await world.run(Promise.all(deliveries.map((job) => job.retry({ error, delayMs: 0 }))));
+    }
+
+    expect((await receiveAll(world, queue)).map(({ attempt }) => attempt)).toEqual(jobs.map(() => 3));
+  });
+
+  it("because of the client's name", async () => {
+    await using world = await World.open({ trace: false });
+    const queue = (await world.client({ name: text(20_000) })).queue('q');
+    await queue.enqueueAll(jobs);
+
+    expect((await receiveAll(world, queue)).map(({ value }) => ({ value }))).toEqual(jobs);
+  });
 });

@@ -10,11 +10,12 @@ import type { GetResult, KeyValue } from '../../store/model/results.js';
 import type { Reading } from '../../store/read/read-batcher.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import { fastBackoff, retry } from '../../store/request/retry.js';
-import { packed } from '../model/batch.js';
+import { bytesPerTransaction, packed } from '../model/batch.js';
 import type { QueueLayout } from '../model/keys.js';
 import type { WaitingLocation } from '../model/location.js';
 import type { CheckedQueueOptions } from '../model/options.js';
-import type { JobRun } from '../model/records.js';
+import { overheadBytes } from '../model/prepare-job.js';
+import { encode, type JobRun } from '../model/records.js';
 import type { WaitingJob } from '../model/search.js';
 import { transition } from '../model/transition.js';
 import { allOrNone, type ClaimMove, type FoundClaim, jobByJob, readsIn } from './claim-plan.js';
@@ -69,7 +70,7 @@ export async function claim(
   request: ClaimRequest,
 ): Promise<readonly ClaimedJob[]> {
   const { session, layout, jobs, count, isContended } = request;
-  const candidates = (isContended ? jobs : jobs.slice(0, count)).map((job): Candidate => {
+  const candidates = thatFit(request, isContended ? jobs : jobs.slice(0, count)).map((job): Candidate => {
     const title = `job ${JSON.stringify(job.id)} of ${layout.title}`;
     return { job, title, key: layout.claimsOf(job.id) + session.nextTicketName(title) };
   });
@@ -84,6 +85,16 @@ export async function claim(
     const claimed = new Set(found.map(({ candidate }) => candidate));
     for (const each of candidates) if (!claimed.has(each)) session.messages.end(each.key);
   }
+}
+
+/** Returns the leading jobs that fit in one request. A claim writes the job's errors, and the holder twice. */
+function thatFit({ session, layout }: ClaimRequest, jobs: readonly WaitingJob[]): readonly WaitingJob[] {
+  const holderBytes = Buffer.byteLength(encode(session.options.holder));
+  let bytes = 0;
+  return jobs.filter(({ id, record }, i) => {
+    bytes += overheadBytes(layout, id, undefined) + Buffer.byteLength(encode(record)) + 2 * holderBytes;
+    return i === 0 || bytes <= bytesPerTransaction;
+  });
 }
 
 async function claimOnce(

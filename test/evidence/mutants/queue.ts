@@ -625,6 +625,13 @@ export const queueMutants: readonly Mutant[] = [
     test: 'claim-all-or-none',
   },
   {
+    name: 'queue: a claim ignores the size of its request',
+    file: 'src/queue/worker/claim.ts',
+    find: 'i === 0 || bytes <= bytesPerTransaction',
+    replace: 'i >= 0 || bytes <= bytesPerTransaction',
+    test: 'claim-bytes',
+  },
+  {
     name: 'queue: a contended claim is not guarded by the key of the job',
     file: 'src/queue/worker/claim-plan.ts',
     find: 'txn({ if: move.if,',
