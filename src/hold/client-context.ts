@@ -1,4 +1,6 @@
 import { Mutex } from 'async-mutex';
+import { whenAborted } from '../base/when-aborted.js';
+import { Cancellation } from '../base/cancellation.js';
 import { ClosedError } from '../base/errors.js';
 import type { Runtime } from '../base/runtime.js';
 import { checkTimeout, settledWithin } from '../base/wait.js';
@@ -29,14 +31,16 @@ const idleBatchDelayMs = 10_000;
  * determined.
  */
 class Task {
-  end = (): void => {};
-  markCalledClose = (): void => {};
-  readonly ended = new Promise<void>((resolve) => (this.end = resolve));
+  readonly ended: Cancellation = new Cancellation();
   /**
-   * Resolves when the task itself calls `close`. The task may be awaiting that call, so two tasks that both
-   * call `close` would deadlock if they waited for each other.
+   * Aborts when the task itself calls `close`. The task may be awaiting that call, so two tasks that both call
+   * `close` would deadlock if they waited for each other.
    */
-  readonly calledClose = new Promise<void>((resolve) => (this.markCalledClose = resolve));
+  readonly calledClose: Cancellation = new Cancellation();
+}
+
+function untilAborted(signal: Cancellation): Promise<void> {
+  return new Promise((resolve) => void whenAborted(signal, resolve));
 }
 
 const tasksInContext = new CallbackContext<Task>();
@@ -171,7 +175,7 @@ export class ClientContext {
     const work = tasksInContext.run(() => (this.#tasks.has(task) ? task : undefined), start);
     const onEnd = (): void => {
       this.#tasks.delete(task);
-      task.end();
+      task.ended.abort(undefined);
     };
     work.then(onEnd, onEnd);
     return work;
@@ -195,7 +199,7 @@ export class ClientContext {
   closedExceptCallers(): Promise<void> | undefined {
     const callers = tasksInContext.around().filter((task) => this.#waitsFor(task));
     if (callers.length === 0) return undefined;
-    for (const task of callers) task.markCalledClose();
+    for (const task of callers) task.calledClose.abort(undefined);
     return this.#othersClosed();
   }
 
@@ -206,7 +210,9 @@ export class ClientContext {
   async #othersClosed(): Promise<void> {
     await Promise.all([
       ...[...this.#children].map((child) => child.#othersClosed()),
-      ...[...this.#tasks].map(({ ended, calledClose }) => Promise.race([ended, calledClose])),
+      ...[...this.#tasks].map(({ ended, calledClose }) =>
+        Promise.race([ended, calledClose].map(untilAborted)),
+      ),
       // `close` has already started to release the holds that have no callback.
       this.#opening.waitForUnlock().then(() => this.#session?.untilBackgroundWorkEnds()),
     ]);
@@ -220,7 +226,11 @@ export class ClientContext {
       ...children.map((child) => child.close({ drainTimeoutMs })),
       this.#closeSession(reason, drainTimeoutMs),
       // This includes callbacks whose session was lost. They were signaled to stop and need time to do so.
-      settledWithin(this.runtime, Promise.all([...this.#tasks].map(({ ended }) => ended)), drainTimeoutMs),
+      settledWithin(
+        this.runtime,
+        Promise.all([...this.#tasks].map(({ ended }) => untilAborted(ended))),
+        drainTimeoutMs,
+      ),
     ]);
     this.#closedController.abort(reason);
     if (this.#parent) this.#parent.#children.delete(this);

@@ -76,11 +76,11 @@ export class Grant implements Note {
    * Removes a hold. Removing the last hold releases the ticket, or its replacement if it was replaced in the
    * meantime.
    */
-  async leave(): Promise<boolean> {
+  leave(): Promise<boolean> {
     this.#holds--;
-    if (this.#holds > 0 || this.#isReplaced) return true;
-    const next = this.#replacing && (await this.#replacing);
-    return this.#release(next ?? this.ticket);
+    if (this.#holds > 0 || this.#isReplaced) return Promise.resolve(true);
+    if (!this.#replacing) return this.#release(this.ticket);
+    return this.#replacing.then((next) => this.#release(next ?? this.ticket));
   }
 
   /**

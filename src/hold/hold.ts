@@ -197,10 +197,9 @@ export class Hold implements AsyncDisposable {
       await this[Symbol.asyncDispose]();
       throw this.signal.reason;
     }
-    // The `async` wrapper turns a synchronous throw into a rejection.
     const body = heldInContext.run(
       () => this.#latest().#granted(),
-      async () => within(this.#activity, () => work(this)),
+      () => toPromise(() => within(this.#activity, () => work(this))),
     );
     this.#setBody(body); // the callback may already have upgraded or downgraded the hold
     try {
@@ -390,5 +389,14 @@ export class Hold implements AsyncDisposable {
 
   #title(): string {
     return `hold on ${this.grant.ticket.title} (${this.key}, token ${this.fencingToken})`;
+  }
+}
+
+/** Turns a synchronous throw into a rejection. An `async` wrapper would create three more promises. */
+function toPromise<T>(work: () => T | Promise<T>): Promise<T> {
+  try {
+    return Promise.resolve(work());
+  } catch (error) {
+    return Promise.reject(error);
   }
 }

@@ -252,7 +252,9 @@ describe('a request that carries an enqueue, settlements and a claim', () => {
       await world.run(queue.enqueueAll(ids(60).map((value) => ({ value }))));
       const where = (request: RequestTo<'txn'>): boolean =>
         isEnqueue(request) && isSettlement(request) && isClaim(request);
-      const armed = world[fault](client, { method: 'txn', where, ms: 10_000 } as never);
+      const filter = { method: 'txn', where, ms: 10_000 } as const;
+      const armed =
+        fault === 'repeatRequest' ? world.repeatRequest(client, filter) : world[fault](client, filter);
       const seen: unknown[] = [];
       const stop = new AbortController();
       const handler = async ({ value }: Delivery): Promise<void> => {

@@ -32,6 +32,15 @@ export interface PreparedSearch {
   readonly finish: (reading: Reading, signal: AbortSignal) => Promise<SearchResult>;
 }
 
+/** The response to the first reads of a search, and the arguments of `prepare`. */
+interface FirstStep {
+  readonly limit: number;
+  readonly enough: number;
+  readonly reading: Reading;
+  /** The number of further reads. */
+  readonly also: number;
+}
+
 /** Where the search of a lane starts, and how wide its steps are. */
 interface LaneCursor {
   readonly lane: Lane;
@@ -82,8 +91,12 @@ export class Search {
     return finish(await readTogether(this.#store, reads, { signal }), signal);
   }
 
-  /** Prepares a search whose first reads are part of another transaction. */
-  prepare(limit: number, also: readonly GetOp[]): PreparedSearch {
+  /**
+   * Prepares a search whose first reads are part of another transaction.
+   *
+   * @param enough the search takes no further step once it has found this many jobs
+   */
+  prepare(limit: number, also: readonly GetOp[], enough: number = limit): PreparedSearch {
     if (this.#generation !== this.#store.generation) {
       this.#cursorOf.clear();
       this.#lanesKnownAt = 0n;
@@ -93,13 +106,13 @@ export class Search {
     const reads = [get(prefix(this.#lanes.floors)), ...also, ...known.map((lane) => lane.next())];
     return {
       reads,
-      finish: (reading, signal) => this.#finish(known, { limit, reading, also: also.length }, signal),
+      finish: (reading, signal) => this.#finish(known, { limit, enough, reading, also: also.length }, signal),
     };
   }
 
   async #finish(
     known: readonly LaneSearch[],
-    { limit, reading, also }: { readonly limit: number; readonly reading: Reading; readonly also: number },
+    { limit, enough, reading, also }: FirstStep,
     signal: AbortSignal,
   ): Promise<SearchResult> {
     const { revision } = reading;
@@ -110,17 +123,17 @@ export class Search {
     const lanes = this.#cursors().map(
       (cursor) => known.find((lane) => lane.cursor === cursor) ?? new LaneSearch(cursor, limit),
     );
-    for (let open = unfinished(lanes, limit, revision); open.length > 0;) {
+    for (let open = unfinished(lanes, enough, revision); open.length > 0;) {
       // A key starts with a revision that was read before the key was written, so none lies beyond this one.
       const steps = open.map((lane) => ({ ...lane.next(), revision }));
       const response = await readTogether(this.#store, steps, { signal });
       open.forEach((lane, i) => lane.add(response.results[i]));
-      open = unfinished(lanes, limit, revision);
+      open = unfinished(lanes, enough, revision);
     }
     const jobs: WaitingJob[] = [];
     for (const lane of lanes) {
-      if (jobs.length === limit) break;
       jobs.push(...lane.finish(revision, limit - jobs.length));
+      if (jobs.length === limit || !lane.isExhausted(revision)) break;
     }
     return { revision, jobs, others: rest.slice(0, also) };
   }
@@ -267,7 +280,9 @@ class LaneSearch {
     const { cursor } = this;
     const [head] = this.#jobs;
     cursor.head = head ? revisionIn(cursor.lane, head.key) : revision;
-    cursor.span = nextSpan(this.#searched - cursor.head, this.#visited, wanted);
+    const searched = this.#searched - cursor.head;
+    const hasNoMore = this.#visited < wanted && this.isExhausted(revision);
+    cursor.span = hasNoMore ? max(searched, firstSpan) : nextSpan(searched, this.#visited, wanted);
     return this.#jobs.slice(0, wanted);
   }
 }
@@ -289,10 +304,11 @@ function firstStep({ floor, head, span }: LaneCursor): { readonly from: bigint; 
 
 /** Estimates the width that contains twice as many keys as are wanted, from the number of keys visited. */
 function nextSpan(searched: bigint, visited: number, wanted: number): bigint {
-  if (visited < wanted) return searched > firstSpan ? searched : firstSpan; // the lane has no more jobs
-  if (visited <= 2 * wanted) return searched;
-  const span = (searched * BigInt(2 * wanted)) / BigInt(visited);
-  return span > 1n ? span : 1n;
+  return max(1n, (searched * BigInt(2 * wanted)) / BigInt(Math.max(1, visited)));
+}
+
+function max(a: bigint, b: bigint): bigint {
+  return a > b ? a : b;
 }
 
 function waitingJob(lane: Lane, kv: KeyValue): WaitingJob {

@@ -92,7 +92,8 @@ function thatFit({ session, layout }: ClaimRequest, jobs: readonly WaitingJob[])
   const holderBytes = Buffer.byteLength(encode(session.options.holder));
   let bytes = 0;
   return jobs.filter(({ id, record }, i) => {
-    bytes += overheadBytes(layout, id, undefined) + Buffer.byteLength(encode(record)) + 2 * holderBytes;
+    const errorBytes = record.error || record.errors ? Buffer.byteLength(encode(record)) : 0;
+    bytes += overheadBytes(layout, id, undefined) + errorBytes + 2 * holderBytes;
     return i === 0 || bytes <= bytesPerTransaction;
   });
 }

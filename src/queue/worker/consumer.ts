@@ -23,8 +23,12 @@ import { noteRetry, type ReceiveCall } from './receive-call.js';
 const maxClaims = 50;
 /** Each permit adds a comparison, and etcd limits their number. */
 const maxClaimsWithPermits = 16;
+/** A narrower read would often find no job, because the jobs' revisions are unevenly spaced. */
+const minReadAhead = 4;
 /** Floors move once per this many claims, at random, so that the rate holds across all processes. */
 const claimsPerFloorMove = 128;
+/** A floor move is a request of its own, so large claims let the floor lag further. */
+const maxFloorMovesPerRequest = 1 / 8;
 /** How often to search again while the quarantine blocks, because another process may claim the suspect. */
 const quarantinePollMs = 1_000;
 
@@ -64,7 +68,9 @@ export class Consumer {
   /** True if the latest search found no job, and none has arrived since. */
   #isEmpty = false;
   /** Returns the jobs that the latest claim read ahead. */
-  #readAhead: ((signal: AbortSignal) => Promise<Candidates | undefined>) | undefined;
+  #readAhead: ((session: Session, signal: AbortSignal) => Promise<Candidates | undefined>) | undefined;
+  /** The longest pause before the next fetch. */
+  #maxPauseMs = 0;
   /** Resolves when all jobs of the latest claim are delivered or returned to the queue. */
   #delivering: Promise<void> = Promise.resolve();
   /** This process's entry in the wait queue of idle workers. */
@@ -127,8 +133,9 @@ export class Consumer {
       const { signal } = this.#unneeded;
       try {
         failures = (await this.#fetch(signal)) ? 0 : failures + 1;
+        if (this.#maxPauseMs > 0) await this.#pause(signal);
         // Back off only briefly, or the other processes would win every time.
-        if (failures > 3) await this.#backOff(1, signal);
+        else if (failures > 3) await this.#backOff(1, signal);
       } catch (error) {
         if (error !== nothingPending) await this.#onError(error, ++failures, signal);
       }
@@ -157,7 +164,7 @@ export class Consumer {
     const immediate = this.#immediate();
     const readAhead = this.#readAhead;
     this.#readAhead = undefined;
-    const known = readAhead && immediate.length === 0 && (await readAhead(signal));
+    const known = readAhead && immediate.length === 0 && (await readAhead(session, signal));
     if (known) return this.#serve(session, known, signal);
     const { jobs, others } = await this.#search.first(limit, signal, this.#statusReads());
     this.#setFailure(undefined);
@@ -259,6 +266,8 @@ export class Consumer {
 
   /** @returns false if other processes claimed the jobs first */
   async #claimFor(receives: PendingReceive[], session: Session, candidates: Candidates): Promise<boolean> {
+    const { runtime } = this.#context.connection;
+    const startedAt = runtime.now();
     const wanted = receives.length;
     const served = new Set(receives);
     this.#pending = this.#pending.filter((each) => !served.has(each));
@@ -276,11 +285,14 @@ export class Consumer {
       const { length: count } = await claiming;
       this.#setFailure(undefined, receives);
       this.#fairShare.claimed(count, wanted, this.#pending.length > 0);
-      if (count === 0) return false;
+      if (count === 0) {
+        this.#maxPauseMs = this.#fairShare.maxPauseMs(wanted, runtime.now() - startedAt);
+        return false;
+      }
       this.#idleWorker?.hasLeft();
       this.#idleWorker = undefined;
-      const { runtime } = this.#context.connection;
-      if (runtime.random() < count / claimsPerFloorMove) void this.#search.moveFloors();
+      if (runtime.random() < Math.min(count / claimsPerFloorMove, maxFloorMovesPerRequest))
+        void this.#search.moveFloors();
       if (candidates.jobs.length > count) this.#listener.onJobsLeft('some');
       return true;
     } finally {
@@ -300,7 +312,7 @@ export class Consumer {
       layout,
       jobs: candidates.jobs.slice(0, this.#fairShare.candidatesFor(receives.length)),
       count: receives.length,
-      isContended: this.#fairShare.isContended,
+      isContended: this.#fairShare.isContended(receives.length),
       options: this.#options,
       if: [
         compare.createRevision(layout.paused, '=', 0n),
@@ -309,7 +321,7 @@ export class Consumer {
       ],
       opsToLeave: this.#idleWorker?.opsToLeave() ?? [],
       onOverQuota: (error) => this.#setFailure(error, receives),
-      ...this.#planReadAhead(receives.length + this.#pending.length),
+      ...this.#planReadAhead(session, receives.length + this.#pending.length),
     });
   }
 
@@ -317,17 +329,17 @@ export class Consumer {
    * Lets the claim of a busy process also read the next jobs. Only jobs of one priority are used, and only if
    * no job was inserted ahead of them.
    */
-  #planReadAhead(calls: number): Pick<ClaimRequest, 'ahead' | 'onAhead'> {
+  #planReadAhead(session: Session, calls: number): Pick<ClaimRequest, 'ahead' | 'onAhead'> {
     if (!this.#fairShare.shouldReadAhead) return { ahead: [], onAhead: () => {} };
-    const wanted = Math.min(this.#maxClaims, Math.floor(1.5 * calls)); // the next claim may be larger
-    const { reads, finish } = this.#search.prepare(
-      this.#fairShare.candidatesFor(wanted),
-      this.#statusReads(),
-    );
+    // The next claim may be larger than this one, but a further read would cost more than a smaller claim.
+    const wanted = Math.min(this.#maxClaims, Math.max(minReadAhead, 2 * calls));
+    const limit = Math.max(wanted, this.#fairShare.candidatesFor(Math.min(this.#maxClaims, calls)));
+    const { reads, finish } = this.#search.prepare(limit, this.#statusReads(), 1);
     return {
       ahead: reads,
       onAhead: (reading) => {
-        this.#readAhead = async (signal) => {
+        this.#readAhead = async (current, signal) => {
+          if (current !== session) return undefined; // it may belong to another cluster
           const { jobs, others } = await finish(reading, signal);
           const [first] = jobs;
           if (!first || others.some(({ count }) => count > 0)) return undefined; // paused, or peers are idle
@@ -453,7 +465,7 @@ export class Consumer {
   /** Backs off after a transient error. Any other error rejects all pending calls. Never rejects. */
   async #onError(error: unknown, failures: number, signal: AbortSignal): Promise<void> {
     this.#leaveWaitQueue();
-    this.#readAhead = undefined; // the next session may belong to another cluster
+    this.#readAhead = undefined;
     if (!isTransient(this.#context.connection, error, 'COMPACTED')) {
       for (const receive of this.#pending) this.#reject(receive, error);
       return;
@@ -461,6 +473,14 @@ export class Consumer {
     this.#setFailure(error);
     if (!isConclaveError(error, 'SESSION_LOST')) this.#timeOut(this.#immediate());
     await this.#backOff(failures, signal);
+  }
+
+  async #pause(signal: AbortSignal): Promise<void> {
+    const { runtime } = this.#context.connection;
+    const pauseMs = runtime.random() * this.#maxPauseMs;
+    this.#maxPauseMs = 0;
+    this.#readAhead = undefined;
+    await sleep(runtime, pauseMs, { signal }).catch(() => {});
   }
 
   async #backOff(failures: number, signal: AbortSignal): Promise<void> {

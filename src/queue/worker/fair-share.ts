@@ -5,6 +5,8 @@ const contendedFactor = 3;
 const minContendedCandidates = 8;
 /** More candidates would not fit in one transaction. */
 const maxContendedCandidates = 48;
+/** Bounds the pause after a large claim has lost all its jobs to other processes. */
+const maxPauseMs = 250;
 /** How long to skip fair sharing after idle workers left a job unclaimed; they may be stalled. */
 const skipFairShareMs = 15_000;
 /** How long a process still counts as idle after it was seen idle, because it may be about to claim. */
@@ -22,6 +24,8 @@ export class FairShare {
   #hasHadTurn = false;
   #skippedUntil = -Infinity;
   #contendedUntil = -Infinity;
+  /** The number of consecutive claims that got fewer jobs than they wanted. */
+  #shortfalls = 0;
   #claimedAt = -Infinity;
   #isBusy = false;
   /** The recent peak of the number of idle processes, including this one. */
@@ -34,11 +38,6 @@ export class FairShare {
   /** Whether a claim should also read the next jobs. Idle peers get their share first. */
   get shouldReadAhead(): boolean {
     return this.#isBusy && !this.#hasIdlePeers();
-  }
-
-  /** Whether another process has recently claimed a job that this one tried to claim. */
-  get isContended(): boolean {
-    return this.#now() < this.#contendedUntil;
   }
 
   /** Checks whether to queue behind the other idle processes before claiming again. */
@@ -55,9 +54,23 @@ export class FairShare {
 
   /** Returns how many jobs a claim should try in order to get `wanted` of them. */
   candidatesFor(wanted: number): number {
-    if (!this.isContended) return wanted;
+    if (this.#now() >= this.#contendedUntil) return wanted;
     const factor = Math.min(contendedFactor, Math.floor(maxContendedCandidates / wanted));
     return Math.max(wanted, minContendedCandidates, factor * wanted);
+  }
+
+  /** Checks whether a claim of `wanted` jobs should expect that some of its candidates are gone. */
+  isContended(wanted: number): boolean {
+    return this.#shortfalls > 0 || this.candidatesFor(wanted) > wanted;
+  }
+
+  /**
+   * Returns the longest pause after a claim that took `tookMs` and got no job. A claim without spare candidates
+   * is large and costs as much when it fails, so processes that kept colliding would slow down the winner.
+   */
+  maxPauseMs(wanted: number, tookMs: number): number {
+    if (this.candidatesFor(wanted) > wanted) return 0;
+    return Math.min(maxPauseMs, tookMs * 2 ** (1 + Math.min(3, this.#shortfalls)));
   }
 
   /** Records that this process has joined the wait queue of idle workers. */
@@ -73,6 +86,7 @@ export class FairShare {
   /** Records that a claim got `count` of the `wanted` jobs, and whether more calls are pending. */
   claimed(count: number, wanted: number, hasPending: boolean): void {
     const now = this.#now();
+    this.#shortfalls = count < wanted ? this.#shortfalls + 1 : 0;
     if (count < wanted) this.#contendedUntil = now + contendedMs;
     if (count > 0) this.#hasHadTurn = true;
     this.#isBusy = hasPending || now - this.#claimedAt < busyMs;

@@ -75,9 +75,15 @@ export async function settle(
   disposition: Disposition,
   onEnd: () => void = () => {},
 ): Promise<boolean> {
-  const { ticket } = job;
-  const { session } = ticket;
   const settlement = new Settlement(context, job, disposition);
+  if (!(await settlement.attemptTogether())) return settleAlone(settlement, job.ticket, onEnd);
+  job.ticket.session.messages.end(job.ticket.key);
+  onEnd();
+  return true;
+}
+
+async function settleAlone(settlement: Settlement, ticket: Ticket, onEnd: () => void): Promise<boolean> {
+  const { session } = ticket;
   const run = async (mayPostpone: boolean): Promise<Result> => {
     const result = await retry(session.options.runtime, () => settlement.attempt(), {
       signal: session.signal,
@@ -131,7 +137,8 @@ class Settlement {
   readonly #context: QueueContext;
   readonly #job: OwnedJob;
   #disposition: Disposition;
-  #isFirstAttempt = true;
+  /** The move that `attemptTogether` built, which the first `attempt` reuses. */
+  #firstMove: Move | undefined;
   /** An earlier request got no response and may have been applied. */
   #mayBeApplied = false;
   /** The job was canceled, but its handler completed it. */
@@ -147,31 +154,31 @@ class Settlement {
     this.#disposition = disposition;
   }
 
-  async attempt(): Promise<Result> {
+  /** Tries to settle the job together with others. Never rejects. @returns false if `attempt` has to follow */
+  async attemptTogether(): Promise<boolean> {
     const { session } = this.#job.ticket;
-    session.assertAlive();
-    const move = this.#move(this.#needsInputs() ? await this.#readInputs() : {});
-    session.assertAlive(); // from here on, the request may be sent
-    const mayShare =
-      this.#isFirstAttempt && !(this.#disposition.kind === 'completed' && this.#disposition.next);
-    this.#isFirstAttempt = false;
+    const disposition = this.#disposition;
+    if (!session.isAlive() || (disposition.kind === 'completed' && disposition.next)) return false;
     try {
-      if (mayShare && (await settleTogether(session, move))) {
-        session.options.runtime.probe('queue.settled');
-        return 'applied';
-      }
+      this.#firstMove = this.#move(this.#needsInputs() ? await this.#readInputs() : {});
+      const isApplied = await settleTogether(session, this.#firstMove);
+      if (isApplied) session.options.runtime.probe('queue.settled');
+      return isApplied;
     } catch (error) {
-      this.#noteFailure(error); // another job may have caused it
+      if (this.#firstMove) this.#noteFailure(error); // another job may have caused it
+      return false;
     }
-    return this.#commitAlone(move);
   }
 
-  /** Commits the move with the reads that explain a failed comparison. */
-  async #commitAlone(move: Move): Promise<Result> {
+  /** Commits the settlement with the reads that explain a failed comparison. */
+  async attempt(): Promise<Result> {
     const { layout, connection, retention } = this.#context;
     const { ticket, id, body } = this.#job;
     const { session } = ticket;
     session.assertAlive();
+    const move = this.#firstMove ?? this.#move(await this.#readInputs());
+    this.#firstMove = undefined;
+    session.assertAlive(); // from here on, the request may be sent
     const keysToRead = [ticket.key, layout.cancelOf(id), session.key, layout.activeOf(id)];
     const { floorKey } = layout.ready.lane(body.priority);
     const response = await connection.store
@@ -257,14 +264,13 @@ class Settlement {
 
   #needsInputs(): boolean {
     const disposition = this.#disposition;
-    if (disposition.kind === 'requeue') return disposition.delayMs <= 0;
-    return (disposition.kind === 'completed' && disposition.next !== undefined) || this.#storesOutcome();
+    return disposition.kind === 'requeue' ? disposition.delayMs <= 0 : this.#storesOutcome();
   }
 
   async #readInputs(): Promise<Inputs> {
     const { connection, layout, retention } = this.#context;
     const disposition = this.#disposition;
-    if (disposition.kind === 'requeue') {
+    if (disposition.kind === 'requeue' && disposition.delayMs <= 0) {
       const { header } = await connection.store.get(layout.paused, { keysOnly: true });
       return { revision: header.revision };
     }

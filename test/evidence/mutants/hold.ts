@@ -280,22 +280,22 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'releasing the first of two holds releases their shared ticket',
     file: 'src/hold/grant.ts',
-    find: 'if (this.#holds > 0 || this.#isReplaced) return true;',
-    replace: 'if (this.#isReplaced) return true;',
+    find: 'if (this.#holds > 0 || this.#isReplaced) return Promise.resolve(true);',
+    replace: 'if (this.#isReplaced) return Promise.resolve(true);',
     test: 'lock-84',
   },
   {
     name: 'a hold that was upgraded releases the new ticket',
     file: 'src/hold/grant.ts',
-    find: 'if (this.#holds > 0 || this.#isReplaced) return true;',
-    replace: 'if (this.#holds > 0) return true;',
+    find: 'if (this.#holds > 0 || this.#isReplaced) return Promise.resolve(true);',
+    replace: 'if (this.#holds > 0) return Promise.resolve(true);',
     test: 'lock-115',
   },
   {
     name: 'a release removes the old ticket after an upgrade has replaced it',
     file: 'src/hold/grant.ts',
-    find: 'return this.#release(next ?? this.ticket);',
-    replace: 'return this.#release(this.ticket);',
+    find: 'this.#release(next ?? this.ticket)',
+    replace: 'this.#release(this.ticket)',
     test: 'lock-110',
   },
   {
@@ -583,8 +583,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'callbacks that await close wait for each other',
     file: 'src/hold/client-context.ts',
-    find: 'Promise.race([ended, calledClose])',
-    replace: '(void calledClose, ended)',
+    find: '[ended, calledClose].map(',
+    replace: '[(void calledClose, ended)].map(',
     test: 'lock-3',
   },
   {

@@ -662,7 +662,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a shared settlement whose response was lost counts as not applied',
     file: 'src/queue/worker/settle.ts',
-    find: 'this.#noteFailure(error); // another job may have caused it',
+    find: 'if (this.#firstMove) this.#noteFailure(error);',
     replace: '',
     test: 'settle-together-lost',
   },
@@ -1048,8 +1048,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a search widens even though it has found enough jobs',
     file: 'src/queue/model/search.ts',
-    find: 'if (visited < wanted) return',
-    replace: 'if (visited <= 2 * wanted) return',
+    find: 'this.#visited < wanted && this.isExhausted(revision);',
+    replace: 'this.#visited <= 2 * wanted;',
     test: 'queue-4',
   },
   {
