@@ -51,3 +51,27 @@ it('a process reads ahead only while it is busy and no peer is idle', () => {
   fair.shareOf(1, 2);
   expect(fair.shouldReadAhead).toBe(false);
 });
+
+it('only a large claim pauses after losing its jobs, for longer each time and at most 250 ms', () => {
+  const pauses = Array.from({ length: 4 }, () => {
+    fair.claimed(0, 50, false);
+    return fair.maxPauseMs(50, 2);
+  });
+  expect(pauses).toEqual([8, 16, 32, 32]);
+  expect(fair.maxPauseMs(50, 5_000)).toBe(250);
+  expect(fair.maxPauseMs(24, 2)).toBe(0);
+});
+
+it('a large claim is flat again as soon as one has got all its jobs', () => {
+  fair.claimed(49, 50, false);
+  expect(fair.isContended(50)).toBe(true);
+  fair.claimed(50, 50, false);
+  expect(fair.isContended(50)).toBe(false);
+  expect(fair.isContended(1)).toBe(true);
+});
+
+it('a small claim between large ones reads ahead for a large one', () => {
+  expect(fair.readAheadFor(1, 50)).toBe(4);
+  fair.claimed(49, 49, false);
+  expect(fair.readAheadFor(1, 50)).toBe(50);
+});

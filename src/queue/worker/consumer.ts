@@ -23,8 +23,6 @@ import { noteRetry, type ReceiveCall } from './receive-call.js';
 const maxClaims = 50;
 /** Each permit adds a comparison, and etcd limits their number. */
 const maxClaimsWithPermits = 16;
-/** A narrower read would often find no job, because the jobs' revisions are unevenly spaced. */
-const minReadAhead = 4;
 /** Floors move once per this many claims, at random, so that the rate holds across all processes. */
 const claimsPerFloorMove = 128;
 /** A floor move is a request of its own, so large claims let the floor lag further. */
@@ -331,9 +329,8 @@ export class Consumer {
    */
   #planReadAhead(session: Session, calls: number): Pick<ClaimRequest, 'ahead' | 'onAhead'> {
     if (!this.#fairShare.shouldReadAhead) return { ahead: [], onAhead: () => {} };
-    // The next claim may be larger than this one, but a further read would cost more than a smaller claim.
-    const wanted = Math.min(this.#maxClaims, Math.max(minReadAhead, 2 * calls));
-    const limit = Math.max(wanted, this.#fairShare.candidatesFor(Math.min(this.#maxClaims, calls)));
+    const limit = this.#fairShare.readAheadFor(calls, this.#maxClaims);
+    // A further read would cost more than a smaller claim.
     const { reads, finish } = this.#search.prepare(limit, this.#statusReads(), 1);
     return {
       ahead: reads,

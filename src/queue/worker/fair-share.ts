@@ -7,6 +7,8 @@ const minContendedCandidates = 8;
 const maxContendedCandidates = 48;
 /** Bounds the pause after a large claim has lost all its jobs to other processes. */
 const maxPauseMs = 250;
+/** A narrower read would often find no job, because the jobs' revisions are unevenly spaced. */
+const minReadAhead = 4;
 /** How long to skip fair sharing after idle workers left a job unclaimed; they may be stalled. */
 const skipFairShareMs = 15_000;
 /** How long a process still counts as idle after it was seen idle, because it may be about to claim. */
@@ -26,6 +28,8 @@ export class FairShare {
   #contendedUntil = -Infinity;
   /** The number of consecutive claims that got fewer jobs than they wanted. */
   #shortfalls = 0;
+  /** The number of jobs that the latest claim wanted. */
+  #wanted = 0;
   #claimedAt = -Infinity;
   #isBusy = false;
   /** The recent peak of the number of idle processes, including this one. */
@@ -59,6 +63,12 @@ export class FairShare {
     return Math.max(wanted, minContendedCandidates, factor * wanted);
   }
 
+  /** Returns how many jobs to read for the next claim, which may be larger than this one and the previous. */
+  readAheadFor(calls: number, maxClaims: number): number {
+    const expected = Math.min(maxClaims, Math.max(calls, this.#wanted));
+    return Math.max(minReadAhead, Math.min(maxClaims, 2 * expected), this.candidatesFor(expected));
+  }
+
   /** Checks whether a claim of `wanted` jobs should expect that some of its candidates are gone. */
   isContended(wanted: number): boolean {
     return this.#shortfalls > 0 || this.candidatesFor(wanted) > wanted;
@@ -86,6 +96,7 @@ export class FairShare {
   /** Records that a claim got `count` of the `wanted` jobs, and whether more calls are pending. */
   claimed(count: number, wanted: number, hasPending: boolean): void {
     const now = this.#now();
+    this.#wanted = wanted;
     this.#shortfalls = count < wanted ? this.#shortfalls + 1 : 0;
     if (count < wanted) this.#contendedUntil = now + contendedMs;
     if (count > 0) this.#hasHadTurn = true;
