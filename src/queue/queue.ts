@@ -298,7 +298,8 @@ export class Queue<T = unknown> {
    * result. If it throws, their attempts fail, or they are dead-lettered if the error is a `FailJob`.
    *
    * Guarantees: a job that is canceled, lost or timed out does not affect the other jobs of its batch. When
-   * the worker stops, a batch that has not started returns to the queue without using an attempt.
+   * the worker stops or learns of a pause, a batch that has not started returns to the queue without using an
+   * attempt.
    *
    * Not guaranteed: that the jobs of a batch are settled atomically.
    *

@@ -6,6 +6,7 @@ import {
   type Conclave,
   FailJob,
   type JobInfo,
+  prefix,
   type Queue,
   type QueueOptions,
 } from '../../src/index.js';
@@ -171,21 +172,49 @@ describe('a batch that is filling', () => {
     await rig.enqueue('acl');
     const { enqueuedAt } = (await rig.queue.get('a')) as JobInfo;
     await rig.queue.enqueue('e', { id: 'e', expiresAt: enqueuedAt.getTime() + 500 });
-    rig.work({ maxWaitMs: 1_000 });
+    const attempts: number[] = [];
+    rig.work({ maxWaitMs: 1_000 }, (jobs) => attempts.push(...jobs.map(({ attempt }) => attempt)));
     await rig.world.advance(100);
     expect(await rig.states('acle')).toBe('running running running running');
-    await rig.queue.pause();
     await rig.queue.cancel('c');
     await rig.queue.forceRelease('l');
-    await rig.world.advance(2_000);
-    expect(rig.batches).toEqual(['a']);
-
-    await rig.queue.resume();
-    await rig.world.advance(2_000);
-    expect(rig.batches).toEqual(['a', 'l']);
+    await rig.world.advance(4_000);
+    expect(rig.batches).toEqual(['al']);
+    expect(attempts).toEqual([1, 2]);
     expect(await rig.states('acl')).toBe('completed cancelled completed');
     expect(await rig.queue.get('e')).toMatchObject({ state: 'dead', reason: 'expired' });
     expect(rig.errors).toEqual([]);
+  });
+
+  it('returns to the queue without using attempts whenever the queue is paused #batch-pause', async () => {
+    await using rig = await Rig.open();
+    await rig.enqueue('ab');
+    const attempts: number[] = [];
+    rig.work({ maxWaitMs: 1_000 }, (jobs) => attempts.push(...jobs.map(({ attempt }) => attempt)));
+    for (let pauses = 0; pauses < 2; pauses++) {
+      await rig.world.advance(100);
+      expect(await rig.states('ab')).toBe('running running');
+      await rig.queue.pause();
+      await rig.world.advance(100);
+      expect(await rig.states('ab')).toBe('ready ready');
+      await rig.world.advance(2_000);
+      await rig.queue.resume();
+    }
+    await rig.world.advance(2_000);
+    expect(rig.batches).toEqual(['ab']);
+    expect(attempts).toEqual([1, 1]);
+  });
+
+  it('does not take a job that was being validated during a pause', async () => {
+    const schema = z.string().refine((id) => rig.sleep(id === 'b' ? 500 : 0).then(() => true));
+    await using rig: Rig = await Rig.open({ schema });
+    await rig.enqueue('ab');
+    rig.work({ maxWaitMs: 1_000 });
+    await rig.world.advance(100);
+    await rig.queue.pause();
+    await rig.world.advance(5_000);
+    expect(rig.batches).toEqual([]);
+    expect(await rig.states('ab')).toBe('ready ready');
   });
 
   it('never starts if its session is lost', async () => {
@@ -352,6 +381,18 @@ describe('a batch worker', () => {
     await rig.world.advance(limitMs);
     expect(starts).toHaveLength(20);
     expect(starts.filter((at, i) => at - (starts[i - 5] ?? -Infinity) < 1_000)).toEqual([]);
+  });
+
+  it('reports an error once, although it rejects all pending receives #batch-receive-error', async () => {
+    await using rig = await Rig.open();
+    rig.work({ maxBatchSize: 30, maxWaitMs: 30_000 });
+    await rig.world.advance(100);
+    await rig.client.store.remove(prefix('conclave/queue/q/workers/t/'));
+    await rig.world.advance(1_000);
+    expect(rig.errors).toMatchObject([{ error: { code: 'CONFLICT' } }]);
+    await rig.queue.enqueueAll(Array.from({ length: 30 }, (_, value) => ({ value })));
+    await rig.world.advance(100);
+    expect(rig.batches).toHaveLength(1);
   });
 
   it('stops if onError throws', async () => {

@@ -164,6 +164,20 @@ export const queueMutants: readonly Mutant[] = [
     test: 'batch-filling',
   },
   {
+    name: 'queue: a pause does not apply to a filling batch',
+    file: 'src/queue/worker/batches/batch-buffer.ts',
+    find: '() => this.#releasePaused()',
+    replace: '() => {}',
+    test: 'batch-pause',
+  },
+  {
+    name: 'queue: a batch worker reports an error once for each pending receive',
+    file: 'src/queue/worker/batches/batch-buffer.ts',
+    find: 'error !== this.#lastError',
+    replace: 'true',
+    test: 'batch-receive-error',
+  },
+  {
     name: 'queue: a batch is in the order of validation',
     file: 'src/queue/worker/batches/batch-buffer.ts',
     find: 'batch.sort(inQueueOrder)',

@@ -7,6 +7,7 @@ import { StartToken } from '../at-rate.js';
 import type { Delivery } from '../delivery.js';
 import type { Supervisor } from '../supervisor.js';
 import type { Receive } from '../work.js';
+import { PauseWatch } from './pause-watch.js';
 
 /** The maximum number of pending receives. It fills one claim and lets that claim read ahead for the next. */
 const maxPending = 100;
@@ -24,6 +25,7 @@ export class BatchBuffer<T> {
   readonly #supervisor: Supervisor;
   readonly #onChange: () => void;
   readonly #onError: (error: unknown) => void;
+  readonly #pauses: PauseWatch;
   readonly #jobs: (Job<T> & { readonly arrivedAt: number })[] = [];
   readonly #releases = new Set<Promise<void>>();
   /** The number of jobs that are requested and have not arrived. */
@@ -31,13 +33,17 @@ export class BatchBuffer<T> {
   /** Aborts the pending receives. */
   #unneeded = new AbortController();
   #failures = 0;
+  #lastError: unknown;
+  /** The backoff after `#lastError`. */
+  #delayMs = 0;
 
-  /** @param onChange called when a job has arrived or a receive has failed */
+  /** @param onChange called when a job has arrived or left, or a receive has failed */
   constructor(context: QueueContext, receive: Receive<T>, supervisor: Supervisor, onChange: () => void) {
     this.#context = context;
     this.#receive = receive;
     this.#supervisor = supervisor;
     this.#onChange = onChange;
+    this.#pauses = new PauseWatch(context, () => this.#releasePaused());
     // The consumer is shared, so it runs in the async context of whichever call started it.
     this.#onError = AsyncResource.bind((error: unknown) => supervisor.reportWhileWaiting(error));
   }
@@ -82,6 +88,12 @@ export class BatchBuffer<T> {
     await Promise.all(this.#releases);
   }
 
+  /** Like `clear`, for a worker that has stopped. */
+  close(): Promise<void> {
+    this.#pauses.close();
+    return this.clear();
+  }
+
   /** Buffers a job when it arrives, unless the buffer was cleared in the meantime. */
   async #add(arriving: Promise<Job<T> | undefined>): Promise<void> {
     const { signal } = this.#unneeded;
@@ -89,7 +101,21 @@ export class BatchBuffer<T> {
     const job = await arriving;
     this.#pending--;
     if (job && signal.aborted) this.#release(job);
-    else if (job) this.#jobs.push({ ...job, arrivedAt: this.#context.connection.runtime.now() });
+    else if (job) this.#keep(job);
+    this.#onChange();
+  }
+
+  #keep(job: Job<T>): void {
+    this.#pauses.cover(job.delivery);
+    if (this.#pauses.affects(job.delivery)) this.#release(job);
+    else this.#jobs.push({ ...job, arrivedAt: this.#context.connection.runtime.now() });
+  }
+
+  #releasePaused(): void {
+    for (const job of this.#jobs.splice(0)) {
+      if (this.#pauses.affects(job.delivery)) this.#release(job);
+      else this.#jobs.push(job);
+    }
     this.#onChange();
   }
 
@@ -108,9 +134,13 @@ export class BatchBuffer<T> {
     } catch (error) {
       token?.refund();
       if (signal.aborted || supervisor.stop.signal.aborted) return undefined;
-      supervisor.stopOrReport(error);
-      const delayMs = backoffMs(connection.runtime, this.#failures++, restartBackoff);
-      await sleep(connection.runtime, delayMs, { signal }).catch(() => {});
+      // One error can reject all pending receives, and counts only once.
+      if (error !== this.#lastError) {
+        this.#lastError = error;
+        this.#delayMs = backoffMs(connection.runtime, this.#failures++, restartBackoff);
+        supervisor.stopOrReport(error);
+      }
+      await sleep(connection.runtime, this.#delayMs, { signal }).catch(() => {});
       return undefined;
     }
   }

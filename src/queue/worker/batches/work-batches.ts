@@ -110,7 +110,7 @@ class BatchWorker<T> {
       await woken;
       timer?.cancel();
     }
-    await Promise.all([this.#buffer.clear(), ...this.#batches]);
+    await Promise.all([this.#buffer.close(), ...this.#batches]);
   }
 
   /** Does what is due. @returns the time until more is due, unless a job arrives or a handler finishes */
