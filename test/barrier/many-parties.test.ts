@@ -68,7 +68,8 @@ describe('parties in a single process', () => {
     expect(few.requests).toBeGreaterThan(10);
     expect(many.requests).toBeLessThanOrEqual(8 * few.requests);
     expect(many.read).toBeLessThanOrEqual(8 * few.read);
-    expect(many.decoded).toBeLessThanOrEqual(8 * few.decoded);
+    // Group commit also decodes keys, except those of the first requests, which are sent alone.
+    expect(many.decoded).toBeLessThanOrEqual(8.5 * few.decoded);
   });
 
   it('do not all propose the outcome while the proposal of the last party is in flight #barrier-30', async () => {

@@ -259,7 +259,7 @@ export const holdMutants: readonly Mutant[] = [
       find: "compare.modRevision(receipt.key, '=', receipt.modRevision), ",
       replace: '',
     },
-    simulation: { workload: 'queue', size: 'micro', seed: 11, rule: 'I5' },
+    simulation: { workload: 'queue', size: 'micro', seed: 87, rule: 'I5' },
   },
   {
     name: 'exactly once: the receipt of another request is accepted',
@@ -275,7 +275,7 @@ export const holdMutants: readonly Mutant[] = [
     find: 'return readFinalValue(session, key, signal);',
     replace: 'return undefined;',
     test: 'hold-3',
-    simulation: { workload: 'queue', size: 'full', seed: 67, rule: 'I5' },
+    simulation: { workload: 'queue', size: 'full', seed: 3, rule: 'I5' },
   },
   {
     name: 'releasing the first of two holds releases their shared ticket',

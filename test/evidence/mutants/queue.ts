@@ -504,7 +504,7 @@ export const queueMutants: readonly Mutant[] = [
     file: 'src/queue/manage/cancel.ts',
     find: '(connection, move(lease), signal)',
     replace: '(connection, { ...move(lease), if: [] }, signal)',
-    simulation: { workload: 'managed-queue', size: 'micro', seed: 122, rule: 'I5' },
+    simulation: { workload: 'managed-queue', size: 'micro', seed: 279, rule: 'I5' },
   },
   {
     name: 'queue: a job with several dependencies starts after the first one finishes (both guards)',
@@ -611,11 +611,11 @@ export const queueMutants: readonly Mutant[] = [
     simulation: { workload: 'flow-queue', size: 'micro', seed: 8, rule: 'I5' },
   },
   {
-    name: 'queue: a prefetched job is claimed before the first job of a more urgent priority',
+    name: 'queue: a job that was read ahead is claimed before the first job of a more urgent priority',
     file: 'src/queue/model/search.ts',
     find: "compare.createRevision(prefix(this.#lanes.floors), '<', knownAt + 1n)",
     replace: "compare.createRevision(prefix(this.#lanes.floors), '>', -1n)",
-    simulation: { workload: 'priority-queue', size: 'micro', seed: 126, rule: 'I5 order' },
+    simulation: { workload: 'priority-queue', size: 'micro', seed: 477, rule: 'I5 order' },
   },
   {
     name: 'queue: a claim with an unknown outcome is treated as not applied',
@@ -692,7 +692,7 @@ export const queueMutants: readonly Mutant[] = [
     file: 'src/queue/worker/consumer.ts',
     find: "compare.createRevision(layout.paused, '=', 0n),",
     replace: '',
-    simulation: { workload: 'managed-queue', size: 'micro', seed: 1532, rule: 'I5' },
+    simulation: { workload: 'managed-queue', size: 'micro', seed: 66, rule: 'I5' },
   },
   {
     name: 'queue: a receive with a timeout of 0 does not wake the waiting worker',
@@ -1134,7 +1134,7 @@ export const queueMutants: readonly Mutant[] = [
     file: 'src/queue/maintenance/promote-delayed.ts',
     find: 'range(layout.delayedBefore(start), layout.delayedBefore(now + 1))',
     replace: 'range(layout.delayedBefore(start), layout.delayedBefore(now + aheadMs))',
-    simulation: { workload: 'retry-queue', size: 'micro', seed: 3, rule: 'I5 delay' },
+    simulation: { workload: 'retry-queue', size: 'micro', seed: 4, rule: 'I5 delay' },
   },
   {
     name: 'queue: a delayed job is promoted without comparing its key',
