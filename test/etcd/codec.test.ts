@@ -277,8 +277,11 @@ describe('a response encoded by protobufjs is decoded correctly', () => {
     fc.assert(
       fc.property(responses, (response) => {
         const message = encode(type, response);
-        const theirs = type.toObject(type.decode(message), { ...conversion, bytes: Buffer });
-        expect(rpc.read(message)).toEqual(fromEtcd3(theirs as never));
+        const theirs = type.toObject(type.decode(Buffer.from(message)), { ...conversion, bytes: Buffer });
+        const expected = fromEtcd3(theirs as never);
+        const ours = rpc.read(message);
+        message.fill(0xff); // a result must not share memory with its message
+        expect(ours).toEqual(expected);
       }),
       { numRuns: 200 },
     );

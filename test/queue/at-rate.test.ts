@@ -74,7 +74,7 @@ it.each<[string, (queue: Queue) => Promise<unknown>, readonly string[]]>([
   expect(started).toEqual(expected);
 });
 
-it('a throttled worker stops requesting tokens while the queue is paused #rate-stale-view', async () => {
+it('a throttled worker stops requesting tokens while the queue is paused', async () => {
   await using world = await World.open();
   const worker = await world.client();
   const queue = (await world.client()).queue('q');
@@ -92,7 +92,7 @@ it('a throttled worker stops requesting tokens while the queue is paused #rate-s
   expect(world.revision - before).toBeLessThan(10);
 });
 
-it('a worker whose watch lags requests only one token for a job that is gone', async () => {
+it('a worker whose watch lags requests only one token for a job that is gone #rate-stale-view', async () => {
   await using world = await World.open();
   const worker = await world.client();
   const queue = (await world.client()).queue('q');

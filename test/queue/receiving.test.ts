@@ -31,6 +31,7 @@ describe('a receive', () => {
     await queue.enqueue('warm-up');
     await (await world.run(queue.receive())).ack();
     await queue.enqueue('x');
+    world.delayReply(client, { method: 'keepAlive', ms: 500 }); // the doubt outlasts the claim
     world.jumpWall(client, 60_000);
 
     const delivery = await world.run(queue.receive());

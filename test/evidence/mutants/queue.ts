@@ -1343,7 +1343,7 @@ export const queueMutants: readonly Mutant[] = [
     name: 'queue: a job is delivered while the session is in doubt',
     file: 'src/queue/worker/consumer.ts',
     find: 'await session.untilValid(session.signal);',
-    replace: '',
+    replace: 'void 0;',
     test: 'queue-suspect-delivery',
   },
   {
