@@ -47,6 +47,19 @@ export function toJsonText(value: unknown): string {
   return text;
 }
 
+/**
+ * Checks the size of a string that is stored inside a JSON document, such as the value in a ticket.
+ *
+ * @throws RangeError if it is too large once it is escaped
+ */
+export function checkTextSize(text: string, what: string): void {
+  const bytes = Buffer.byteLength(JSON.stringify(text));
+  if (bytes <= maxJsonBytes) return;
+  throw new RangeError(
+    `${what} is ${bytes} bytes of JSON, which exceeds the limit of ${maxJsonBytes}. Store large data elsewhere and pass a reference to it`,
+  );
+}
+
 function asJson(value: unknown): string | undefined {
   try {
     return JSON.stringify(value);

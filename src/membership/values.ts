@@ -1,4 +1,5 @@
 import { InvalidValueError } from '../base/errors.js';
+import { checkTextSize } from '../base/json.js';
 import { type StandardSchema, validate } from '../base/schema.js';
 
 /** Encodes member values: as plain strings, or as JSON if there is a schema. */
@@ -15,7 +16,7 @@ export class Values {
 
   /**
    * @throws TypeError if the value must be a string and is not; InvalidValueError if the schema rejects it or
-   *   JSON cannot represent it
+   *   JSON cannot represent it; RangeError if it is too large
    */
   async write(value: unknown, what: string): Promise<string> {
     if (!this.#schema) return checkText(value, what);
@@ -24,6 +25,7 @@ export class Values {
       throw new InvalidValueError(`${what} is not valid: JSON cannot represent it`, [
         { message: 'JSON cannot represent it' },
       ]);
+    checkTextSize(text, what);
     // Validate the value as readers will see it. For example, a Date is a string by then. Readers would not
     // see a member whose value they cannot read.
     await validate(this.#schema, JSON.parse(text), what);
@@ -42,6 +44,7 @@ function checkText(value: unknown, what: string): string {
   if (typeof value !== 'string')
     throw new TypeError(`${what} must be a string, unless the group has a schema`);
   if (!value.isWellFormed()) throw new TypeError(`${what} contains a lone surrogate`);
+  checkTextSize(value, what);
   return value;
 }
 
