@@ -1,5 +1,6 @@
 import { Mutex } from 'async-mutex';
 import { whenAborted } from '../base/when-aborted.js';
+import { CallOrder } from '../base/call-order.js';
 import { Cancellation } from '../base/cancellation.js';
 import { ClosedError } from '../base/errors.js';
 import type { Runtime } from '../base/runtime.js';
@@ -60,6 +61,8 @@ export class ClientContext {
   /** The views for job queues, whose idle workers may wait for days and in thousands of wait queues. */
   readonly idleViews: LineViews;
   readonly queues: LocalQueues = new LocalQueues();
+  /** Orders the writes to each etcd key, across all objects that write it. */
+  readonly callOrder: CallOrder = new CallOrder();
   readonly lockDelayClock: LockDelayClock;
   /** If true, a lost session is not replaced. */
   readonly isForOneSession: boolean;
