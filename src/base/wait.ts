@@ -61,9 +61,9 @@ export class Wait {
 
   /**
    * Describes what the call is waiting for. The caller keeps it up to date, and it is appended to the timeout
-   * message.
+   * message. A function is called only then, so that thousands of waiters need no update per change.
    */
-  waitReason = '';
+  waitReason: string | (() => string) = '';
 
   /** False if the wait has no timeout, in which case `waitReason` is never shown. */
   readonly mayTimeOut: boolean;
@@ -116,7 +116,7 @@ export class Wait {
   timeout(): WaitTimeoutError {
     const waitedMs = Math.round(this.waitedMs());
     this.#timeout = new WaitTimeoutError(
-      `${this.#what}: timed out after ${waitedMs} ms${this.waitReason}`,
+      `${this.#what}: timed out after ${waitedMs} ms${typeof this.waitReason === 'string' ? this.waitReason : this.waitReason()}`,
       waitedMs,
     );
     return this.#timeout;

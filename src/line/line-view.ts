@@ -3,20 +3,29 @@ import { CompactedError, type ConclaveError, FutureRevisionError, UnavailableErr
 import { ReadBatcher } from '../store/read/read-batcher.js';
 import { isUnavailable, retry } from '../store/request/retry.js';
 import type { Link } from '../base/linked-list.js';
-import type { Runtime } from '../base/runtime.js';
+import type { Runtime, Timer } from '../base/runtime.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { keyText } from '../store/model/key-text.js';
 import { get } from '../store/model/operations.js';
-import type { KeyValue, StoreEvent } from '../store/model/results.js';
+import type { StoreEvent } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { Watch } from '../store/watch/watch.js';
-import type { Line, LineState } from './line.js';
+import { type Line, type LineState, unread } from './line.js';
+import { LineReplica } from './line-replica.js';
 import { type ResyncRead, PeriodicResync, type PeriodicResyncOptions, type Resyncable } from './resync.js';
 
 interface Waiter {
   readonly predicate: (state: LineState) => boolean;
   readonly reject: (error: unknown) => void;
+  /** The last state passed to the predicate. */
+  seen?: LineState;
 }
+
+/**
+ * How long a view outlives its last waiter if tickets relied on it instead of listing the wait queue. Such
+ * tickets come in waves, and each wave would otherwise list the wait queue again.
+ */
+const lingerMs = 1_000;
 
 /**
  * A local replica of one wait queue, shared by all of this client's waiters in it. It uses one watch, and no
@@ -36,9 +45,10 @@ export class LineView implements Resyncable {
   readonly #resync: PeriodicResync;
   readonly #onIdle: () => void;
   readonly #waiters = new Set<Waiter>();
-  readonly #kvs = new Map<string, KeyValue>();
-  #revision = 0n;
-  #state: LineState | undefined;
+  #replica: LineReplica;
+  #isNotifyPending = false;
+  #lingers = false;
+  #lingerTimer: Timer | undefined;
   #watch: Watch | undefined;
   #link: Link<Resyncable> | undefined;
   /** The watch delivers every event after this revision. Undefined until the watch is created. */
@@ -52,14 +62,20 @@ export class LineView implements Resyncable {
     this.#resync = resync;
     this.#line = line;
     this.#onIdle = onIdle;
+    this.#replica = new LineReplica(line, unread);
+  }
+
+  get #revision(): bigint {
+    return this.#replica.revision;
   }
 
   /**
-   * Resolves once `predicate` returns true. The predicate receives the current state and then each later
-   * state, in order and without duplicates. Rejects with the signal's reason, or if the watch fails
-   * permanently (revoked permission or closed store).
+   * Resolves once `predicate` returns true. The predicate receives the current state and then later states,
+   * in order and without duplicates. States may be skipped: events that arrive together are reported once,
+   * and a read may overtake the watch. Rejects with the signal's reason, or if the watch fails permanently
+   * (revoked permission or closed store).
    *
-   * @param base the state of the wait queue from a recent response
+   * @param base the state of the wait queue from a recent response, or `unread`
    */
   async until(base: LineState, predicate: (state: LineState) => boolean, signal: Signal): Promise<void> {
     let waiter: Waiter | undefined;
@@ -77,39 +93,43 @@ export class LineView implements Resyncable {
         };
         this.#waiters.add(waiter);
         forget = whenAborted(signal, () => reject(signal.reason));
-        if (!this.#replaceIfNewer(base)) this.#notify(waiter);
+        this.#lingerTimer?.cancel();
+        this.#lingers ||= base === unread;
+        this.#replaceIfNewer(base);
+        this.#notify(waiter);
         this.#watch ??= this.#open();
       });
     } finally {
       forget?.();
       if (waiter) this.#waiters.delete(waiter);
-      if (this.#waiters.size === 0) this.#close();
+      if (this.#waiters.size === 0) this.#idle();
     }
   }
 
   #notify(waiter: Waiter): void {
-    if (waiter.predicate(this.#currentState())) this.#waiters.delete(waiter);
+    const { state } = this.#replica;
+    if (waiter.seen === state || state.revision === unread.revision) return;
+    waiter.seen = state;
+    if (waiter.predicate(state)) this.#waiters.delete(waiter);
   }
 
-  #changed(): void {
-    this.#state = undefined;
+  #notifyAll(): void {
+    this.#isNotifyPending = false;
     for (const waiter of [...this.#waiters]) this.#notify(waiter);
   }
 
-  #currentState(): LineState {
-    this.#state ??= this.#line.stateOf(this.#revision, [...this.#kvs.values()]);
-    return this.#state;
+  /** Notifies the waiters once for all changes that have already arrived. */
+  #changed(): void {
+    if (!this.#runtime.afterArrivals) return this.#notifyAll();
+    if (!this.#isNotifyPending) this.#runtime.afterArrivals(() => this.#notifyAll());
+    this.#isNotifyPending = true;
   }
 
-  /** Replaces the view with a complete state if that state is newer. @returns true if it was newer */
-  #replaceIfNewer({ revision, tickets, settings }: LineState): boolean {
-    if (revision <= this.#revision) return false;
-    this.#revision = revision;
-    this.#kvs.clear();
-    for (const kv of [...tickets, ...settings]) this.#kvs.set(keyText(kv.key), kv);
+  #replaceIfNewer(state: LineState): void {
+    if (state.revision <= this.#revision) return;
+    this.#replica = new LineReplica(this.#line, state);
     this.#changed();
     this.#applyBuffered();
-    return true;
   }
 
   #open(): Watch {
@@ -140,11 +160,7 @@ export class LineView implements Resyncable {
     if (this.#completeAfter === undefined || this.#revision < this.#completeAfter) return;
     for (const [revision, events] of this.#buffered.splice(0)) {
       if (revision <= this.#revision) continue;
-      for (const { type, kv } of events) {
-        if (type === 'delete') this.#kvs.delete(keyText(kv.key));
-        else this.#kvs.set(keyText(kv.key), kv);
-      }
-      this.#revision = revision;
+      this.#replica.apply(revision, events);
       this.#changed();
     }
   }
@@ -193,7 +209,7 @@ export class LineView implements Resyncable {
     const watch = this.#watch;
     return {
       reads: [get(this.#line.range)],
-      keyCount: Math.max(1, this.#kvs.size),
+      keyCount: Math.max(1, this.#replica.keyCount),
       onResult: (revision, [response]) => {
         if (!response || !watch || this.#watch !== watch) return;
         this.#replaceIfNewer(this.#line.stateOf(revision, response.kvs));
@@ -208,16 +224,26 @@ export class LineView implements Resyncable {
     // A compaction loses only intermediate changes, so restart the watch and read the wait queue at its
     // starting revision. Reset the view's revision if necessary, because a replaced cluster may be at a lower
     // one.
-    if (error.compactRevision <= this.#revision) this.#revision = 0n;
+    if (error.compactRevision <= this.#revision) this.#replica = new LineReplica(this.#line, unread);
     this.#runtime.probe('line.compacted');
     this.#watch = this.#open();
   }
 
   #fail(error: unknown): void {
+    this.#notifyAll();
+    this.#lingers = false;
     for (const waiter of [...this.#waiters]) waiter.reject(error);
+    this.#close();
+  }
+
+  #idle(): void {
+    if (!this.#lingers) return this.#close();
+    this.#lingerTimer?.cancel();
+    this.#lingerTimer = this.#runtime.setTimer(lingerMs, () => this.#close(), { background: true });
   }
 
   #close(): void {
+    this.#lingerTimer?.cancel();
     if (this.#link) this.#resync.remove(this.#link);
     this.#link = undefined;
     this.#watch?.cancel();
@@ -236,6 +262,8 @@ export class LineViews {
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #views = new Map<string, LineView>();
+  /** The wait queues that an in-flight take is listing. */
+  readonly #listing = new Set<string>();
   /** Reads that are about to be sent. */
   readonly #pendingReads = new Map<string, Promise<LineState>>();
 
@@ -269,6 +297,20 @@ export class LineViews {
   async #read(line: Line): Promise<LineState> {
     const { header, kvs } = await this.#store.get(line.range);
     return line.stateOf(header.revision, kvs);
+  }
+
+  /** Checks whether this client has a view of the wait queue, or is listing it. */
+  isKnown(line: Line): boolean {
+    const id = idOf(line);
+    return this.#views.has(id) || this.#listing.has(id);
+  }
+
+  /** Records that a take is listing the wait queue, until `take` settles. */
+  markListing(line: Line, take: Promise<unknown>): void {
+    const id = idOf(line);
+    const unmark = (): boolean => this.#listing.delete(id);
+    this.#listing.add(id);
+    take.then(unmark, unmark);
   }
 
   view(line: Line): LineView {

@@ -11,7 +11,7 @@ import {
   type PutOp,
   toRange,
 } from '../store/model/operations.js';
-import type { KeyValue } from '../store/model/results.js';
+import type { KeyValue, StoreEvent } from '../store/model/results.js';
 import type { LockDelay } from './lock-delay.js';
 import { isAdmitted, type Rule, type RuleBySettings } from './rules.js';
 
@@ -22,7 +22,12 @@ export interface LineState {
   readonly tickets: readonly KeyValue[];
   /** Other keys stored with the wait queue, such as a semaphore's limit. */
   readonly settings: readonly KeyValue[];
+  /** All events after revision `since`, in order. Absent if the state comes from a read. */
+  readonly changes?: { readonly since: bigint; readonly events: readonly StoreEvent[] };
 }
+
+/** Stands in for a wait queue that has not been read. It is older than every real state. */
+export const unread: LineState = { revision: 0n, tickets: [], settings: [] };
 
 export interface LineSpec {
   /** The prefix of all keys of the wait queue. Its view watches this prefix. */
@@ -207,16 +212,22 @@ export class Line {
     return isAdmitted(rule, state.tickets, mine, state.settings);
   }
 
+  isTicket({ key }: KeyValue): boolean {
+    return isIn(this.#tickets, key);
+  }
+
   /** Builds a snapshot from the keys in a response. */
   stateOf(revision: bigint, kvs: readonly KeyValue[]): LineState {
-    const { key, end } = this.#tickets;
-    const isTicket = (kv: KeyValue): boolean =>
-      compareBytes(kv.key, key) >= 0 && compareBytes(kv.key, end) < 0;
+    const range = this.#tickets;
     const tickets: KeyValue[] = [];
     const settings: KeyValue[] = [];
-    for (const kv of kvs) (isTicket(kv) ? tickets : settings).push(kv);
+    for (const kv of kvs) (isIn(range, kv.key) ? tickets : settings).push(kv);
     return { revision, tickets: tickets.sort(compareTickets), settings };
   }
+}
+
+function isIn(range: Required<KeyRange>, key: Uint8Array): boolean {
+  return compareBytes(key, range.key) >= 0 && compareBytes(key, range.end) < 0;
 }
 
 /** A template for reads that only count keys. `counts` replaces the placeholder range. */

@@ -140,7 +140,7 @@ async function exchangeOnce(
     ...(isOverQuota ? [] : [put(nextKeys[i] ?? '', value, { lease: session.leaseId })]),
   ]);
   const strategy = readStrategyOf(request);
-  const reads = isOverQuota ? [] : strategy.readsOnCreate(request.lines);
+  const reads = isOverQuota ? [] : strategy.readsOnCreate(request.lines, nextKeys);
   const { requestTimeoutMs: timeoutMs, signal } = session;
   const response = await session.store.commit(
     txn({

@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { get, type GetOp } from '../store/model/operations.js';
 import { type GetResult, kvsOf } from '../store/model/results.js';
-import type { Line, LineState } from './line.js';
+import { type Line, unread } from './line.js';
 import { type LineReads, readsOf, type TicketEntry, statesOf, Ticket, type TicketRequest } from './ticket.js';
 
 /**
@@ -9,8 +9,10 @@ import { type LineReads, readsOf, type TicketEntry, statesOf, Ticket, type Ticke
  * ticket's position is derived from the results.
  */
 export interface ReadStrategy {
+  /** True if the reads list the whole wait queue, however long it is. */
+  readonly isListing: boolean;
   /** Returns the reads for the transaction that creates the ticket. */
-  readsOnCreate(lines: readonly Line[]): readonly GetOp[];
+  readsOnCreate(lines: readonly Line[], keys: readonly string[]): readonly GetOp[];
   /**
    * Builds the ticket from the results of `readsOnCreate`. @returns undefined if a wait queue rejected the
    * ticket
@@ -24,12 +26,16 @@ export interface ReadStrategy {
   linesIn(seen: LineReads, lines: readonly Line[]): ReturnType<typeof statesOf>;
 }
 
-export function readStrategyOf({ spec, reads }: TicketRequest): ReadStrategy {
+/** The result can change between calls, so use one result for both a request and its response. */
+export function readStrategyOf({ spec, reads, lines, views }: TicketRequest): ReadStrategy {
   if (reads === 'short line') return shortRead;
-  return spec.watches === 'predecessor' || reads === 'place' ? positionRead : fullRead;
+  if (spec.watches === 'predecessor' || reads === 'place') return positionRead;
+  const canShare = reads === undefined && lines.every((line) => !line.delay && views.isKnown(line));
+  return canShare ? sharedRead : fullRead;
 }
 
 const fullRead: ReadStrategy = {
+  isListing: true,
   readsOnCreate: readsOf,
   ticketFromCreate: (...args) => Ticket.fromReads(...args, true),
   readsToFind: readsOf,
@@ -37,10 +43,9 @@ const fullRead: ReadStrategy = {
   linesIn: (seen, lines) => statesOf(lines, seen),
 };
 
-const unread: LineState = { revision: 0n, tickets: [], settings: [] };
-
 /** Reads only whether the ticket is first. A count is cheap no matter how long the wait queue is. */
 const positionRead: ReadStrategy = {
+  isListing: false,
   readsOnCreate: (lines) => lines.flatMap((line) => line.counts()),
 
   ticketFromCreate(seen, request, keys) {
@@ -75,6 +80,24 @@ const shortRead: ReadStrategy = {
     if (isWhole) return fullRead.ticketFromCreate(seen, request, keys);
     const entries = entriesOf(request, keys, seen, 1, () => false);
     return new Ticket(request, entries, seen.revision, true);
+  },
+};
+
+/**
+ * Like `shortRead`, for a ticket that can get a long wait queue from the client's view. If every ticket listed
+ * it, 1,000 tickets of one process would read 500,000 keys. It also reads the ticket itself, because the wait
+ * queue may have rejected it.
+ */
+const sharedRead: ReadStrategy = {
+  ...shortRead,
+  readsOnCreate: (lines, keys) => [
+    ...shortRead.readsOnCreate(lines, keys),
+    ...keys.map((key) => get(key, { keysOnly: true })),
+  ],
+
+  ticketFromCreate(seen, request, keys) {
+    const isCreated = kvsOf(seen.results.slice(-keys.length)).length === keys.length;
+    return isCreated ? shortRead.ticketFromCreate(seen, request, keys) : undefined;
   },
 };
 

@@ -40,8 +40,8 @@ export async function takeTicket(request: TicketRequest, options: TakeOptions): 
 }
 
 /**
- * The state of each wait queue when the conditions failed. Empty for a ticket that watches only its
- * predecessor.
+ * The state of each wait queue when the conditions failed. It may be empty unless the request has
+ * `reads: 'line'`, and is always empty for a ticket that watches only its predecessor.
  */
 export type NotTaken = ReturnType<typeof statesOf>;
 
@@ -88,7 +88,8 @@ export async function takeTicketIf(
  */
 export async function takeIfAdmitted(request: TicketRequest, signal: Signal): Promise<Ticket | undefined> {
   const free = request.lines.flatMap((line) => line.isFree());
-  const taken = await takeTicketIf(request, { signal, if: free });
+  const listing: TicketRequest = { ...request, reads: 'line' }; // there is no time to wait for a view
+  const taken = await takeTicketIf(listing, { signal, if: free });
   if (taken instanceof Ticket) return keepIfAdmitted(taken);
   const { rule, ticketValue, watches } = request.spec;
   if (watches === 'predecessor') return undefined; // the wait queue is not empty
@@ -96,7 +97,7 @@ export async function takeIfAdmitted(request: TicketRequest, signal: Signal): Pr
   if (rejection) throw rejection;
   const value = toBytes(ticketValue(request.session));
   if (!taken.every(([line, state]) => line.wouldAdmit(rule, value, state))) return undefined;
-  return keepIfAdmitted(await takeTicket(request, { signal }));
+  return keepIfAdmitted(await takeTicket(listing, { signal }));
 }
 
 async function keepIfAdmitted(ticket: Ticket): Promise<Ticket | undefined> {
@@ -123,11 +124,11 @@ async function tryToTake(
     line.opsToEnter(put(keys[i] ?? '', value, { lease: session.leaseId })),
   );
   const strategy = readStrategyOf(request);
-  const reads = strategy.readsOnCreate(lines);
+  const reads = strategy.readsOnCreate(lines, keys);
   // Without conditions, the transaction fails only in the rare case that an earlier attempt already created
   // the ticket.
   const isTry = conditions.length > 0;
-  return commitAndSettle<Ticket | NotTaken>(session, {
+  const taking = commitAndSettle<Ticket | NotTaken>(session, {
     probes: ['ticket.take', 'ticket.taken'],
     if: [...keys.map((key) => compare.createRevision(key, '=', 0n)), ...conditions],
     then: [...then, ...entering, ...reads],
@@ -153,6 +154,8 @@ async function tryToTake(
       return settled;
     },
   });
+  if (strategy.isListing) for (const line of lines) request.views.markListing(line, taking);
+  return taking;
 }
 
 /**

@@ -34,7 +34,8 @@ export interface TicketRequest {
    * rest to a view. `short line` reads the wait queue only if it has few keys, and requires a single wait
    * queue without a lock-delay.
    *
-   * @default depends on what the spec watches
+   * @default `place` if the spec watches its predecessor. Otherwise `line`, or `short line` if the client
+   *   already has a view of the wait queue or is listing it
    */
   readonly reads?: 'line' | 'short line' | 'place';
   /** The attributes of the `hold` activity. @default holds are not reported as activities */

@@ -149,7 +149,7 @@ export class ReadHold extends Hold {
 async function exchangeIfAlone(ticket: Ticket): ReturnType<typeof takeTicketIf> {
   const { session, request, entries, key } = ticket;
   return takeTicketIf(
-    { ...request, spec: writing },
+    { ...request, spec: writing, reads: 'line' },
     {
       signal: session.signal,
       if: [...ticket.guards(), ...entries.flatMap(({ line }) => line.isOnly(key))],
