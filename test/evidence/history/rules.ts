@@ -33,6 +33,10 @@ export const rules: Readonly<Record<string, string>> = {
   linearizable: 'some order of the calls explains their results (the algorithm of Wing, Gong and Lowe)',
   revision: 'the order of revisions is a valid order of the calls',
   replay: 'the recorded history of etcd has no gaps',
+  transfer:
+    'a transfer that resolved went to its target; one that rejected had a reason, and its caller still leads',
+  order: 'candidates lead by priority and then by arrival, unless a transfer resolved',
+  overlap: 'no candidate is elected while the callback of an earlier leader runs, unless a session was lost',
   delay: 'after a loss, no client is admitted before the lock delay has elapsed',
   plan: 'shards are divided evenly, and no more of them move than necessary',
   liveness: 'every client completes a round once the faults stop',

@@ -107,9 +107,21 @@ function drawQuiet(random: Random): number {
 }
 
 /** Generates the plan for a workload and a seed. */
-export function drawFor({ name, clients = 2, maxStallMs }: Workload, size: Size['name'], seed: number): Plan {
-  const plan = draw({ workload: name, clients, seed, size: size === 'full' ? full : micro });
+export function drawFor(workload: Workload, size: Size['name'], seed: number): Plan {
+  const { name, clients = 2, maxStallMs, latencyMs } = workload;
+  const drawn = draw({ workload: name, clients, seed, size: size === 'full' ? full : micro });
+  const plan = latencyMs === undefined ? drawn : withLatency(drawn, latencyMs);
   return maxStallMs === undefined ? plan : withStalls(plan, maxStallMs);
+}
+
+/** Slows down most clients from the start, each by a different amount. */
+function withLatency(plan: Plan, latencyMs: number): Plan {
+  const random = new Random(plan.seed ^ sumOf('latency'));
+  const slow = plan.clockRates.flatMap((_, by): Fault[] => {
+    const upToMs = Math.ceil(random.between(0, latencyMs));
+    return random.next() < 0.8 ? [{ at: 0, by, do: 'slow', upToMs, forMs: plan.lengthMs }] : [];
+  });
+  return { ...plan, faults: [...slow, ...plan.faults] };
 }
 
 /** Adds faults that block event loops, usually right after a grant, and that kill keep-alive threads. */

@@ -1,7 +1,8 @@
-import type { Transport } from '../../../src/store/transport.js';
-import { releases } from '../../project/released/released.js';
+import { type Transport, TransportError } from '../../../src/store/transport.js';
+import { type Release, releases } from '../../project/released/released.js';
 import { currentLibrary, type Library } from '../workload/library.js';
 import { mixedQueueOn } from '../workload/mixed-queue.js';
+import { successionAmong } from '../workload/succession.js';
 import type { Workload } from '../workload/workload.js';
 
 /**
@@ -11,12 +12,23 @@ import type { Workload } from '../workload/workload.js';
  * @throws RangeError for any other version
  */
 export function mixedQueueOf(versions: readonly string[]): Workload {
-  return mixedQueueOn(versions.map(libraryOf));
+  const usable = releases.filter((release) => release.isAtLeast('eed2243'));
+  return mixedQueueOn(versions.map((version) => libraryOf(version, usable)));
 }
 
-function libraryOf(version: string): Library {
+/**
+ * Returns the succession workload for clients that run these versions.
+ *
+ * @param versions `current`, or the commit of a release
+ * @throws RangeError for any other version
+ */
+export function successionOn(versions: readonly string[]): Workload {
+  return successionAmong(versions.map((version) => libraryOf(version)));
+}
+
+/** @throws RangeError unless the version is `current` or the commit of a usable release */
+export function libraryOf(version: string, usable: readonly Release[] = releases): Library {
   if (version === 'current') return currentLibrary;
-  const usable = releases.filter((release) => release.isAtLeast('eed2243'));
   const release = usable.find(({ commit }) => commit === version);
   if (!release) {
     const known = ['current', ...usable.map(({ commit }) => commit)].join(', ');
@@ -25,9 +37,24 @@ function libraryOf(version: string): Library {
   const { Conclave } = release.load('conclave');
   return {
     Conclave,
-    open: (transport, options) => Conclave.over(withStandardSignals(transport), options),
-    relayOutbox: release.load('conclave/outbox').relayOutbox,
+    open: (transport, options) =>
+      Conclave.over(withErrorsOf(release, withStandardSignals(transport)), options),
+    // The oldest release has no outbox.
+    relayOutbox: (...args) => release.load('conclave/outbox').relayOutbox(...args),
     isCurrent: false,
+  };
+}
+
+/** The oldest release does not recognize the `TransportError` class of another copy of the library. */
+function withErrorsOf(release: Release, transport: Transport): Transport {
+  if (release.isAtLeast('eed2243')) return transport;
+  const Own = release.load('./dist/store/transport.js')['TransportError'] as typeof TransportError;
+  return {
+    ...transport,
+    unary: (...args) =>
+      transport.unary(...args).catch((error: unknown) => {
+        throw error instanceof TransportError ? new Own(error.status, error.detail, error) : error;
+      }),
   };
 }
 

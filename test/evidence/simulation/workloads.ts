@@ -19,6 +19,7 @@ import { retryQueue } from '../workload/retry-queue.js';
 import { rwLock } from '../workload/rw-lock.js';
 import { semaphore } from '../workload/semaphore.js';
 import { shards } from '../workload/shards.js';
+import { succession } from '../workload/succession.js';
 import { threadedMutex } from '../workload/threaded-mutex.js';
 import type { Workload } from '../workload/workload.js';
 
@@ -44,6 +45,7 @@ export const workloads: readonly Workload[] = [
   threadedMutex,
   resizedSemaphore,
   leadCallbacks,
+  succession,
   runCallbacks,
   recipeQueues,
   mixedQueue,

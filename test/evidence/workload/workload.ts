@@ -96,6 +96,13 @@ export interface Workload {
    */
   readonly maxStallMs?: number;
   /**
+   * If set, most simulated runs delay each message by up to this long while faults are injected. Without
+   * latency, requests of different clients are rarely in flight at the same time.
+   *
+   * @default no latency, except from a fault
+   */
+  readonly latencyMs?: number;
+  /**
    * The number of ordinary micro runs that one micro run of this workload counts as, because it does more.
    *
    * @default 1

@@ -1,0 +1,109 @@
+import { type Candidacy, isWaiting, type Succession, type Term, type Transfer } from '../candidacies.js';
+import type { Violation } from '../record.js';
+
+/** Checks everything that an election promises beyond exclusion. */
+export function judgeSuccession(succession: Succession): Violation[] {
+  return [
+    ...judgeResolvedTransfers(succession),
+    ...judgeRejectedTransfers(succession),
+    ...judgeOverlaps(succession),
+    ...judgeOrder(succession),
+  ];
+}
+
+/**
+ * Checks that the target of a resolved transfer was still a candidate, and that it is the next leader unless
+ * it left the election first.
+ */
+export function judgeResolvedTransfers({ terms, transfers }: Succession): Violation[] {
+  return transfers.flatMap((transfer) => {
+    const { outcome, from, to, invokedAt } = transfer;
+    if (outcome !== 'ok') return [];
+    if (to.tickets.every(({ deletedAt }) => deletedAt < invokedAt))
+      return [complaint(transfer, 'resolved, but the target had left before the call')];
+    const next = terms[terms.indexOf(from) + 1];
+    if (!next || next.candidacy === to || !isWaiting(to, next.electedAt, next.electedAt)) return [];
+    return [complaint(transfer, `resolved, but ${next.candidacy.value} is the next leader`)];
+  });
+}
+
+/**
+ * Checks that a rejected transfer had a reason, and that its caller still leads. `judgeOrder` checks that it
+ * did not change who leads next.
+ */
+export function judgeRejectedTransfers({ transfers }: Succession): Violation[] {
+  return transfers.flatMap((transfer) => {
+    const { error, from, to, invokedAt, settledAt } = transfer;
+    if (error === undefined || from.isLost) return [];
+    if (from.ticket.deletedAt < from.keptUntil)
+      return [complaint(transfer, `rejected with ${error}, but the caller no longer leads`)];
+    if (from.keptUntil < settledAt) return [];
+    if (error === 'NOT_FOUND' && isWaiting(to, invokedAt, settledAt))
+      return [complaint(transfer, 'rejected with NOT_FOUND, but the target was waiting')];
+    return reasons.has(error) ? [] : [complaint(transfer, `rejected with ${error} while the caller led`)];
+  });
+}
+
+/**
+ * The errors with which a transfer may reject while its caller leads. A request to stop the callback is not
+ * among them. `AbortError` comes from the caller's own signal, and `HOLD_LOST` from a session in doubt.
+ */
+const reasons: ReadonlySet<string> = new Set([
+  'AbortError',
+  'CONFLICT',
+  'HOLD_LOST',
+  'NOT_FOUND',
+  'RESOURCE_EXHAUSTED',
+  'WAIT_TIMEOUT',
+]);
+
+/**
+ * Checks that no candidate is elected while the callback of an earlier leader runs, unless that leader lost
+ * its session. A callback that outlasts the drain timeout of `close` loses its session.
+ */
+export function judgeOverlaps({ terms }: Succession): Violation[] {
+  return terms.flatMap(({ candidacy, callbackEndedAt = -Infinity, isLost }, i) => {
+    const next = terms[i + 1];
+    // A process that crashed during its callback loses its session too.
+    if (!next || isLost || callbackEndedAt <= next.electedAt) return [];
+    const what = `${next.candidacy.value} was elected at ${next.electedAt}, while the callback of ${candidacy.value} was running`;
+    return [{ rule: 'overlap', what }];
+  });
+}
+
+/**
+ * Checks that no candidate is elected ahead of a waiting candidate with a higher priority, or with the same
+ * priority and an earlier arrival, unless leadership was transferred to it.
+ */
+export function judgeOrder({ candidacies, terms, transfers }: Succession): Violation[] {
+  return terms.flatMap((term, i) => {
+    const { candidacy, firstFrom, electedAt } = term;
+    if (transfers.some((transfer) => mayExplain(transfer, term, terms[i - 1]))) return [];
+    const passed = candidacies.find((other) => {
+      const ticket = other.tickets.findLast(({ createRevision }) => createRevision <= firstFrom);
+      if (!ticket || ticket.deleteRevision <= firstFrom || !outranks(other, candidacy)) return false;
+      return isWaiting(other, ticket.createdAt, electedAt);
+    });
+    if (!passed) return [];
+    const what = `${describe(candidacy)} was elected at ${electedAt}, ahead of ${describe(passed)}`;
+    return [{ rule: 'order', what }];
+  });
+}
+
+/** A leader that loses its session can neither complete its transfer nor withdraw it. */
+function mayExplain({ from, to, error }: Transfer, term: Term, previous: Term | undefined): boolean {
+  return from === previous && to === term.candidacy && (error === undefined || from.isLost);
+}
+
+function outranks(a: Candidacy, b: Candidacy): boolean {
+  return a.priority === b.priority ? a.arrival < b.arrival : a.priority > b.priority;
+}
+
+function describe({ value, priority, arrival }: Candidacy): string {
+  return `${value} (priority ${priority}, joined at revision ${arrival})`;
+}
+
+function complaint({ from, to, invokedAt }: Transfer, what: string): Violation {
+  const transfer = `the transfer from ${from.candidacy.value} to ${to.value} at ${invokedAt}`;
+  return { rule: 'transfer', what: `${transfer} ${what}` };
+}
