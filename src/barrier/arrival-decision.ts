@@ -74,6 +74,8 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
   proposalFor(barrier: BarrierState): Proposal | undefined {
     const { keys, parties, isExclusive } = this.#rules;
     const round = barrier.partiesOf(parties);
+    // Without this key, a withdrawal that deletes it could not invalidate a proposal.
+    if (!barrier.withdrawal) return this.#propose(barrier, () => put(keys.withdrawal, ''), round[0]);
     const [dead] = this.#died;
     const youngest = round.at(-1);
     if (dead && youngest) {
@@ -167,8 +169,9 @@ export function arrivalResultIn(barrier: BarrierState, ticket: TicketId): Arriva
     : { kind: 'refused', reason: 'the round completed without this party' };
 }
 
-function withdrawalsBetween(before: BarrierState, now: BarrierState): number {
-  if (!now.withdrawal) return 0;
-  const isSameKey = before.withdrawal?.createRevision === now.withdrawal.createRevision;
-  return Number(now.withdrawal.version - (isSameKey ? before.withdrawal.version : 0n));
+/** Returns Infinity if the withdrawal key was missing at any point, because withdrawals are not counted then. */
+function withdrawalsBetween({ withdrawal: before }: BarrierState, { withdrawal: now }: BarrierState): number {
+  return before && before.createRevision === now?.createRevision
+    ? Number(now.version - before.version)
+    : Infinity;
 }

@@ -1,6 +1,6 @@
 import { BrokenBarrierError, ConflictError } from '../base/errors.js';
 import type { Place } from '../base/keys.js';
-import { raceSignal, type Wait, type WaitOptions, withGrace } from '../base/wait.js';
+import { raceWithGrace, type Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { observe, type ObserveOptions } from '../hold/observe.js';
 import { sessionForWait } from '../hold/session-for-wait.js';
@@ -22,7 +22,7 @@ import { BarrierLine } from './barrier-line.js';
 import { BarrierState } from './barrier-state.js';
 import type { BarrierParty } from './outcome-value.js';
 import { removeAllIf } from './unneeded-keys.js';
-import { withdraw } from './withdrawal.js';
+import { createWithdrawalKey, withdraw, withdrawRejected } from './withdrawal.js';
 
 /** The number of parties that have arrived for a round, at one etcd revision. */
 export interface BarrierProgress {
@@ -75,8 +75,8 @@ export class Arrival {
         try {
           if (result.kind === 'gone') return await ticket.explainGone(wait.signal);
           session.assertAlive();
-          // `close` has already signaled the parties inside to stop, and would miss this one.
-          this.connection.closing.throwIfAborted();
+          // A party passes while `close` is in progress, as the others do, but not after `close` has returned.
+          this.connection.closed.throwIfAborted();
           if (result.kind === 'tripped') return use({ ticket, result });
           if (result.kind === 'broken') throw this.broken(result.by);
           throw new ConflictError(`${title}: ${result.reason}`);
@@ -119,12 +119,19 @@ export class Arrival {
     cleanup: BackgroundCleanup,
   ): Promise<{ readonly ticket: Ticket; readonly result: ArrivalResult }> {
     const { keys, rules } = this;
+    let isTaken = false;
     const line = new BarrierLine(this.connection, keys, {
       ticketPrefix: keys.arrivals,
-      opsToLeave: (ticketKey, lineItself) => [removeAllIf(keys, lineItself.isOnly(ticketKey))],
+      opsToEnter: (ticket) => [ticket, createWithdrawalKey(keys)],
+      opsToLeave: (ticketKey, lineItself) => [
+        ...(isTaken ? [] : [withdrawRejected(keys, ticketKey)]),
+        removeAllIf(keys, lineItself.isOnly(ticketKey)),
+      ],
     });
     const request = line.request(session, { parties: rules.parties }, wait);
-    const taking = takeTicket(request, { signal: wait.signal, retriesUnavailable: true });
+    const taking = takeTicket(request, { signal: wait.signal, retriesUnavailable: true }).finally(
+      () => (isTaken = true),
+    );
     try {
       wait.waitReason = '; etcd has not responded yet';
       const ticket = await wait.race(taking);
@@ -156,9 +163,7 @@ export class Arrival {
   ): Promise<ArrivalResult | undefined> {
     const withdrawing = taking.then((ticket) => withdraw(this.keys, ticket));
     const grace = { signal, graceMs: session.requestTimeoutMs };
-    const result = await withGrace(this.connection.runtime, grace, (graceSignal) =>
-      raceSignal(withdrawing, graceSignal),
-    ).catch(() => undefined);
+    const result = await raceWithGrace(this.connection.runtime, withdrawing, grace).catch(() => undefined);
     if (!result) {
       const leaving = withdrawing.then(
         async (late) => late && leaveLine(await taking),

@@ -3,7 +3,7 @@ import { ConflictError } from '../base/errors.js';
 import { ticketNameIn } from '../base/keys.js';
 import type { Link } from '../base/linked-list.js';
 import { PublicAbortController } from '../base/outside-callbacks.js';
-import { Wait, type WaitOptions } from '../base/wait.js';
+import { raceSignal, Wait, type WaitOptions, withGrace } from '../base/wait.js';
 import { leaveLine } from '../line/remove-ticket.js';
 import { type NotTaken, takeTicketIf } from '../line/take.js';
 import { Ticket } from '../line/ticket.js';
@@ -14,6 +14,8 @@ import type { TrippedRound } from './arrival-decision.js';
 import { type BackgroundCleanup, withBackgroundCleanup } from './background-cleanup.js';
 import { BarrierLine } from './barrier-line.js';
 import { DepartureDecision } from './departure-decision.js';
+import type { Outcome } from './outcome-value.js';
+import { stopLeaving } from './stop-leaving.js';
 import { removeAllIf } from './unneeded-keys.js';
 
 /** A handle for a party that is inside a double barrier with the other parties of its round. */
@@ -30,7 +32,8 @@ export class BarrierEntry implements AsyncDisposable {
   /**
    * Aborts when this party has lost, or may have lost, its place in the barrier. The reason is
    * `SessionLostError`, or `ConflictError` if another client deleted the ticket. Also aborts with
-   * `ClosedError` when the Conclave is closing. Leaving does not abort it.
+   * `ClosedError` when the Conclave is closing, and is already aborted if the round tripped just before that.
+   * Leaving does not abort it.
    */
   readonly signal: AbortSignal;
 
@@ -60,6 +63,9 @@ export class BarrierEntry implements AsyncDisposable {
       keyGone: () => this.#controller.abort(ticket.messages.goneError(ticket.key)),
       note: undefined,
     });
+    // The round tripped just before `close`, which may have stopped the session's dependents already.
+    const { closing } = arrival.connection;
+    if (closing.aborted) ticket.session.trackStop(this.#stop(closing.reason));
   }
 
   /**
@@ -67,13 +73,15 @@ export class BarrierEntry implements AsyncDisposable {
    * round trips and no watch for the last party. Idempotent: only the options of the first call apply.
    *
    * The party has left whether the call resolves or rejects. A party that stops waiting (timeout, signal or
-   * close) continues without the others, which breaks the round. The other parties then get
-   * `BrokenBarrierError`, unless all of them left before etcd learned that this party had stopped waiting.
+   * close) first checks with etcd whether all parties have left. If they have, the call still resolves.
+   * Otherwise it rejects, and the other parties get `BrokenBarrierError`. If etcd does not complete that
+   * check within one request timeout, the call rejects, and the other parties may get either result.
    *
    * @throws BrokenBarrierError if another party died inside the barrier, or stopped waiting for the others to
    *   leave
    * @throws SessionLostError if the session was already lost; ConflictError if another client deleted the
    *   ticket; WaitTimeoutError; the signal's reason; ClosedError; AuthError
+   * @throws ResourceExhaustedError if etcd is over quota; the other parties then see this party as dead
    * @throws TypeError, RangeError for invalid options, before any request is sent; the party is then still
    *   inside
    */
@@ -148,11 +156,11 @@ export class BarrierEntry implements AsyncDisposable {
       then: [remove(this.key)],
     });
     try {
-      wait.waitReason = '; etcd has not responded yet';
-      const taken = await wait.race(taking);
-      if (!(taken instanceof Ticket)) return await this.#ticket.explainGone(wait.signal);
-      const decision = new DepartureDecision(keys, this.#entered, taken);
-      const outcome = await line.untilDecided(taken, decision, wait);
+      const outcome = await this.#untilAllLeft(line, taking, wait).catch(async (error: unknown) => {
+        const decided = await this.#giveUp(taking, wait);
+        if (!decided) throw error;
+        return decided;
+      });
       if (outcome === 'gone') return await this.#ticket.explainGone(wait.signal);
       if (outcome.kind === 'broken')
         throw this.#arrival.broken(outcome.by, ' while its parties were leaving');
@@ -164,6 +172,31 @@ export class BarrierEntry implements AsyncDisposable {
     }
   }
 
+  async #untilAllLeft(
+    line: BarrierLine,
+    taking: Promise<Ticket | NotTaken>,
+    wait: Wait,
+  ): Promise<Outcome | 'gone'> {
+    wait.waitReason = '; etcd has not responded yet';
+    const taken = await wait.race(taking);
+    if (!(taken instanceof Ticket)) return 'gone';
+    return line.untilDecided(taken, new DepartureDecision(this.#arrival.keys, this.#entered, taken), wait);
+  }
+
+  /** @returns the outcome, or undefined if this party broke the round or the outcome is not known in time */
+  async #giveUp(taking: Promise<Ticket | NotTaken>, { signal }: Wait): Promise<Outcome | undefined> {
+    const { keys, connection } = this.#arrival;
+    const { session } = this.#ticket;
+    if (!session.isAlive()) return undefined;
+    const grace = { signal, graceMs: session.requestTimeoutMs };
+    return withGrace(connection.runtime, grace, async (ended) => {
+      const ticket = await raceSignal(taking, ended);
+      return ticket instanceof Ticket
+        ? stopLeaving({ keys, entered: this.#entered, ticket }, ended)
+        : undefined;
+    }).catch(() => undefined);
+  }
+
   #departures(): BarrierLine {
     const { connection, keys } = this.#arrival;
     const { round } = this;
@@ -173,8 +206,9 @@ export class BarrierEntry implements AsyncDisposable {
       opsToLeave: (ticketKey, line, barrier) => {
         // Once no party of the round is inside, this outcome is never read again.
         const haveAllLeft = barrier?.tickets.every(({ createRevision }) => createRevision > round) ?? false;
-        const outcome = txn({ if: line.isOnly(ticketKey), then: [remove(keys.departureOutcome(round))] });
-        return [...(haveAllLeft ? [outcome] : []), removeAllIf(keys, [isBarrierEmpty])];
+        const isUnneeded = [...line.isOnly(ticketKey), ...(haveAllLeft ? [] : [isBarrierEmpty])];
+        const outcome = txn({ if: isUnneeded, then: [remove(keys.departureOutcome(round))] });
+        return [outcome, removeAllIf(keys, [isBarrierEmpty])];
       },
     });
   }
@@ -189,6 +223,7 @@ export class BarrierEntry implements AsyncDisposable {
 
   async #stop(reason: Error): Promise<void> {
     this.#controller.abort(reason);
+    await Promise.resolve(); // `during` is called just after the constructor
     // If there is a callback, wait for it. It leaves the barrier when it finishes.
     if (this.#body) await this.#body.catch(() => {});
     await this[Symbol.asyncDispose]();

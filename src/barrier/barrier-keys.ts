@@ -16,7 +16,10 @@ export class BarrierKeys {
   readonly title: string;
   /** The key prefix for the tickets of parties that have arrived. */
   readonly arrivals: string;
-  /** The key that is written whenever a party withdraws. A party can withdraw until its round is decided. */
+  /**
+   * The key that changes whenever a party withdraws, which it can do until its round is decided. A withdrawal
+   * writes the key, or deletes it while etcd is over quota.
+   */
   readonly withdrawal: string;
   readonly #outcomes: string;
   readonly #departures: string;

@@ -1,6 +1,6 @@
 import type { Wait } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
-import { Line } from '../line/line.js';
+import { Line, type LineSpec } from '../line/line.js';
 import { noOlderTicket } from '../line/rules.js';
 import type { Ticket, TicketRequest } from '../line/ticket.js';
 import { ticketSpec } from '../line/ticket-spec.js';
@@ -12,7 +12,7 @@ import { type BarrierState, barrierStateOf } from './barrier-state.js';
 import { type Decision, untilDecided } from './decision.js';
 import { unneededKeys } from './unneeded-keys.js';
 
-export interface BarrierLineSpec {
+export interface BarrierLineSpec extends Pick<LineSpec, 'opsToEnter'> {
   /** The key prefix of the tickets in this wait queue. */
   readonly ticketPrefix: string;
   /**
@@ -40,12 +40,12 @@ export class BarrierLine {
   readonly #line: Line;
   #lastState: BarrierState | undefined;
 
-  constructor(connection: ClientContext, keys: BarrierKeys, { ticketPrefix, opsToLeave }: BarrierLineSpec) {
+  constructor(connection: ClientContext, keys: BarrierKeys, { opsToLeave, ...spec }: BarrierLineSpec) {
     this.#connection = connection;
     this.#keys = keys;
     this.#line = new Line({
       prefix: keys.prefix,
-      ticketPrefix,
+      ...spec,
       title: keys.title,
       opsToLeave: (ticketKey) => [
         ...(this.#lastState ? unneededKeys(keys, this.#lastState, ticketKey) : []),

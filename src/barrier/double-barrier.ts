@@ -15,7 +15,7 @@ import { BarrierEntry } from './barrier-entry.js';
  * - The outcome of a round is written once, so it is the same for all its parties, including those that learn
  *   of it late.
  * - `leave` resolves when all parties of the round have left. It rejects with `BrokenBarrierError` if a party
- *   died inside or stopped waiting for the others to leave, even if no party saw it happen.
+ *   died inside or stopped waiting before all had left, even if no party saw it happen.
  * - If a party dies while waiting to enter and another party detects that, all parties of the round get
  *   `BrokenBarrierError`. A party that gives up (timeout, signal or close) does not break the round, and
  *   another party can take its place. The next round is unaffected.
@@ -44,9 +44,9 @@ export class DoubleBarrier {
    * and no watch for the last party.
    *
    * A party that gives up (timeout, signal or close) withdraws and is not counted. If the round trips before
-   * the withdrawal reaches etcd, the call still resolves. If etcd does not respond to the withdrawal within
-   * one request timeout, the call rejects with the original error. If the round did trip in that case, the
-   * other parties see this party as dead.
+   * the withdrawal reaches etcd, the call still resolves; during `close`, the entry's signal is then already
+   * aborted. If etcd does not respond to the withdrawal within one request timeout, the call rejects with the
+   * original error. If the round did trip in that case, the other parties see this party as dead.
    *
    * @throws BrokenBarrierError if a party died; ConflictError if all parties have already arrived, if the
    *   previous round is still inside, or if other parties specify a different number of parties
@@ -60,7 +60,8 @@ export class DoubleBarrier {
   /**
    * Enters, runs `work`, leaves whether or not `work` succeeded, and waits for the other parties to leave.
    * Always waits for `work` to finish. `timeoutMs` limits only the wait to enter. `signal` also aborts the
-   * wait for the others to leave.
+   * wait for the others to leave, but it ends only those two waits: it does not stop `work` or abort
+   * `entry.signal`. To cancel `work` with it, use `AbortSignal.any([signal, entry.signal])` inside `work`.
    *
    * @throws any error of `enter`; the error thrown by `work`; otherwise any error of `leave`
    */

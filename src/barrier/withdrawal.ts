@@ -1,7 +1,8 @@
 import { ticketNameIn } from '../base/keys.js';
 import type { Ticket } from '../line/ticket.js';
 import { kvsOf } from '../store/model/results.js';
-import { compare, put, remove, txn } from '../store/model/operations.js';
+import { compare, type Op, put, remove, txn } from '../store/model/operations.js';
+import { isSpaceExceeded } from '../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import { type ArrivalResult, arrivalResultIn } from './arrival-decision.js';
@@ -9,25 +10,50 @@ import { BarrierState } from './barrier-state.js';
 import { removeAllIf } from './unneeded-keys.js';
 
 /**
+ * Returns the operation with which an arrival creates the withdrawal key, unless it exists. The key must exist
+ * in advance, so that deleting it can record a withdrawal while etcd is over quota.
+ */
+export function createWithdrawalKey({ withdrawal }: BarrierKeys): Op {
+  return txn({ if: [compare.createRevision(withdrawal, '=', 0n)], then: [put(withdrawal, '')] });
+}
+
+/**
+ * Returns the operation that records a withdrawal for an arrival that etcd rejected as over quota. The arrival
+ * that exceeds the quota is applied anyway, and the deletion of its ticket must not look like a crash.
+ */
+export function withdrawRejected({ withdrawal }: BarrierKeys, ticketKey: string): Op {
+  return txn({ if: [compare.createRevision(ticketKey, '>', 0n)], then: [remove(withdrawal)] });
+}
+
+/**
  * Deletes the ticket of a party that gives up, unless an outcome already covers it. Succeeds only if the
  * ticket's create revision is unchanged, so a delayed duplicate request has no effect. Retries until etcd
- * responds or the session ends.
+ * responds or the session ends. Works while etcd is over quota.
  *
  * @returns the decided result if the ticket still exists, or undefined if it was deleted
  * @throws AuthError
  */
 export async function withdraw(keys: BarrierKeys, ticket: Ticket): Promise<ArrivalResult | undefined> {
   const { session } = ticket;
-  const result = await retry(session.options.runtime, () => withdrawOnce(keys, ticket), {
+  let record: Op = put(keys.withdrawal, ticketNameIn(ticket.key));
+  const result = await retry(session.options.runtime, () => withdrawOnce(keys, ticket, record), {
     signal: session.signal,
     backoff: fastBackoff,
-    shouldRetry: (error) => session.isAlive() && isUnavailableOrUnknown(error),
+    shouldRetry: (error) => {
+      if (isSpaceExceeded(error)) record = remove(keys.withdrawal);
+      return session.isAlive() && isUnavailableOrUnknown(error);
+    },
   });
   if (result === undefined) session.messages.end(ticket.key);
   return result;
 }
 
-async function withdrawOnce(keys: BarrierKeys, ticket: Ticket): Promise<ArrivalResult | undefined> {
+/** @param record changes the withdrawal key, which invalidates every proposal that counts this party */
+async function withdrawOnce(
+  keys: BarrierKeys,
+  ticket: Ticket,
+  record: Op,
+): Promise<ArrivalResult | undefined> {
   const { session, key, entries } = ticket;
   const line = entries[0]?.line;
   if (!line) return undefined;
@@ -37,7 +63,7 @@ async function withdrawOnce(keys: BarrierKeys, ticket: Ticket): Promise<ArrivalR
   const withdrawal = txn({
     if: line.isOnly(key),
     then: [remove(key), removeAllIf(keys, [])],
-    else: [remove(key), put(keys.withdrawal, ticketNameIn(key))],
+    else: [remove(key), record],
   });
   const reads = line.reads();
   const { succeeded, header, responses } = await session.store.txn(

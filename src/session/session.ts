@@ -69,6 +69,8 @@ export class Session {
   readonly #controller = new PublicAbortController();
   readonly #dependents = new LinkedList<Dependent>();
   readonly #backgroundWork = new Set<Promise<void>>();
+  /** The dependents that `close` is waiting for. */
+  readonly #stopping = new Set<Promise<void>>();
   readonly #kept: KeptLease;
   readonly #monitor: SessionMonitor;
   readonly #inThread: SessionInThread | undefined;
@@ -278,21 +280,33 @@ export class Session {
    */
   async close(reason: Error, drainTimeoutMs: number): Promise<void> {
     if (!this.isAlive()) return;
-    const running = new Set(this.#dependents.links());
-    const stopping = [...running].map(async (dependent) => {
-      await dependent.value.stop(reason);
-      running.delete(dependent);
-    });
-    const drained = Promise.all(stopping).then(() => this.untilBackgroundWorkEnds());
+    for (const dependent of [...this.#dependents.links()]) this.trackStop(dependent.value.stop(reason));
+    const drained = this.#drain();
     await settledWithin(this.#runtime, drained, drainTimeoutMs);
-    // Check `running`, not `#dependents`, which is cleared when the session is lost. Callbacks may still be
+    // Check `#stopping`, not `#dependents`, which is cleared when the session is lost. Callbacks may still be
     // running then, and revoking the lease would take away the safety margin that they need to stop.
-    if (running.size > 0) {
+    if (this.#stopping.size > 0) {
       this.#abandon();
     } else {
       this.#lose('closed');
       await this.#revoke();
     }
+  }
+
+  /**
+   * Makes `close` wait until a dependent has stopped. A dependent that is registered after `close` started
+   * must stop itself and call this method.
+   */
+  trackStop(stopped: Promise<void>): void {
+    this.#stopping.add(stopped);
+    void stopped.finally(() => this.#stopping.delete(stopped));
+  }
+
+  async #drain(): Promise<void> {
+    do {
+      await Promise.all(this.#stopping);
+      await this.untilBackgroundWorkEnds();
+    } while (this.#stopping.size > 0);
   }
 
   #abandon(): void {

@@ -136,7 +136,7 @@ describe.each(fates)('a withdrawal %s', (_, strike) => {
     await world.advance(2_000);
     const next = b.wait();
     await world.advance(30_000);
-    expect(await keysBelow(world, cyclicAt('b'))).toEqual([expect.stringMatching(/^in/)]);
+    expect(await keysBelow(world, cyclicAt('b'))).toEqual([expect.stringMatching(/^in/), 'left']);
     await world.run(Promise.all([next, a.wait(), c.wait()]));
     await expectClean(world, [a, b, c]);
   });

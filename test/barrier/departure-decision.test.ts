@@ -186,18 +186,6 @@ describe('a round inside a double barrier', () => {
     expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
   });
 
-  it('drops a party that closes before it sees the round trip #barrier-15', async () => {
-    await using world = await World.open();
-    const [a, b] = await members(world, 2);
-    const entering = outcome(a!.barrier.enter());
-    await world.settle();
-    world.lagWatches(a!.client, 10_000);
-    const other = await world.run(b!.barrier.enter());
-    await world.run(a!.client.close());
-    expect(await entering).toMatchObject({ code: 'CLOSED' });
-    expect(await outcome(other.leave())).toMatchObject({ code: 'BROKEN_BARRIER', party: 'client-1' });
-  });
-
   it('reports a deleted ticket to its owner and to the other parties', async () => {
     await using world = await World.open();
     const all = await inside(world, 2);

@@ -140,7 +140,6 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
         message: expect.stringMatching(/ 1\D+2\b/) as unknown,
       });
       await untilIn(1);
-      await until(async () => (await stage.keysBelow(mine.key.replace(/in\/.*/, 'leave/'))).length, 0);
       expect(await outcome(theirs.leave())).toMatchObject({ code: 'BROKEN_BARRIER', key: mine.key });
       await untilGone();
     });
@@ -171,8 +170,6 @@ export function doubleBarrierContract(start: () => Promise<Backend>): void {
       );
       const theirs = await other.enter();
       expect(await stopped).toBe('stop');
-      // Until etcd has recorded the withdrawal, all parties would appear to be leaving.
-      await until(async () => (await stage.keysBelow(theirs.key.replace(/in\/.*/, ''))).length, 2);
       expect(await outcome(theirs.leave())).toMatchObject({ code: 'BROKEN_BARRIER' });
       await untilGone();
     });

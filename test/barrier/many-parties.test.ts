@@ -102,6 +102,7 @@ describe('parties in a single process', () => {
         lease: 1n,
       };
     });
+    const withdrawal = { ...tickets[0]!, key: new TextEncoder().encode(keys.withdrawal) };
     const decisions = tickets.map(
       ({ createRevision }, i) =>
         new ArrivalDecision(
@@ -112,7 +113,7 @@ describe('parties in a single process', () => {
 
     const decode = vi.spyOn(TextDecoder.prototype, 'decode');
     const proposers = tickets.map((_, i) => {
-      const barrier = new BarrierState(keys, BigInt(i + 1), tickets.slice(0, i + 1));
+      const barrier = new BarrierState(keys, BigInt(i + 1), [withdrawal, ...tickets.slice(0, i + 1)]);
       return decisions.slice(0, i + 1).filter((decision) => {
         expect(decision.resultIn(barrier)).toBeUndefined();
         return decision.proposalFor(barrier) !== undefined;

@@ -304,6 +304,7 @@ it('barriers, gates and latches write and leave behind the keys in docs/referenc
     'conclave/latch/l/arrived/a%2Fb': '{}',
     'conclave/cyclic-barrier/c/in/LEASE-1': '{"parties":3} (leased)',
     'conclave/cyclic-barrier/c/left': 'LEASE-2',
+    'conclave/double-barrier/d/left': '',
     'conclave/double-barrier/d/in/LEASE-4': '{"parties":2} (leased)',
     // Only the first hex number in a key becomes LEASE. Here that is the number of the outcome.
     [`conclave/double-barrier/d/leave/LEASE/in/${/in\/(.*)-/.exec(pass?.key ?? '')?.[1]}-5`]:

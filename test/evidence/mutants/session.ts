@@ -219,8 +219,8 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'close does not wait for callbacks',
     file: 'src/session/session.ts',
-    find: 'Promise.all(stopping).then(() => this.untilBackgroundWorkEnds());',
-    replace: 'Promise.resolve();',
+    find: 'const drained = this.#drain();',
+    replace: 'const drained = Promise.resolve();',
     test: 'lock-57',
   },
   {
@@ -233,15 +233,15 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'close revokes the lease within the margin of a running callback',
     file: 'src/session/session.ts',
-    find: 'if (running.size > 0) {',
+    find: 'if (this.#stopping.size > 0) {',
     replace: 'if (this.#dependents.size > 0) {',
     test: 'lock-6',
   },
   {
     name: 'close revokes the lease even though a callback has not stopped',
     file: 'src/session/session.ts',
-    find: 'if (running.size > 0) {\n      this.#abandon();',
-    replace: 'if (running.size < 0) {\n      this.#abandon();',
+    find: 'if (this.#stopping.size > 0) {\n      this.#abandon();',
+    replace: 'if (this.#stopping.size < 0) {\n      this.#abandon();',
     test: 'lock-58',
   },
   {

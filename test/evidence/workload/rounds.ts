@@ -44,7 +44,12 @@ export function judgeRounds(evidence: Evidence, options: RoundsOptions): Violati
   const { kind, name } = options;
   const start = `${namespace}/${kind}-barrier/${name}/`;
   const store = new RoundsInStore(options);
-  for (const all of transactions(changes, start)) store.hear(all);
+  const expiries = new Set(
+    changes
+      .filter(({ type, key }) => type === 'delete' && key.startsWith(`${namespace}/session/`))
+      .map(({ revision }) => revision),
+  );
+  for (const all of transactions(changes, start)) store.hear(all, expiries);
   const operations = operationsOf(entries).filter(({ on }) => on === name);
   const complaints = [
     ...store.complaints,
@@ -72,15 +77,20 @@ class RoundsInStore {
   readonly #options: RoundsOptions;
   readonly #passed = new Set<string>();
   #latest = 0;
+  /** While the `left` key is deleted, a withdrawal only deletes the ticket. */
+  #isLeftDeleted = false;
 
   constructor(options: RoundsOptions) {
     this.#options = options;
   }
 
-  hear(all: readonly (Change & { readonly path: readonly string[] })[]): void {
-    const hasLeft = all.some(({ type, path: [folder] }) => folder === 'left' && type === 'put');
+  /** @param expiries the revisions at which a session ended */
+  hear(all: readonly (Change & { readonly path: readonly string[] })[], expiries: ReadonlySet<number>): void {
+    const left = all.find(({ path: [folder] }) => folder === 'left');
+    if (left) this.#isLeftDeleted = left.type === 'delete';
     for (const change of all) {
       const [folder, name = '', part] = change.path;
+      const hasLeft = left !== undefined || (this.#isLeftDeleted && !expiries.has(change.revision));
       if (folder === 'in' && change.type === 'put' && change.version === 1) this.stays.set(name, change);
       if (folder === 'in' && change.type === 'delete') this.#leave(name, change.revision, hasLeft);
       if (change.type === 'delete') continue;
