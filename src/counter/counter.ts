@@ -1,9 +1,10 @@
 import { ConflictError } from '../base/errors.js';
 import { counterKey } from '../base/keys.js';
-import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { observe } from '../hold/observe.js';
-import { toInt64, isInRange, readNumber } from './number-value.js';
+import { keepRecent, type PerConnection, perConnection } from '../hold/per-connection.js';
+import { type Change, CounterWriter } from './counter-writer.js';
+import { readNumber, toInt64 } from './number-value.js';
 import { StoredNumber } from './stored-number.js';
 
 /** The value of a counter at one etcd revision. */
@@ -12,11 +13,8 @@ export interface CounterState {
   readonly revision: bigint;
 }
 
-interface Addition {
-  readonly amount: bigint;
-  readonly resolve: (value: bigint) => void;
-  readonly reject: (error: unknown) => void;
-}
+/** @internal The writers, by key. */
+export const counterWriters: PerConnection<CounterWriter> = perConnection(keepRecent);
 
 /**
  * A distributed counter, shared by every process that uses the same name. It starts at 0 and persists until
@@ -28,21 +26,23 @@ interface Addition {
  *   with the value immediately after that addition, so if every caller adds 1, no two callers get the same
  *   value.
  * - Values are exact signed 64-bit integers, represented as bigints.
+ * - Within one Conclave, `add`, `set` and `compareAndSet` take effect in call order, even if they are not
+ *   awaited.
  *
- * While an addition is in flight, further additions on the same object are batched into one transaction. Each
- * still gets its own result.
+ * Concurrent changes within one Conclave share a transaction, even if they use different `Counter` objects.
+ * Each still gets its own result.
  */
 export class Counter {
   readonly #connection: ClientContext;
-  readonly #stored: StoredNumber;
-  #waiting: Addition[] = [];
-  #isBusy = false;
+  /** The writer that this object last used. It keeps the cached value if the connection forgets the name. */
+  #writer: CounterWriter;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name */
   constructor(connection: ClientContext, name: string) {
     this.#connection = connection;
     const key = counterKey(connection.namespace, name);
-    this.#stored = new StoredNumber(connection, key, `counter ${JSON.stringify(name)}`);
+    const stored = new StoredNumber(connection, key, `counter ${JSON.stringify(name)}`);
+    this.#writer = new CounterWriter(connection, stored);
   }
 
   /**
@@ -59,10 +59,10 @@ export class Counter {
    */
   async add(amount: bigint | number = 1n): Promise<bigint> {
     const checked = toInt64(amount, 'amount');
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ amount: checked, resolve, reject });
-      if (!this.#isBusy) void this.#drain();
-    });
+    const sum = await this.#write({ kind: 'add', amount: checked });
+    if (sum !== undefined) return sum;
+    const { title } = this.#writer.stored;
+    throw new ConflictError(`${title}: adding ${checked} would overflow 64 bits; nothing was added`);
   }
 
   /**
@@ -72,7 +72,7 @@ export class Counter {
    * @throws UnavailableError if etcd is unreachable
    */
   async get(): Promise<CounterState> {
-    return this.#stored.read();
+    return this.#withWriter(({ stored }) => stored.read());
   }
 
   /**
@@ -83,9 +83,7 @@ export class Counter {
    */
   async compareAndSet(expected: bigint | number, value: bigint | number): Promise<boolean> {
     const [from, to] = [toInt64(expected, 'expected'), toInt64(value, 'value')];
-    return withStoreTimeout(this.#connection, `${this.#stored.title}: compareAndSet`, (wait) =>
-      this.#stored.replace((current) => (current === from ? to : undefined), wait),
-    );
+    return (await this.#write({ kind: 'compareAndSet', expected: from, value: to })) !== undefined;
   }
 
   /**
@@ -94,14 +92,13 @@ export class Counter {
    * @throws the same errors as `add`
    */
   async set(value: bigint | number): Promise<void> {
-    const checked = toInt64(value, 'value');
-    const what = `${this.#stored.title}: set`;
-    return withStoreTimeout(this.#connection, what, (wait) => this.#stored.overwrite(checked, wait));
+    await this.#write({ kind: 'set', value: toInt64(value, 'value') });
   }
 
   /**
-   * Yields the current value, then each new value in order. If etcd compacts changes before they are
-   * delivered, only the latest of them is yielded. The iterator keeps waiting while etcd is unreachable.
+   * Yields the current value, then each new value in order. Changes that share a transaction produce one
+   * value. If etcd compacts changes before they are delivered, only the latest of them is yielded. The
+   * iterator keeps waiting while etcd is unreachable.
    *
    * @throws the signal's reason if it aborts
    * @throws ConflictError if the stored value is not a number
@@ -110,7 +107,7 @@ export class Counter {
   async *observe(
     options: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<CounterState, void, undefined> {
-    const { key, title } = this.#stored;
+    const { key, title } = this.#writer.stored;
     let last: bigint | undefined;
     for await (const { kvs, revision } of observe(this.#connection, key, options, `${title}: observe`)) {
       const value = readNumber(kvs[0], title);
@@ -120,34 +117,15 @@ export class Counter {
     }
   }
 
-  async #drain(): Promise<void> {
-    this.#isBusy = true;
-    await Promise.resolve(); // let other additions from this tick join the batch
-    while (this.#waiting.length > 0) {
-      const additions = this.#waiting.splice(0);
-      try {
-        await this.#addAll(additions);
-      } catch (error) {
-        for (const { reject } of additions) reject(error);
-      }
-    }
-    this.#isBusy = false;
+  #write(change: Change): Promise<bigint | undefined> {
+    return this.#withWriter((writer) => writer.write(change));
   }
 
-  /** Applies the additions in order, in one transaction. Skips any that would overflow 64 bits. */
-  async #addAll(additions: readonly Addition[]): Promise<void> {
-    let sums: readonly (bigint | undefined)[] = [];
-    const next = (value: bigint): bigint | undefined => {
-      let sum = value;
-      sums = additions.map(({ amount }) => (isInRange(sum + amount) ? (sum += amount) : undefined));
-      return sums.every((each) => each === undefined) ? undefined : sum;
-    };
-    const { title } = this.#stored;
-    await withStoreTimeout(this.#connection, `${title}: add`, (wait) => this.#stored.replace(next, wait));
-    additions.forEach(({ amount, resolve, reject }, i) => {
-      const sum = sums[i];
-      if (sum !== undefined) resolve(sum);
-      else reject(new ConflictError(`${title}: adding ${amount} would overflow 64 bits; nothing was added`));
-    });
+  #withWriter<T>(work: (writer: CounterWriter) => Promise<T>): Promise<T> {
+    return counterWriters(this.#connection).use(
+      this.#writer.stored.key,
+      () => this.#writer,
+      (shared) => work((this.#writer = shared)),
+    );
   }
 }

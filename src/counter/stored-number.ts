@@ -3,7 +3,7 @@ import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { compare, get, put } from '../store/model/operations.js';
 import { kvsOf } from '../store/model/results.js';
 import type { KeyValue } from '../store/model/results.js';
-import { type BackoffPolicy, retry } from '../store/request/retry.js';
+import { type BackoffPolicy, retry, tryAgain } from '../store/request/retry.js';
 import type { Wait } from '../base/wait.js';
 import { readNumber } from './number-value.js';
 
@@ -56,15 +56,16 @@ export class StoredNumber {
    */
   async replace(next: Next, wait: Wait): Promise<boolean> {
     let conflicts = 0;
-    return retry(this.#connection.runtime, () => this.#attempt(next, wait.signal), {
-      signal: wait.signal,
-      backoff: updateBackoff,
-      shouldRetry: (error) => {
-        if (error !== conflict) return false;
-        wait.waitReason = `; conflicts with concurrent updates: ${++conflicts}`;
-        return !wait.signal.aborted;
-      },
-    });
+    const { signal } = wait;
+    const attempt = async (): Promise<boolean> => {
+      // The first try uses the cached value, which may simply be old. Its failure does not indicate
+      // contention, so the second try follows without a backoff.
+      const isReplaced = (await this.#try(next, signal)) ?? (await this.#try(next, signal));
+      if (isReplaced !== undefined) return isReplaced;
+      wait.waitReason = `; conflicts with concurrent updates: ${++conflicts}`;
+      throw tryAgain;
+    };
+    return retry(this.#connection.runtime, attempt, { signal, backoff: updateBackoff });
   }
 
   /** Writes a value unconditionally. */
@@ -75,14 +76,6 @@ export class StoredNumber {
       wait.signal,
     );
     this.#cached = { value, modRevision: result.revision };
-  }
-
-  async #attempt(next: Next, signal: AbortSignal): Promise<boolean> {
-    // The first try uses the cached value, which may simply be old. Its failure does not indicate contention,
-    // so the second try follows without a backoff.
-    const isReplaced = (await this.#try(next, signal)) ?? (await this.#try(next, signal));
-    if (isReplaced === undefined) throw conflict;
-    return isReplaced;
   }
 
   /** @returns undefined if another client changed the value first, in which case `#cached` is up to date */
@@ -126,6 +119,3 @@ export class StoredNumber {
     return known;
   }
 }
-
-/** Thrown to retry with the current value. */
-const conflict = new Error('the value was changed concurrently');

@@ -42,6 +42,8 @@ const maxPerMs = 7 * 24 * 3_600_000;
 const parts = 5;
 /** The minimum extra lifetime of a block's lease, which lets the next block reuse the lease. */
 const minSpareMs = 1_000;
+/** The minimum lifetime of an estimate of demand, because a fifth of the window may be less than a request. */
+const minEstimateMs = 1_000;
 
 /** An admitted ticket whose lease outlives this process. */
 interface LeasedTicket {
@@ -123,6 +125,8 @@ export class TokenSupply {
   #block: Block | undefined;
   /** The expected demand during the next block, estimated from the previous block. */
   #expected = 0;
+  /** When the estimate expires. An occasional call would otherwise reserve tokens that it never uses. */
+  #expectedUntil = 0;
   #lease: BlockLease | undefined;
   /** The wait reason shown while the rate limit is exhausted. */
   readonly #exhaustedReason: string;
@@ -144,8 +148,13 @@ export class TokenSupply {
    */
   async take(count: number, wait: Wait): Promise<void> {
     wait.ended.throwIfAborted();
-    if (this.#waiters.isEmpty && this.#use(count)) return;
+    if (this.takeReserved(count)) return;
     await this.#enqueue({ count, wait, onRetry: undefined }, () => this.#use(count));
+  }
+
+  /** Takes tokens if that needs no request and no other call is waiting. */
+  takeReserved(count: number): boolean {
+    return this.#waiters.isEmpty && this.#use(count);
   }
 
   /**
@@ -258,7 +267,8 @@ export class TokenSupply {
   async #takeBlock(atLeast: number, signal: Cancellation): Promise<void> {
     let wanted = 0;
     this.#waiters.forEach(({ count }) => (wanted += count));
-    const count = Math.max(atLeast, Math.min(this.#share, Math.max(wanted, this.#expected)));
+    const expected = this.#connection.runtime.now() <= this.#expectedUntil ? this.#expected : 0;
+    const count = Math.max(atLeast, Math.min(this.#share, Math.max(wanted, expected)));
     const session = await raceSignal(this.#connection.session(), signal);
     const ticket = await takeTicket(this.#request(session, count), { signal, retriesUnavailable: true });
     this.#waiters.forEach(({ wait }) => (wait.waitReason = this.#exhaustedReason)); // replace any earlier transient error
@@ -371,6 +381,7 @@ export class TokenSupply {
     this.#block = undefined;
     const issued = block.used + block.reserved;
     this.#expected = block.left === 0 ? 2 * issued : issued;
+    this.#expectedUntil = this.#connection.runtime.now() + Math.max(minEstimateMs, this.#rate.perMs / parts);
     if (block.reserved === 0) this.#retire(block);
     else this.#later(block.validMs - this.#ageOf(block), () => this.#retire(block));
   }

@@ -6,6 +6,7 @@ import type { ClientContext } from '../hold/client-context.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../hold/exactly-once.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
 import type { Hold } from '../hold/hold.js';
+import { perConnection } from '../hold/per-connection.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { encodeTicket } from '../line/ticket-value.js';
 import { compare, put } from '../store/model/operations.js';
@@ -58,6 +59,9 @@ export interface FlowJob<Input> extends FlowOptions {
   readonly value: Input;
 }
 
+/** The object that serves the pending `receive` calls, by queue and options. */
+const receivers = perConnection<Queue>();
+
 /**
  * A job queue with workers in any number of processes. Each job runs on one worker at a time until a worker
  * completes it.
@@ -77,8 +81,8 @@ export interface FlowJob<Input> extends FlowOptions {
  * Not guaranteed: that a job runs only once. Protect its writes with `delivery.guard()` or its
  * `fencingToken`.
  *
- * Use one `Queue` object per queue in each process, so that its jobs keep their order and its `receive` calls
- * share requests.
+ * Within one Conclave, concurrent `enqueue` calls share requests even if they use different `Queue` objects.
+ * So do `receive` calls, if their objects have equal options and the same schema object.
  *
  * @typeParam T the type of the job values, as in `Queue<Mail>`, or the schema that validates them, as in
  *   `Queue<typeof mailSchema>`. A function that is generic in `Value` should accept a
@@ -197,9 +201,18 @@ export class Queue<T = unknown> {
    * @throws AuthError
    */
   async receive(options: WaitOptions = {}): Promise<Delivery<OutputOf<T>>> {
-    const delivery = await this.#receive(options, undefined);
-    delivery.begin();
-    return delivery;
+    const { schema, ...settings } = this.#options;
+    return receivers(this.#connection).use(
+      JSON.stringify([this.#context.layout.prefix, settings]),
+      () => this as Queue,
+      async (shared) => {
+        const receiver = shared.#options.schema === schema ? (shared as Queue<T>) : this;
+        const delivery = await receiver.#receive(options, undefined);
+        this.#groups.isWorker = true;
+        delivery.begin();
+        return delivery;
+      },
+    );
   }
 
   /**
@@ -379,14 +392,14 @@ export class Queue<T = unknown> {
 
   /**
    * Pauses the queue. Once this resolves, no process claims a job until `resume` is called. Running jobs
-   * continue.
+   * continue. Within one Conclave, `pause` and `resume` take effect in call order.
    *
    * @throws the same errors as `enqueue`
    */
   async pause(): Promise<void> {
     const { holder, runtime } = this.#connection.options;
     const { paused } = this.#context.layout;
-    await this.#withStoreTimeout('pause', (signal) =>
+    await this.#writePaused('pause', (signal) =>
       commitExactlyOnceAcrossSessions(
         this.#connection,
         {
@@ -405,7 +418,7 @@ export class Queue<T = unknown> {
    */
   async resume(): Promise<void> {
     const { store } = this.#connection;
-    await this.#withStoreTimeout('resume', async (signal) => {
+    await this.#writePaused('resume', async (signal) => {
       const { kvs } = await store.get(this.#context.layout.paused, { signal });
       if (kvs[0]) await removeExactlyOnce(this.#connection, kvs[0], signal);
     });
@@ -554,9 +567,11 @@ export class Queue<T = unknown> {
     return queueEvents(this.#context, options.signal);
   }
 
-  #withStoreTimeout<Done>(what: string, work: (signal: AbortSignal) => Promise<Done>): Promise<Done> {
-    const title = `${this.#context.layout.title}: ${what}`;
-    return withStoreTimeout(this.#connection, title, ({ signal }) => work(signal));
+  async #writePaused(what: string, write: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
+    const { title, paused } = this.#context.layout;
+    await withStoreTimeout(this.#connection, `${title}: ${what}`, ({ signal }) =>
+      this.#connection.callOrder.run(paused, signal, () => write(signal)),
+    );
   }
 
   /**

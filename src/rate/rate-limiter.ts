@@ -2,14 +2,18 @@ import { linePrefix } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { checkOptions, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
-import { checkRate, type Rate, TokenSupply } from '../hold/token-supply.js';
-import { withStoreTimeout } from '../hold/with-store-timeout.js';
+import { keepRecent, type PerConnection, perConnection } from '../hold/per-connection.js';
+import { checkRate, type Rate } from '../hold/token-supply.js';
 import { withWait } from '../hold/with-wait.js';
+import { TokenSource } from './token-source.js';
 
 export interface TakeOptions extends WaitOptions {
   /** The number of tokens to take. Either all of them are taken or none. @default 1 */
   readonly tokens?: number;
 }
+
+/** @internal The sources, by rate and key prefix. */
+export const tokenSources: PerConnection<TokenSource> = perConnection(keepRecent);
 
 /**
  * A distributed rate limiter, shared by every process that uses the same name. Each operation takes a token,
@@ -28,14 +32,15 @@ export interface TakeOptions extends WaitOptions {
  * The rate is not stored in etcd, so configure the same rate in every client. While the rates differ, each
  * client enforces its own.
  *
- * Use one `RateLimiter` object per name in each process, because only calls on the same object share reserved
- * blocks.
+ * Within one Conclave, the objects with the same name and rate share their reserved tokens and their requests.
  */
 export class RateLimiter {
   readonly #connection: ClientContext;
   readonly #title: string;
   readonly #max: number;
-  readonly #supply: TokenSupply;
+  readonly #sourceName: string;
+  /** The source that this object last used. It keeps its tokens if the connection forgets the name. */
+  #source: TokenSource;
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or rate */
   constructor(connection: ClientContext, name: string, rate: Rate) {
@@ -45,7 +50,8 @@ export class RateLimiter {
     this.#connection = connection;
     this.#title = title;
     this.#max = max;
-    this.#supply = new TokenSupply(connection, { max, perMs }, { prefix, title });
+    this.#sourceName = `${max} ${perMs} ${prefix}`;
+    this.#source = new TokenSource(connection, { max, perMs }, { prefix, title });
   }
 
   /**
@@ -58,13 +64,14 @@ export class RateLimiter {
    */
   async take(options: TakeOptions = {}): Promise<void> {
     const { tokens, ...wait } = this.#checked(options, ['tokens', 'timeoutMs', 'signal']);
-    if (wait.timeoutMs !== 0)
-      return withWait(this.#connection, wait, this.#title, (call) => this.#supply.take(tokens, call));
-    return withWait(this.#connection, wait, this.#title, async (call) => {
-      if (await this.#supply.tryToTake(tokens, call)) return;
-      call.waitReason = '; the rate limit is exhausted';
-      throw call.timeout();
-    });
+    return this.#withSource(({ supply }) =>
+      withWait(this.#connection, wait, this.#title, async (call) => {
+        if (!call.immediate) return supply.take(tokens, call);
+        if (await supply.tryToTake(tokens, call)) return;
+        call.waitReason = '; the rate limit is exhausted';
+        throw call.timeout();
+      }),
+    );
   }
 
   /**
@@ -75,7 +82,15 @@ export class RateLimiter {
    */
   async tryTake(options: Pick<TakeOptions, 'tokens'> = {}): Promise<boolean> {
     const { tokens } = this.#checked(options, ['tokens']);
-    return withStoreTimeout(this.#connection, this.#title, (wait) => this.#supply.tryToTake(tokens, wait));
+    return this.#withSource((source) => source.tryTake(tokens));
+  }
+
+  #withSource<T>(work: (source: TokenSource) => Promise<T>): Promise<T> {
+    return tokenSources(this.#connection).use(
+      this.#sourceName,
+      () => this.#source,
+      (shared) => work((this.#source = shared)),
+    );
   }
 
   #checked<Options extends Pick<TakeOptions, 'tokens'>>(

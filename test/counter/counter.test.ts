@@ -1,5 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave } from '../../src/index.js';
+import { counterWriters } from '../../src/counter/counter.js';
+import { keepRecent } from '../../src/hold/per-connection.js';
+import { Primitives } from '../../src/primitives.js';
+import type { Conclave, Counter } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
 import { fates } from '../lock/lines.js';
 import { outcome } from '../lock/observe.js';
@@ -61,6 +64,103 @@ describe('a counter', () => {
       );
     };
     expect(await cost(world, client, adds)).toBeLessThanOrEqual(2);
+  });
+
+  it('shares its transactions and its cached value with other objects of the same name #counter-shared', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    await client.counter('c').add();
+    const adds = async (): Promise<void> => {
+      const sums = await world.run(Promise.all(Array.from({ length: 50 }, () => client.counter('c').add())));
+      expect(sums).toEqual(Array.from({ length: 50 }, (_, i) => BigInt(i + 2)));
+    };
+    expect(await cost(world, client, adds)).toBe(1);
+  });
+
+  it('is forgotten when idle, but an object that is kept still needs one round trip', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    const kept = client.counter('c');
+    await kept.add();
+    await Promise.all(Array.from({ length: 300 }, (_, i) => client.counter(`idle-${i}`).get()));
+    expect(counterWriters(Primitives.connectionOf(client)).size).toBe(keepRecent.maxIdle);
+    expect(await cost(world, client, () => kept.add())).toBe(1);
+  });
+
+  it('keeps working when a Conclave from withSession that used it closes #counter-child', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    const child = await client.withSession();
+    await child.counter('c').add();
+    await child.close();
+    expect(await client.counter('c').add()).toBe(2n);
+    expect(await outcome(child.counter('c').add())).toMatchObject({ code: 'CLOSED' });
+  });
+
+  // guarantees.md: counter-order
+  it('applies changes that are not awaited in call order, even if a request is delayed', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    const counter = (): Counter => client.counter('c');
+    world.delayRequest(client, { method: 'txn', where: isWrite, ms: 100 });
+    const first = counter().set(10);
+    await world.settle();
+    const rest = [
+      counter().add(),
+      counter().set(20),
+      counter().compareAndSet(11, 0),
+      counter().compareAndSet(20, 30),
+      counter().add(),
+    ];
+    const results = await world.run(Promise.all([first, ...rest]));
+    expect(results).toEqual([undefined, 11n, undefined, false, true, 31n]);
+    expect(await stored(world)).toBe('31');
+  });
+
+  it('is repaired by set, even if an earlier addition in the same batch fails #counter-repair', async () => {
+    await using world = await World.open();
+    const counter = (await stage(world)).counter('c');
+    await world.store.put(key, 'text');
+    const results = await Promise.all([counter.add(), counter.set(5), counter.add()].map(outcome));
+    expect(results).toEqual([expect.objectContaining({ code: 'CONFLICT' }), undefined, 6n]);
+  });
+
+  it('restarts at 0 after its key is deleted', async () => {
+    await using world = await World.open();
+    const counter = (await stage(world)).counter('c');
+    await counter.add(7);
+    await world.store.remove(key);
+    expect([await counter.compareAndSet(7, 8), await counter.add()]).toEqual([false, 1n]);
+  });
+
+  it('reports the addition in flight at close, and rejects the changes behind it', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    const counter = client.counter('c');
+    await counter.add();
+    world.latency(client, { replyMs: 100 });
+    const inFlight = counter.add();
+    await world.settle();
+    const behind = [counter.add(), counter.set(9)].map(outcome);
+    await world.run(client.close());
+    expect(await inFlight).toBe(2n);
+    expect(await Promise.all(behind)).toMatchObject([{ code: 'CLOSED' }, { code: 'CLOSED' }]);
+    expect(await stored(world)).toBe('2');
+  });
+
+  it('rejects with UnavailableError if it times out during a conflict #counter-contended', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    const counter = client.counter('c');
+    await counter.add();
+    world.latency(client, { requestMs: 450, replyMs: 450 }); // the timeout falls within the sixth transaction
+    await world.store.put(key, '100');
+    const adding = outcome(counter.add());
+    for (let i = 0; i < 30; i++) {
+      await world.advance(200);
+      await world.store.put(key, '100');
+    }
+    expect(await world.run(adding)).toMatchObject({ code: 'UNAVAILABLE' });
   });
 
   it('needs one extra round trip and no backoff after another process changed it #counter-1', async () => {

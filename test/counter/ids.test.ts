@@ -1,4 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { idPools } from '../../src/counter/ids.js';
+import { keepRecent } from '../../src/hold/per-connection.js';
+import { Primitives } from '../../src/primitives.js';
 import type { Conclave, Ids } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
 import { fates } from '../lock/lines.js';
@@ -48,6 +51,39 @@ describe('ids', () => {
     expect([grants(world, client), await stored(world)]).toEqual([2, '21']);
     world.partition(client);
     expect(await take(ids, 15)).toEqual(upTo(15, 6));
+  });
+
+  it('come from the same block if each call creates an object #ids-shared', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    const taken = await world.run(Promise.all(upTo(20).map(() => client.ids('i').next())));
+    await world.advance(60_000);
+    taken.push(await client.ids('i').next());
+    expect([taken, grants(world, client)]).toEqual([upTo(21), 1]);
+  });
+
+  it('keep increasing for an object whose name was forgotten while idle #ids-forgotten', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    world.allowKeys('conclave/ids/');
+    const forgetAll = (): Promise<unknown> =>
+      world.run(Promise.all(upTo(keepRecent.maxIdle).map((i) => client.ids(`idle-${i}`).next())));
+    const [early, late] = [client.ids('i'), client.ids('i')];
+    expect(await early.next()).toBe(1n);
+    await forgetAll();
+    expect(idPools(Primitives.connectionOf(client)).size).toBe(keepRecent.maxIdle);
+    expect(await late.next()).toBe(101n);
+    await forgetAll();
+    expect([await early.next(), await late.next()]).toEqual([2n, 102n]);
+  });
+
+  it('keep increasing after their key is deleted, which restores the key #ids-floor', async () => {
+    await using world = await World.open();
+    const ids = (await stage(world)).ids('i', { block: 10 });
+    await ids.next();
+    await world.store.remove(key);
+    expect(await take(ids, 10)).toEqual(upTo(10, 2));
+    expect(await stored(world)).toBe('21');
   });
 
   it('are unique across processes and increase within each process #counter-4', async () => {

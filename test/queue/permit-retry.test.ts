@@ -1,4 +1,6 @@
 import { expect, it } from 'vitest';
+import { QueueLayout } from '../../src/queue/model/keys.js';
+import { prefix } from '../../src/store/model/operations.js';
 import { World } from '../../src/testing/index.js';
 
 it('a receive that waits for a permit continues in a new session after losing its own #queue-permit-retry', async () => {
@@ -18,4 +20,16 @@ it('a receive that waits for a permit continues in a new session after losing it
   await world.run(first.ack());
 
   expect(await world.run(waiting)).toMatchObject({ value: 2 });
+});
+
+it('continues to receive in a single session after its permit is deleted #permit-deleted', async () => {
+  await using world = await World.open();
+  world.allowKeys('conclave/queue/');
+  const queue = (await (await world.client()).withSession()).queue<number>('q', { maxRunning: 1 });
+  const receiving = queue.receive();
+  await world.settle();
+  await world.store.remove(prefix(new QueueLayout('conclave', 'q').permits));
+  await world.advance(10_000);
+  await queue.enqueue(1);
+  expect((await world.run(receiving)).value).toBe(1);
 });

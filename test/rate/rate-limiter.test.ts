@@ -1,5 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import { keepRecent } from '../../src/hold/per-connection.js';
+import { Primitives } from '../../src/primitives.js';
+import { tokenSources } from '../../src/rate/rate-limiter.js';
 import { type Conclave, ClosedError, type Rate, WaitTimeoutError } from '../../src/index.js';
+import { prefix } from '../../src/store/model/operations.js';
 import { World } from '../../src/testing/index.js';
 
 const rate: Rate = { max: 10, perMs: 1_000 };
@@ -124,6 +128,67 @@ describe('a rate limiter', () => {
     const tries = Array.from({ length: 12 }, () => limiter.tryTake());
     const taken = await world.run(Promise.all(tries));
     expect(taken.filter(Boolean)).toHaveLength(10);
+  });
+
+  it('shares tickets among concurrent calls on separate objects #rate-shared', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    for (const method of ['take', 'tryTake'] as const) {
+      const calls = Array.from({ length: 20 }, () =>
+        client.rateLimiter(method, { max: 100, perMs: 1_000 })[method](),
+      );
+      expect(await world.run(Promise.all<unknown>(calls))).not.toContain(false);
+      expect((await world.store.get(prefix(`conclave/rate/${method}/`))).count).toBeLessThanOrEqual(2);
+    }
+  });
+
+  it('refuses many concurrent tryTake calls with few requests #rate-refusals', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const limiter = client.rateLimiter('api', rate);
+    await limiter.take({ tokens: 7 });
+    const before = world.calls(client).length;
+    const tries = [4, ...Array.from({ length: 99 }, () => 1)].map((tokens) => limiter.tryTake({ tokens }));
+    const taken = await world.run(Promise.all(tries));
+    expect(taken.flatMap((isTaken, i) => (isTaken ? i : []))).toEqual([1, 2, 3]);
+    expect(world.calls(client).length - before).toBeLessThan(20);
+  });
+
+  it('enforces the rate of each object if the rates of one name differ #rate-own', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    await client.rateLimiter('api', rate).take();
+    expect(await client.rateLimiter('api', { ...rate, max: 1 }).tryTake()).toBe(false);
+  });
+
+  it('reserves no spare tokens for occasional calls #rate-occasional', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const limit = { max: 10, perMs: 10_000 };
+    await client.rateLimiter('api', limit).take();
+    await world.advance(3_000);
+    await client.rateLimiter('api', limit).take();
+    expect(await client.rateLimiter('api', limit).tryTake({ tokens: 8 })).toBe(true);
+  });
+
+  it('is forgotten when idle', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const signal = AbortSignal.abort();
+    await Promise.allSettled(
+      Array.from({ length: 300 }, (_, i) => client.rateLimiter(`${i}`, rate).take({ signal })),
+    );
+    expect(tokenSources(Primitives.connectionOf(client)).size).toBe(keepRecent.maxIdle);
+  });
+
+  it('serves a waiter whose ticket was deleted', async () => {
+    await using world = await World.open();
+    const limiter = (await world.client()).rateLimiter('api', { max: 1, perMs: 1_000 });
+    await limiter.take();
+    const waiting = limiter.take();
+    await world.settle();
+    await world.store.remove(prefix('conclave/rate/'));
+    await expect(world.run(waiting)).resolves.toBeUndefined();
   });
 
   it('does not block callers behind a large request that timed out', async () => {

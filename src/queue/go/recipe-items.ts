@@ -4,7 +4,7 @@ import { Wait, type WaitOptions } from '../../base/wait.js';
 import { compare, type KeyRange, prefix, remove } from '../../store/model/operations.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { KeyValue } from '../../store/model/results.js';
-import { isUnavailable, retry } from '../../store/request/retry.js';
+import { isUnavailable, retry, tryAgain } from '../../store/request/retry.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import type { ClientContext } from '../../hold/client-context.js';
 import { type ExactlyOnceParts, commitExactlyOnceAcrossSessions } from '../../hold/exactly-once.js';
@@ -42,7 +42,7 @@ export class RecipeItems {
   /**
    * Enqueues an item exactly once.
    *
-   * @param attempt tries one key. If it resolves with false, the key was in use and it is called shouldRetry.
+   * @param attempt tries one key. If it resolves with false, the key was in use and it is called again.
    */
   async add(attempt: (wait: Wait) => Promise<boolean>): Promise<void> {
     return withStoreTimeout(this.#connection, `${this.title}: enqueue`, (wait) =>
@@ -77,10 +77,9 @@ export class RecipeItems {
 
   async #tryKeys(attempt: (wait: Wait) => Promise<boolean>, wait: Wait): Promise<void> {
     const tryOnce = async (): Promise<void> => {
-      if (!(await attempt(wait))) throw keyInUse;
+      if (!(await attempt(wait))) throw tryAgain;
     };
-    const shouldRetry = (error: unknown): boolean => error === keyInUse;
-    return retry(this.#connection.runtime, tryOnce, { signal: wait.signal, shouldRetry });
+    return retry(this.#connection.runtime, tryOnce, { signal: wait.signal });
   }
 
   /** Runs the calls in this process in call order, so that they do not compete for the same key. */
@@ -162,6 +161,3 @@ export class RecipeItems {
     return result;
   }
 }
-
-/** Thrown to retry with another key. */
-const keyInUse = new Error('the key is already in use');

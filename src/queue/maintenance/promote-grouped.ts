@@ -1,4 +1,5 @@
 import { toText } from '../../base/bytes.js';
+import { perConnection } from '../../hold/per-connection.js';
 import { get, prefix, txn } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { transition } from '../model/transition.js';
@@ -12,6 +13,15 @@ const maxPromoted = 16;
 /** The number of consecutive conflicts after which the rest is left to the next call. */
 const maxConflicts = 5;
 
+/** The filling of one group, which the `Queue` objects that count the same slots share. */
+interface Filling {
+  isRunning: boolean;
+  /** True if the group must be checked again. */
+  isDue: boolean;
+}
+
+const fillings = perConnection<Filling>();
+
 /**
  * Makes the waiting jobs of a group ready while the group has free slots. A process does this after it has
  * enqueued a job of a group or freed a slot, and maintenance does it in case that process is lost first.
@@ -24,8 +34,6 @@ export class GroupPromotion {
   isWorker = false;
   readonly #context: QueueContext;
   readonly #concurrency: number;
-  /** The groups that are being filled. The value is true if the group must be checked again. */
-  readonly #inFlight = new Map<string, boolean>();
 
   /** @param concurrency the number of slots per group */
   constructor(context: QueueContext, concurrency: number) {
@@ -35,21 +43,27 @@ export class GroupPromotion {
 
   /** Fills a group's slots in the background. All calls during a check share one further check. */
   promote(group: string | undefined): void {
-    const { connection } = this.#context;
+    const { connection, layout } = this.#context;
     if (group === undefined || connection.closing.aborted) return;
-    const isInFlight = this.#inFlight.has(group);
-    this.#inFlight.set(group, true);
-    if (!isInFlight) void connection.track(this.#promote(group));
+    void fillings(connection).use(
+      JSON.stringify([layout.prefix, group, this.#concurrency, this.isWorker]),
+      () => ({ isRunning: false, isDue: false }),
+      async (filling) => {
+        filling.isDue = true;
+        if (!filling.isRunning) await connection.track(this.#promote(group, filling));
+      },
+    );
   }
 
   /** Never rejects: maintenance retries after a failure. */
-  async #promote(group: string): Promise<void> {
+  async #promote(group: string, filling: Filling): Promise<void> {
     const search = new Search(this.#context.connection.store, this.#context.layout.group(group));
-    while (this.#inFlight.get(group)) {
-      this.#inFlight.set(group, false);
+    filling.isRunning = true;
+    while (filling.isDue) {
+      filling.isDue = false;
       await this.#fill(group, search, this.#context.connection.closing).catch(() => {});
     }
-    this.#inFlight.delete(group);
+    filling.isRunning = false;
   }
 
   async #fill(group: string, search: Search, signal: AbortSignal): Promise<void> {

@@ -6,6 +6,7 @@ import { isWaiting } from '../model/location.js';
 import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from '../model/options.js';
 import { maxValueBytes, snapshotValue } from '../model/prepare-job.js';
 import { rewriteWaiting } from '../model/rewrite.js';
+import { writeInOrder } from '../model/write-in-order.js';
 
 /** The properties of a waiting job that `Queue.change` can update. Omitted properties are kept. */
 export interface JobChange<Input = unknown> extends Pick<EnqueueOptions, 'runAt' | 'delayMs'> {
@@ -33,22 +34,29 @@ export async function changeJob(
     what,
   );
   const { priority } = rest;
-  const snapshot =
-    value === undefined ? undefined : await snapshotValue(options, value, maxValueBytes, `${what}: value`);
-  const update = { ...(snapshot && { value: snapshot.value }), ...(priority !== undefined && { priority }) };
-  const rewrite = {
-    cause: 'change',
-    runAt,
-    delayMs,
-    ...(Object.keys(update).length > 0 && { update }),
-  } as const;
-  return withStoreTimeout(connection, what, async ({ signal }) => {
-    while (true) {
-      const { location, revision } = await locate(context, id, { signal });
-      if (!isWaiting(location) || !location.body || location.modRevision === 0n) return undefined;
-      const routing = { ...location.routing, ...update };
-      const groups = await rewriteWaiting(context, { location, revision }, { ...rewrite, routing }, signal);
-      if (groups) return groups;
-    }
+  const key = layout.job(id);
+  const validating = Promise.resolve(
+    value === undefined ? undefined : snapshotValue(options, value, maxValueBytes, `${what}: value`),
+  );
+  return writeInOrder(connection, { key, validating }, (snapshot) => {
+    const update = {
+      ...(snapshot && { value: snapshot.value }),
+      ...(priority !== undefined && { priority }),
+    };
+    const rewrite = {
+      cause: 'change',
+      runAt,
+      delayMs,
+      ...(Object.keys(update).length > 0 && { update }),
+    } as const;
+    return withStoreTimeout(connection, what, async ({ signal }) => {
+      while (true) {
+        const { location, revision } = await locate(context, id, { signal });
+        if (!isWaiting(location) || !location.body || location.modRevision === 0n) return undefined;
+        const routing = { ...location.routing, ...update };
+        const groups = await rewriteWaiting(context, { location, revision }, { ...rewrite, routing }, signal);
+        if (groups) return groups;
+      }
+    });
   });
 }

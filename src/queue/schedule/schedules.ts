@@ -6,6 +6,7 @@ import { compare, prefix, put } from '../../store/model/operations.js';
 import { calendarOf, checkTiming, type Timing } from './calendar.js';
 import { snapshotValue } from '../model/prepare-job.js';
 import { type Backoff, encode } from '../model/records.js';
+import { writeInOrder } from '../model/write-in-order.js';
 import { type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
 import {
   type CatchUp,
@@ -77,11 +78,29 @@ export class Schedules {
   }
 
   async put(name: string, timing: Timing, value: unknown, options: ScheduleOptions): Promise<Schedule> {
-    return this.#put(name, await this.#definition(name, timing, value, options));
+    const { connection, layout } = this.#context;
+    const key = layout.schedule(name);
+    const validating = this.#definition(name, timing, value, options);
+    return writeInOrder(connection, { key, validating }, (definition) => this.#put(name, definition));
   }
 
   /** Replaces a set of schedules. Validates all definitions before any I/O. */
   async putSet(set: string, schedules: readonly NewSchedule<unknown>[]): Promise<readonly Schedule[]> {
+    const { connection, layout } = this.#context;
+    const validating = this.#definitions(set, schedules);
+    return writeInOrder(connection, { key: layout.schedules, validating }, async (definitions) => {
+      const stored: Schedule[] = [];
+      for (const [name, definition] of definitions) stored.push(await this.#put(name, definition));
+      for (const schedule of await this.list())
+        if (schedule.set === set && !definitions.has(schedule.name)) await this.remove(schedule.name);
+      return stored;
+    });
+  }
+
+  async #definitions(
+    set: string,
+    schedules: readonly NewSchedule<unknown>[],
+  ): Promise<ReadonlyMap<string, ScheduleDefinition>> {
     const { layout } = this.#context;
     if (typeof set !== 'string' || set === '')
       throw new TypeError(
@@ -99,11 +118,7 @@ export class Schedules {
         );
       definitions.set(name, { ...(await this.#definition(name, when, value, options)), set });
     }
-    const stored: Schedule[] = [];
-    for (const [name, definition] of definitions) stored.push(await this.#put(name, definition));
-    for (const schedule of await this.list())
-      if (schedule.set === set && !definitions.has(schedule.name)) await this.remove(schedule.name);
-    return stored;
+    return definitions;
   }
 
   async #put(name: string, definition: ScheduleDefinition): Promise<Schedule> {
@@ -132,10 +147,12 @@ export class Schedules {
   async remove(name: string): Promise<boolean> {
     const { connection, layout } = this.#context;
     const key = layout.schedule(name); // validates the name before any I/O
-    return this.#withStoreTimeout('unschedule', async (signal) => {
-      const { kvs } = await connection.store.get(key, { signal });
-      return kvs[0] ? removeExactlyOnce(connection, kvs[0], signal) : false;
-    });
+    return connection.callOrder.run(key, connection.closing, () =>
+      this.#withStoreTimeout('unschedule', async (signal) => {
+        const { kvs } = await connection.store.get(key, { signal });
+        return kvs[0] ? removeExactlyOnce(connection, kvs[0], signal) : false;
+      }),
+    );
   }
 
   async list(): Promise<readonly Schedule[]> {

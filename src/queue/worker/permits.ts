@@ -55,9 +55,8 @@ export class Permits {
       try {
         return await receive(await this.#acquireWithRetries(call));
       } catch (error) {
-        // The permit was lost with its session, and the next session can acquire another.
-        const isLost = error === permitLost && !this.#context.connection.isForOneSession;
-        if (!isLost && error !== permitSpare) throw error;
+        // If the permit was lost with a session that cannot be replaced, the next acquisition reports that.
+        if (error !== permitLost && error !== permitSpare) throw error;
       } finally {
         this.#ahead--;
         this.#admit();

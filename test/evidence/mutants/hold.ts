@@ -9,6 +9,20 @@ export const holdMutants: readonly Mutant[] = [
     test: 'lock-80',
   },
   {
+    name: 'shared state: a child connection uses the state of another connection',
+    file: 'src/hold/per-connection.ts',
+    find: '  return (connection) => {',
+    replace: '  return ({ store: connection }) => {',
+    test: 'counter-child',
+  },
+  {
+    name: 'rate: an old estimate reserves spare tokens',
+    file: 'src/hold/token-supply.ts',
+    find: 'now() <= this.#expectedUntil',
+    replace: 'now() < Infinity',
+    test: 'rate-occasional',
+  },
+  {
     name: 'tryAcquire waits in the local queue',
     file: 'src/hold/acquirer.ts',
     find: 'queue.tryToEnter(wait.ended)',

@@ -1,4 +1,5 @@
 import { barrierMutants } from './barrier.js';
+import { baseMutants } from './base.js';
 import { configMutants } from './config.js';
 import { counterMutants } from './counter.js';
 import { electionMutants } from './election.js';
@@ -11,6 +12,7 @@ import type { Mutant, SimulatedMutant, TestedMutant } from './mutant.js';
 import { nodeCronMutants } from './node-cron.js';
 import { outboxMutants } from './outbox.js';
 import { queueMutants } from './queue.js';
+import { rateMutants } from './rate.js';
 import { sessionMutants } from './session.js';
 import { shutdownMutants } from './shutdown.js';
 import { storeMutants } from './store.js';
@@ -31,6 +33,8 @@ export const mutants: readonly Mutant[] = [
   ...membershipMutants,
   ...configMutants,
   ...counterMutants,
+  ...rateMutants,
+  ...baseMutants,
   ...nodeCronMutants,
   ...outboxMutants,
   ...shutdownMutants,

@@ -1,0 +1,76 @@
+import { type Batched, Batcher } from '../base/batcher.js';
+import type { ClientContext } from '../hold/client-context.js';
+import { withStoreTimeout } from '../hold/with-store-timeout.js';
+import { isInRange } from './number-value.js';
+import type { StoredNumber } from './stored-number.js';
+
+/** One call that changes a counter. */
+export type Change =
+  | { readonly kind: 'add'; readonly amount: bigint }
+  | { readonly kind: 'set'; readonly value: bigint }
+  | { readonly kind: 'compareAndSet'; readonly expected: bigint; readonly value: bigint };
+
+/** The value after a change, or undefined if the change was skipped. */
+type Result = bigint | undefined;
+type Calls = readonly Batched<Change, Result>[];
+
+/** Applies the changes of one counter in call order, with one transaction for all that are pending. */
+export class CounterWriter {
+  readonly stored: StoredNumber;
+  readonly #connection: ClientContext;
+  readonly #batcher = new Batcher<Change, Result>((calls) => this.#serve(calls));
+
+  constructor(connection: ClientContext, stored: StoredNumber) {
+    this.#connection = connection;
+    this.stored = stored;
+  }
+
+  /** @returns the value after the change, or undefined if it would overflow or its comparison failed */
+  write(change: Change): Promise<Result> {
+    return this.#batcher.add(change);
+  }
+
+  /** A `set` must succeed even if the stored value is unreadable, so the calls before it commit separately. */
+  async #serve(calls: Calls): Promise<void> {
+    const firstSet = calls.findIndex(({ input }) => input.kind === 'set');
+    if (firstSet <= 0) return this.#commit(calls);
+    await this.#commit(calls.slice(0, firstSet));
+    await this.#commit(calls.slice(firstSet));
+  }
+
+  /** Settles the calls, and never rejects. */
+  async #commit(calls: Calls): Promise<void> {
+    const { stored } = this;
+    const kind = calls[0]?.input.kind;
+    let results: readonly Result[] = [];
+    const next = (before: bigint): Result => {
+      let value = before;
+      results = calls.map(({ input }) => {
+        const result = resultOf(input, value);
+        value = result ?? value;
+        return result;
+      });
+      return results.findLast((result) => result !== undefined);
+    };
+    try {
+      await withStoreTimeout<unknown>(this.#connection, `${stored.title}: ${kind}`, (wait) => {
+        const value = kind === 'set' ? next(0n) : undefined; // does not depend on the stored value
+        return value === undefined ? stored.replace(next, wait) : stored.overwrite(value, wait);
+      });
+      calls.forEach(({ resolve }, i) => resolve(results[i]));
+    } catch (error) {
+      for (const { reject } of calls) reject(error);
+    }
+  }
+}
+
+function resultOf(change: Change, value: bigint): Result {
+  switch (change.kind) {
+    case 'add':
+      return isInRange(value + change.amount) ? value + change.amount : undefined;
+    case 'set':
+      return change.value;
+    case 'compareAndSet':
+      return value === change.expected ? change.value : undefined;
+  }
+}

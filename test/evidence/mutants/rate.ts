@@ -1,0 +1,25 @@
+import type { Mutant } from './mutant.js';
+
+export const rateMutants: readonly Mutant[] = [
+  {
+    name: 'rate: each object has its own tokens',
+    file: 'src/rate/rate-limiter.ts',
+    find: 'work((this.#source = shared))',
+    replace: 'work(this.#source)',
+    test: 'rate-shared',
+  },
+  {
+    name: 'rate: objects with different rates share tokens',
+    file: 'src/rate/rate-limiter.ts',
+    find: '`${max} ${perMs} ${prefix}`',
+    replace: 'prefix',
+    test: 'rate-own',
+  },
+  {
+    name: 'rate: every refused attempt sends a request',
+    file: 'src/rate/token-source.ts',
+    find: 'tokens < tooMany && ',
+    replace: '',
+    test: 'rate-refusals',
+  },
+];

@@ -1,0 +1,113 @@
+import { describe, expect, it } from 'vitest';
+import type { Conclave, Queue, StandardSchema } from '../../src/index.js';
+import { World } from '../../src/testing/index.js';
+
+type Call = (queue: Queue<number>) => Promise<unknown>;
+
+const calls = 20;
+
+function schemaOf(validate: (value: unknown) => unknown): StandardSchema {
+  return {
+    '~standard': {
+      version: 1,
+      vendor: 'test',
+      validate: async (value) => ({ value: await validate(value) }),
+    },
+  };
+}
+
+async function stage(world: World): Promise<Conclave> {
+  world.allowKeys('conclave/queue/');
+  const client = await world.client();
+  await client.queue<number>('q').enqueue(0, { id: 'job' }); // opens the session
+  return client;
+}
+
+describe('concurrent calls on separate Queue objects', () => {
+  /** Returns the number of requests for concurrent calls, each on the object that `queueOf` returns. */
+  async function cost(
+    call: Call,
+    queueOf: (client: Conclave, kept: Queue<number>) => Queue<number>,
+  ): Promise<number> {
+    await using world = await World.open();
+    const client = await stage(world);
+    const kept = client.queue<number>('q');
+    await kept.enqueueAll(Array.from({ length: calls }, (_, value) => ({ value })));
+    const before = world.calls(client).length;
+    await world.run(Promise.all(Array.from({ length: calls }, () => call(queueOf(client, kept)))));
+    await world.settle();
+    return world.calls(client).length - before;
+  }
+
+  async function expectSameCost(call: Call): Promise<void> {
+    expect(await cost(call, (client) => client.queue<number>('q'))).toBe(await cost(call, (_, kept) => kept));
+  }
+
+  it('share the requests that enqueue jobs and fill their group #shared-promotion', () =>
+    expectSameCost((queue) => queue.enqueue(1, { group: 'g' })));
+
+  it('share the requests that receive jobs #shared-receive', () =>
+    expectSameCost((queue) => queue.receive()));
+
+  it('each apply their own schema #shared-receive-schema', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    await client.queue<number>('q').enqueue(1);
+    const receiving = ['a', 'b'].map((name) => client.queue('q', { schema: schemaOf(() => name) }).receive());
+    expect((await world.run(Promise.all(receiving))).map(({ value }) => value)).toEqual(['a', 'b']);
+  });
+
+  it('each apply their own options #shared-receive-options', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    await client.queue<number>('q').enqueueAll([{ value: 1 }, { value: 2 }]);
+    const receiving = [{}, { maxRunning: 1 }, { maxRunning: 1 }].map((options) =>
+      client.queue('q', options).receive({ timeoutMs: 1_000 }),
+    );
+    const results = await world.run(Promise.allSettled(receiving));
+    expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled', 'rejected']);
+  });
+});
+
+describe('calls that are not awaited', () => {
+  it('pause and resume a queue in call order #pause-order', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    const queue = (): Queue<number> => client.queue<number>('q');
+    await world.run(Promise.all([queue().pause(), queue().resume()]));
+    expect(await queue().inspect()).toMatchObject({ isPaused: false });
+    await world.run(Promise.all([queue().pause(), queue().resume(), queue().pause()]));
+    expect(await queue().inspect()).toMatchObject({ isPaused: true });
+  });
+
+  it('change a job in call order, even if validation ends in another order #change-order', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    let endValidation = (): void => {};
+    const slow = schemaOf(() => new Promise<void>((resolve) => (endValidation = resolve)));
+    const first = client.queue('q', { schema: slow }).change('job', { value: 1 });
+    const second = client.queue<number>('q').change('job', { value: 2 });
+    await expect(client.queue('q').change('job', { value: 'x'.repeat(1e6) })).rejects.toThrow(RangeError);
+    await world.settle();
+    endValidation();
+    await world.run(Promise.all([first, second]));
+    expect(await client.queue('q').get('job')).toMatchObject({ value: 2 });
+  });
+
+  it('create and delete a schedule in call order #schedule-order', async () => {
+    await using world = await World.open();
+    const queue = (await stage(world)).queue<number>('q');
+    const [, isDeleted] = await world.run(
+      Promise.all([queue.schedule('s', { everyMs: 60_000 }, 1), queue.unschedule('s')]),
+    );
+    expect([isDeleted, await queue.schedules()]).toEqual([true, []]);
+  });
+
+  it('replace a set of schedules in call order #schedule-set-order', async () => {
+    await using world = await World.open();
+    const queue = (await stage(world)).queue<number>('q');
+    const schedule = { name: 's', when: { everyMs: 60_000 }, value: 1 };
+    await world.run(Promise.all([queue.scheduleAll('app', [schedule]), queue.scheduleAll('app', [])]));
+    expect(await queue.schedules()).toEqual([]);
+  });
+});
