@@ -11,6 +11,7 @@ import { observe } from '../hold/observe.js';
 import type { Line } from '../line/line.js';
 import { lineOf } from '../line/line-kinds.js';
 import { readTicket, type TicketInfo } from '../line/ticket-value.js';
+import { candidateAdmission } from './admission.js';
 import { type CandidateFormat, candidateSpec, checkValue, namedFormat, pathFormat } from './candidacy.js';
 import { lead, type LeadOptions } from './lead.js';
 import { Leadership } from './leadership.js';
@@ -57,6 +58,7 @@ export interface Observation {
  *   session while waiting, `campaign` rejects with `SessionLostError` and the candidate never becomes the
  *   leader (unlike Go's `concurrency.Election`).
  * - Candidates become leader in FIFO order, unless they yield because of `priority` or `transferTo`.
+ *   Candidates with equal priority keep their order even then.
  * - Each leader's `fencingToken` is greater than the token of every earlier leader.
  * - `observe` reports every leader and every period without a leader, in order.
  *
@@ -86,6 +88,7 @@ export class Election {
       lines: [this.#line],
       title: this.#line.title,
       lock: { kind: 'election', name: placeName(place) },
+      admission: candidateAdmission(this.#line, { mayYield: this.#format === namedFormat }),
     });
   }
 
@@ -98,6 +101,7 @@ export class Election {
    * that the call may have created is removed in the background, no later than the end of the session.
    *
    * @param value the value that observers see
+   * @throws RangeError if the value is too large. No request was sent.
    * @throws WaitTimeoutError if `timeoutMs` elapses. The message identifies the leader.
    * @throws the signal's reason if it aborts
    * @throws AlreadyHeldError if called from a callback that already runs under this leadership
@@ -108,12 +112,14 @@ export class Election {
   async campaign(value: string, options: CampaignOptions = {}): Promise<Leadership> {
     checkOptions(options, ['priority', 'timeoutMs', 'signal'], `${this.#line.title}: campaign`);
     const { priority, ...wait } = options;
-    const fields = {
-      value: checkValue(value),
-      ...(priority !== undefined && { priority: this.#checkPriority(priority) }),
+    const candidacy = {
+      format: this.#format,
+      value: checkValue(value, this.#line.title),
+      priority: priority === undefined ? undefined : this.#checkPriority(priority),
+      since: this.#connection.runtime.wallNow(),
     };
-    const spec = candidateSpec(this.#format, fields);
-    return this.#acquirer.acquire(spec, wait, (grant) => new Leadership(grant, this.#format, fields));
+    const spec = candidateSpec(candidacy);
+    return this.#acquirer.acquire(spec, wait, (grant) => new Leadership(grant, this.#line, candidacy));
   }
 
   /**
@@ -141,9 +147,9 @@ export class Election {
   /**
    * Returns the current leader, which is the first candidate in the wait queue. Takes one read.
    *
-   * A crashed leader is reported until its lease expires. With priorities, this may briefly report a
-   * candidate that is about to yield to a higher-priority candidate. That candidate is not acting as the
-   * leader, because its `campaign` call has not resolved.
+   * A crashed leader is reported until its lease expires. With priorities or transfers, this may briefly
+   * report a candidate that is about to yield. That candidate is not acting as the leader, because its
+   * `campaign` call has not resolved.
    */
   async leader(): Promise<Leader | undefined> {
     this.#connection.closing.throwIfAborted();
@@ -153,7 +159,8 @@ export class Election {
   }
 
   /**
-   * Returns the leader followed by the waiting candidates, in order. Takes one read.
+   * Returns the leader followed by the waiting candidates, in order. Takes one read. During `close`, a
+   * leader's callback can still call this method to choose a successor.
    *
    * @throws ConflictError if a ticket was written by a newer version of Conclave
    */

@@ -1,54 +1,69 @@
-import { toText } from '../base/bytes.js';
-import { isConclaveError, NotFoundError, UnsupportedError } from '../base/errors.js';
+import { Mutex } from 'async-mutex';
+import { CallOrder } from '../base/call-order.js';
+import { ConflictError, isConclaveError, UnsupportedError } from '../base/errors.js';
 import { Wait, type WaitOptions } from '../base/wait.js';
 import type { Grant } from '../hold/grant.js';
 import { Hold } from '../hold/hold.js';
-import { untilLine } from '../hold/observe.js';
+import type { Line } from '../line/line.js';
 import { TicketWriter } from '../line/ticket-writer.js';
-import type { TicketEntry } from '../line/ticket.js';
-import { type CandidateFormat, type CandidateFields, checkValue, namedFormat } from './candidacy.js';
+import { type Candidacy, checkValue, namedFormat } from './candidacy.js';
+import { candidateId } from './order.js';
+import { appointSuccessor } from './transfer.js';
 
 /** The hold that represents leadership of an election. */
 export class Leadership extends Hold {
-  readonly #format: CandidateFormat;
+  readonly #line: Line;
+  readonly #candidacy: Candidacy;
   readonly #rewriter: TicketWriter;
-  readonly #since: number;
-  #fields: CandidateFields;
+  readonly #writes = new Mutex();
+  readonly #transfers = new CallOrder();
+  /** The value that the ticket is known to contain. */
+  #value: string;
+  /** The values of the `proclaim` calls that have not finished, oldest first. */
+  readonly #pendingValues: string[] = [];
+  /** The key of the ticket to which the other candidates should yield. */
+  #transferTo: string | undefined;
+  /** The id of the candidate to which a transfer has succeeded. */
+  #successor: string | undefined;
 
   /** @internal */
-  constructor(grant: Grant, format: CandidateFormat, fields: CandidateFields) {
+  constructor(grant: Grant, line: Line, candidacy: Candidacy) {
     super(grant);
-    this.#format = format;
-    this.#fields = fields;
+    this.#line = line;
+    this.#candidacy = candidacy;
+    this.#value = candidacy.value;
     this.#rewriter = new TicketWriter(grant.ticket);
-    const { key, taken } = this.#entry;
-    const mine = taken.tickets.find((ticket) => toText(ticket.key) === key);
-    // Rewriting the ticket must preserve the time at which the candidate joined.
-    this.#since = (mine && format.sinceOf(mine)) ?? grant.ticket.session.options.runtime.wallNow();
   }
 
-  /** The value that observers see, as most recently set by this process. */
+  /** The value that this process most recently passed to `campaign` or `proclaim`, unless that call failed. */
   get value(): string {
-    return this.#fields.value ?? '';
+    return this.#pendingValues.at(-1) ?? this.#value;
   }
 
   /**
    * Changes the value that observers see. Takes one round trip and does not change the fencing token. Values
    * are written in call order.
    *
+   * @throws RangeError if the value is too large. No request was sent.
    * @throws HoldLostError if leadership is lost, after which no value can be written
    * @throws ResourceExhaustedError if etcd is over quota. The value may or may not have been written.
    * @throws AuthError
    */
   async proclaim(value: string): Promise<void> {
-    checkValue(value);
+    checkValue(value, this.#line.title);
     this.assertHeld();
-    await this.#write({ ...this.#fields, value });
+    this.#pendingValues.push(value);
+    try {
+      await this.#write(value);
+    } finally {
+      this.#pendingValues.shift();
+    }
   }
 
   /**
-   * Gives up leadership. The next candidate becomes the leader immediately, without waiting for a TTL.
-   * Equivalent to `release`.
+   * Gives up leadership. The next candidate becomes the leader without waiting for a TTL. Inside `lead`, this
+   * method aborts `signal` to stop the callback and then resolves; the leader resigns when the callback
+   * returns. Equivalent to `release`.
    */
   async resign(): Promise<void> {
     await this.release();
@@ -57,23 +72,30 @@ export class Leadership extends Hold {
   /**
    * Transfers leadership to a waiting candidate. The other candidates are asked to yield, and this leader
    * resigns once the target is next in the wait queue. Inside `lead`, this method aborts `signal` to stop the
-   * callback and then resolves; the leader resigns when the callback returns.
+   * callback and then resolves; the leader resigns when the callback returns. A callback that was already
+   * asked to stop can still transfer leadership. Concurrent calls run in call order.
+   *
+   * If the call resolves, the target is the next leader, unless it leaves the election or has crashed. If the
+   * call rejects, this process remains the leader and the candidates return to their previous order. The
+   * exception is `HoldLostError` or `ClosedError`, after which the target may or may not be next.
    *
    * If a candidate ahead of the target does not yield, because it crashed or is another kind of client, the
-   * transfer waits until that candidate's lease expires. If the transfer times out or is aborted, this
-   * process remains the leader.
+   * transfer waits until that candidate's lease expires. `timeoutMs` and `signal` do not interrupt the final
+   * request, because only its response shows whether the transfer took effect.
    *
-   * @param key the key of the target's ticket, from `candidates()`
-   * @throws NotFoundError if no such candidate is waiting, or if it leaves. This process remains the leader.
+   * @param key the key of the target's ticket, from `candidates()`. It stays valid if the target yields.
+   * @throws NotFoundError if no such candidate is waiting, or if it leaves
+   * @throws ConflictError if leadership was already transferred to another candidate
    * @throws WaitTimeoutError if `timeoutMs` elapses, or the signal's reason if it aborts
-   * @throws HoldLostError if leadership is lost
+   * @throws HoldLostError if leadership is lost or released; ClosedError if `close` released it
    * @throws UnsupportedError for a `{ path }` election
+   * @throws ResourceExhaustedError, AuthError
    */
   async transferTo(key: string, options: WaitOptions = {}): Promise<void> {
     const { session, title } = this.grant.ticket;
     if (typeof key !== 'string' || key === this.key)
       throw new TypeError('expected the key of another candidate');
-    if (this.#format !== namedFormat)
+    if (this.#candidacy.format !== namedFormat)
       throw new UnsupportedError(
         `${title}: transferTo is not supported with { path }, because other etcd clients would not yield`,
       );
@@ -81,59 +103,58 @@ export class Leadership extends Hold {
     const wait = Wait.start(runtime, options, `${title}: transfer to ${key}`, session.store.timeoutMs);
     try {
       this.assertHeld();
-      wait.abortOn(this.signal);
-      await this.#requestYield(key, wait);
+      wait.abortOn(this.ended);
+      await this.#transfers.run(this.key, wait.ended, () => this.#appoint(key, wait));
     } finally {
       wait.end();
     }
-    if (this.hasBody)
+    if (this.defersRelease)
       this.requestStop(new Error(`the leadership of ${title} is being transferred to ${key}`));
-    else await this.release();
+    // The transfer has taken effect, so a failed release must not make the call reject.
+    await this[Symbol.asyncDispose]();
   }
 
-  /** Asks the other candidates to yield, and withdraws the request if the transfer fails. */
-  async #requestYield(key: string, wait: Wait): Promise<void> {
-    try {
-      await wait.race(this.#write({ ...this.#fields, transferTo: key }));
-      await this.#untilNext(key, wait);
-    } catch (error) {
-      const { transferTo, ...fields } = this.#fields;
-      // Another transfer may have been requested in the meantime.
-      if (transferTo === key) this.grant.ticket.session.runInBackground(this.#write(fields).catch(() => {}));
-      throw error;
-    }
-  }
-
-  async #untilNext(key: string, wait: Wait): Promise<void> {
-    const { session, request } = this.grant.ticket;
-    const { line } = this.#entry;
-    const seen = { leads: true, place: -1 };
-    await untilLine({ store: session.store, views: request.views }, line, wait, ({ tickets }) => {
-      seen.leads = tickets[0]?.createRevision === this.fencingToken;
-      seen.place = tickets.findIndex((ticket) => toText(ticket.key) === key);
-      return !seen.leads || seen.place <= 1;
-    });
-    if (!seen.leads) {
+  async #appoint(key: string, wait: Wait): Promise<void> {
+    const { ticket } = this.grant;
+    if (this.#successor === candidateId(key)) return;
+    if (this.#successor !== undefined)
+      throw new ConflictError(
+        `${ticket.title}: cannot transfer to ${key}, because leadership was already transferred to ${this.#successor}`,
+      );
+    const request = (target: string | undefined): Promise<void> => {
+      this.#transferTo = target;
+      return this.#write();
+    };
+    const gone = (): never => {
       this.keyGone(this.key); // no effect if leadership was released in the meantime
-      this.assertHeld();
-    }
-    if (seen.place < 0) throw new NotFoundError(`candidate ${key} is not waiting in ${line.title}`);
-  }
-
-  async #write(fields: CandidateFields): Promise<void> {
-    this.#fields = fields;
-    const { ticket, heldSince } = this.grant;
+      throw this.ended.reason;
+    };
     try {
-      await this.#rewriter.write(this.#format.write(ticket.session, { ...fields, heldSince }, this.#since));
+      await appointSuccessor({ ticket, line: this.#line, request, gone }, key, wait);
+      this.#successor = candidateId(key);
     } catch (error) {
-      if (isConclaveError(error, 'HOLD_LOST')) this.keyGone(this.key);
-      throw error;
+      if (this.#transferTo !== undefined) ticket.session.runInBackground(request(undefined).catch(() => {}));
+      throw this.ended.aborted ? this.ended.reason : error;
     }
   }
 
-  get #entry(): TicketEntry {
-    const [entry] = this.grant.ticket.entries;
-    if (!entry) throw new TypeError('the ticket has no wait queue');
-    return entry;
+  /** Rewrites the ticket, in call order. @param value @default the value does not change */
+  #write(value?: string): Promise<void> {
+    return this.#writes.runExclusive(async () => {
+      const { ticket, heldSince } = this.grant;
+      const transferTo = this.#transferTo;
+      const fields = {
+        value: value ?? this.#value,
+        heldSince,
+        ...(transferTo !== undefined && { transferTo, confirmsTransfer: true }),
+      };
+      try {
+        await this.#rewriter.write(this.#candidacy.format.write(ticket.session, this.#candidacy, fields));
+      } catch (error) {
+        if (isConclaveError(error, 'HOLD_LOST')) this.keyGone(this.key);
+        throw error;
+      }
+      this.#value = fields.value;
+    });
   }
 }

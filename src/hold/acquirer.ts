@@ -36,7 +36,18 @@ export interface AcquirerOptions {
   readonly views?: LineViews;
   /** Whether a callback can reacquire a lock that it holds. Undefined if the primitive has no such option. */
   readonly isReentrant?: boolean | undefined;
+  /** Replaces the standard way to wait. @default waits until the spec's rule admits the ticket */
+  readonly admission?: Admission;
 }
+
+/**
+ * Waits until a ticket is admitted, or starts to exchange it for another ticket, with which the wait
+ * continues. If the exchange rejects, it must leave no ticket behind.
+ */
+export type Admission = (
+  ticket: Ticket,
+  wait: Wait,
+) => Promise<'admitted' | { readonly replacement: Promise<Ticket> }>;
 
 export type TryOptions = Pick<WaitOptions, 'signal'>;
 
@@ -186,21 +197,18 @@ export class Acquirer {
 
   async #enter(session: Session, spec: TicketSpec, wait: Wait, turn: LocalTurn): Promise<Ticket> {
     const request = this.#request(session, spec);
-    const take = (): Promise<Ticket> => takeTicket(request, { signal: wait.ended, retriesUnavailable: true });
-    let taking = turn.ticket ? Promise.resolve(turn.ticket) : take();
+    const admission: Admission = this.#options.admission ?? ((ticket) => untilRuleAdmits(ticket, wait, turn));
+    let taking = turn.ticket
+      ? Promise.resolve(turn.ticket)
+      : takeTicket(request, { signal: wait.ended, retriesUnavailable: true });
     try {
       while (true) {
         wait.waitReason = noResponse;
         const ticket = await wait.race(taking);
         wait.waitReason = '';
-        const onBlocked = (older: Blockers, line: Line): void => {
-          turn.blocked();
-          if (!wait.mayTimeOut) return;
-          const start = request.lines.length > 1 ? `; ${line.title} is` : ';';
-          wait.waitReason = describeBlockers(older, start, this.connection.runtime.wallNow());
-        };
-        if ((await untilAdmitted(ticket, wait.ended, onBlocked)) === 'admitted') return ticket;
-        taking = moveToBack(ticket, take);
+        const outcome = await admission(ticket, wait);
+        if (outcome === 'admitted') return ticket;
+        taking = outcome.replacement;
       }
     } catch (error) {
       this.#abandon(session, leftoverTicket(taking, wait), turn);
@@ -299,8 +307,12 @@ export class Acquirer {
   /** Reads all wait queues at one revision, with a single linearizable read. */
   async read(): Promise<readonly LineState[]> {
     const { connection } = this;
-    connection.closing.throwIfAborted();
     const { lines } = this.#options;
+    // A callback that `close` is waiting for may need to know who is queued behind it.
+    const isHolder = heldInContext
+      .around()
+      .some(({ grant }) => grant.ticket.isInAnyOf(connection.store, lines));
+    if (!isHolder) connection.closing.throwIfAborted();
     const [only, ...others] = lines;
     if (only && others.length === 0) {
       const { header, kvs } = await connection.store.get(prefix(only.prefix));
@@ -311,17 +323,14 @@ export class Acquirer {
   }
 }
 
-/**
- * Moves a ticket to the back of the wait queue. If etcd is over quota and cannot create the new ticket, falls
- * back to `take`.
- */
-async function moveToBack(ticket: Ticket, take: () => Promise<Ticket>): Promise<Ticket> {
-  const { existed: wasThere, next } = await requeueTicket(ticket).catch((error: unknown) => {
-    ticket.session.runInBackground(leaveLine(ticket));
-    throw error;
-  });
-  if (next) return next;
-  return wasThere ? take() : ticket.explainGone(ticket.session.signal);
+function untilRuleAdmits(ticket: Ticket, wait: Wait, turn: LocalTurn): Promise<'admitted'> {
+  const onBlocked = (older: Blockers, line: Line): void => {
+    turn.blocked();
+    if (!wait.mayTimeOut) return;
+    const start = ticket.entries.length > 1 ? `; ${line.title} is` : ';';
+    wait.waitReason = describeBlockers(older, start, ticket.session.options.runtime.wallNow());
+  };
+  return untilAdmitted(ticket, wait.ended, onBlocked);
 }
 
 /**

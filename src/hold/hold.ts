@@ -40,8 +40,8 @@ export class Hold implements AsyncDisposable {
    * - When the application is asked to stop while it still has the hold. `close()` aborts it with
    *   `ClosedError`, so this happens on every deploy.
    *
-   * Pass it only to work that is safe to interrupt and repeat (a payment, for example, is not). A normal
-   * release never aborts it.
+   * Pass it only to work that is safe to interrupt and repeat (a payment, for example, is not). A release
+   * aborts it only in the callback of a leader or a shard.
    */
   get signal(): AbortSignal {
     return this.#stopped.signal;
@@ -67,6 +67,8 @@ export class Hold implements AsyncDisposable {
   #releasing: Promise<void> | undefined;
   /** The callback that is running under this hold, if any. */
   #body: Promise<unknown> | undefined;
+  #defersRelease = false;
+  #ended: Cancellation | undefined;
   /** The hold that replaced this one after an upgrade or downgrade. */
   #successor: Hold | undefined;
   /** The number of `commit` requests that have no response and may still be applied. */
@@ -162,12 +164,19 @@ export class Hold implements AsyncDisposable {
    * Releases the hold. Resolves when etcd confirms the release, or when the session expires, whichever comes
    * first. Idempotent.
    *
+   * While the callback of a leader or a shard is running, this method aborts `signal` and resolves. The hold
+   * is released when the callback returns, so that the callback never overlaps with the next holder.
+   *
    * @throws HoldLostError if the hold was already lost, so the work under it may have overlapped with another
    *   holder
    * @throws AuthError if a permission was revoked. The ticket is removed when the permission is restored or
    *   the session ends.
    */
   release(): Promise<void> {
+    if (this.#defersRelease && !this.ended.aborted) {
+      this.requestStop(new Error(`${this.#title()} is being released`));
+      return Promise.resolve();
+    }
     this.#releasing ??= this.#release();
     return this.#releasing;
   }
@@ -185,7 +194,7 @@ export class Hold implements AsyncDisposable {
    * Runs `work` under the hold, then releases it. Always waits for `work` to finish.
    *
    * @internal
-   * @param ending signals the callback to stop when it aborts
+   * @param ending signals the callback to stop when it aborts. With this parameter, `release` does the same.
    * @throws the error thrown by `work`; HoldLostError if `work` succeeded but the hold was lost before it
    *   finished
    */
@@ -197,6 +206,7 @@ export class Hold implements AsyncDisposable {
       await this[Symbol.asyncDispose]();
       throw this.signal.reason;
     }
+    this.#defersRelease = ending !== undefined;
     const body = heldInContext.run(
       () => this.#latest().#granted(),
       () => toPromise(() => within(this.#activity, () => work(this))),
@@ -250,9 +260,17 @@ export class Hold implements AsyncDisposable {
     return this.grant.ticket.guards();
   }
 
-  /** True if a callback is running under this hold, which will be released when the callback returns. */
-  protected get hasBody(): boolean {
-    return this.#body !== undefined;
+  /** True if `release` only asks a running callback to stop, and takes effect when the callback returns. */
+  protected get defersRelease(): boolean {
+    return this.#defersRelease;
+  }
+
+  /** Aborts when the hold is lost or released, but unlike `signal`, not when it is only asked to stop. */
+  protected get ended(): Cancellation {
+    this.#checkForLoss();
+    this.#ended ??= new Cancellation();
+    if (this.#state !== 'held') this.#signalEnd();
+    return this.#ended;
   }
 
   /** The spec with which this hold can be reacquired reentrantly. */
@@ -317,6 +335,7 @@ export class Hold implements AsyncDisposable {
    */
   #setBody(body: Promise<unknown> | undefined): Hold {
     this.#body = body;
+    if (!body) this.#defersRelease = false;
     return this.#successor ? this.#successor.#setBody(body) : this;
   }
 
@@ -324,6 +343,7 @@ export class Hold implements AsyncDisposable {
     this.#checkForLoss();
     if (this.#state === 'lost') throw this.#loss;
     this.#state = 'released';
+    this.#signalEnd();
     const { session } = this.grant.ticket;
     session.options.runtime.probe('hold.release');
     try {
@@ -371,10 +391,16 @@ export class Hold implements AsyncDisposable {
     this.#loss = new HoldLostError(`${this.#title()} was lost: ${cause.message}`, this, { cause });
     this.#unregister();
     this.#stopped.abort(this.#loss);
+    this.#signalEnd();
     report('conclave:lost', () => ({ ...this.#facts(), error: cause }));
     this.#activity?.fail(this.#loss).end();
     // Let local waiters proceed. There is nothing left to release in etcd.
     void this.grant.leave().catch(() => {});
+  }
+
+  #signalEnd(): void {
+    const { reason } = this.#stopped;
+    this.#ended?.abort(this.#loss ?? (isConclaveError(reason, 'CLOSED') ? reason : this.#notHeld()));
   }
 
   #notHeld(): HoldLostError {

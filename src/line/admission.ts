@@ -22,24 +22,15 @@ export function isAdmittedImmediately(ticket: Ticket): boolean {
  * revision.
  *
  * @param onBlocked called with the tickets ahead, initially and after each observed change
- * @returns `yields` if the ticket wants to move behind a younger ticket; it still exists in that case
  * @throws SessionLostError as soon as the session ends, regardless of the holder; ConflictError if another
  *   client removed the ticket or it can never be admitted; AuthError
  */
-export function untilAdmitted(
-  ticket: Ticket,
-  signal: Signal,
-  onBlocked: OnBlocked,
-): Promise<'admitted' | 'yields'> {
+export function untilAdmitted(ticket: Ticket, signal: Signal, onBlocked: OnBlocked): Promise<'admitted'> {
   const until = ticket.request.spec.watches === 'predecessor' ? untilFirst : untilLineAdmits;
   return until(ticket, signal, onBlocked);
 }
 
-async function untilLineAdmits(
-  ticket: Ticket,
-  signal: Signal,
-  onBlocked: OnBlocked,
-): Promise<'admitted' | 'yields'> {
+async function untilLineAdmits(ticket: Ticket, signal: Signal, onBlocked: OnBlocked): Promise<'admitted'> {
   const { request, session, entries } = ticket;
   const [entry, ...others] = entries;
   if (!entry || others.length > 0)
@@ -53,16 +44,16 @@ async function untilLineAdmits(
   }
   if (verdict === 'gone') return ticket.explainGone(signal);
   if (typeof verdict === 'object') throw verdict.error;
-  return verdict === 'yields' ? 'yields' : 'admitted';
+  return 'admitted';
 }
 
-type Verdict = 'blocked' | 'admitted' | 'gone' | 'yields' | { readonly error: unknown };
+type Verdict = 'blocked' | 'admitted' | 'gone' | { readonly error: unknown };
 
 function evaluate(ticket: Ticket, state: LineState | undefined, onBlocked: OnBlocked): Verdict {
   const { createRevision, key, request } = ticket;
   // A state that predates this ticket says nothing about it.
   if (!state || state.revision < createRevision) return 'blocked';
-  const { rule, yields } = request.spec;
+  const { rule } = request.spec;
   const position = positionOf(state.tickets, key, createRevision);
   const mine = state.tickets[position];
   if (!mine) return 'gone';
@@ -75,5 +66,5 @@ function evaluate(ticket: Ticket, state: LineState | undefined, onBlocked: OnBlo
   const [oldest] = older;
   const [line] = request.lines;
   if (oldest && line) onBlocked({ oldest, others: older.length - 1 }, line);
-  return yields?.({ older, mine, younger: state.tickets.slice(position + 1) }) ? 'yields' : 'blocked';
+  return 'blocked';
 }

@@ -1,5 +1,4 @@
 import type { Bytes } from '../base/bytes.js';
-import type { KeyValue } from '../store/model/results.js';
 import { noOlderTicket, type Rule, type RuleBySettings } from './rules.js';
 import type { Session } from '../session/session.js';
 import { encodeTicket, type TicketFields } from './ticket-value.js';
@@ -22,18 +21,6 @@ export interface TicketSpec {
    * @default the ticket cannot be handed over to a request with another spec
    */
   readonly intent?: string;
-  /**
-   * Decides whether to move to the back of the wait queue to let a younger ticket go first. Yielding is
-   * voluntary and never part of a rule, so no guarantee may depend on it.
-   */
-  readonly yields?: (line: Neighbors) => boolean;
-}
-
-/** The wait queue as seen from a waiting ticket. */
-export interface Neighbors {
-  readonly older: readonly KeyValue[];
-  readonly mine: KeyValue;
-  readonly younger: readonly KeyValue[];
 }
 
 export function ticketSpec(rule: Rule | RuleBySettings, intent: TicketFields = {}): TicketSpec {

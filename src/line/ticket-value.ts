@@ -48,6 +48,12 @@ export interface TicketFields {
   readonly priority?: number;
   /** For an election, the key of the ticket to which the leader is transferring leadership. */
   readonly transferTo?: string;
+  /** For an election, true if the leader will set `isSuccessor` on the ticket named by `transferTo`. */
+  readonly confirmsTransfer?: boolean;
+  /** For an election, true if the leader has transferred leadership to this candidate. */
+  readonly isSuccessor?: boolean;
+  /** For a candidate that has yielded, the create revision of its first ticket, in decimal. */
+  readonly joined?: string | undefined;
   /** For a job, the progress reported by its worker. */
   readonly progress?: unknown;
   /** For a barrier, the number of parties that must arrive. */
@@ -67,7 +73,12 @@ export function encodeTicket(holder: Holder, wallNow: number, fields: TicketFiel
 export function withHeldSince(kv: KeyValue, heldSince: number): string | undefined {
   const content = contentOf(kv);
   if (!content || content.heldSince !== undefined) return undefined;
-  return JSON.stringify({ ...(JSON.parse(toText(kv.value)) as object), heldSince });
+  return withFields(kv, { heldSince });
+}
+
+/** Returns the value of a Conclave ticket with some fields replaced. Unknown fields are preserved. */
+export function withFields(kv: KeyValue, fields: TicketFields): string {
+  return JSON.stringify({ ...(JSON.parse(toText(kv.value)) as object), ...fields });
 }
 
 /** Caches parsed values, because a ticket is read repeatedly while others wait behind it. */
@@ -141,8 +152,7 @@ function parse(bytes: Uint8Array): Content | undefined {
   try {
     const content: unknown = JSON.parse(toText(bytes));
     if (typeof content !== 'object' || content === null) return undefined;
-    const { v, holder, since, heldSince, mode, weight, value, priority, transferTo } = content as Fields;
-    const { progress, parties, entered } = content as Fields;
+    const { v, holder, since, heldSince, mode, weight, progress, parties, entered } = content as Fields;
     if (typeof v !== 'number') return undefined;
     return {
       v,
@@ -151,9 +161,7 @@ function parse(bytes: Uint8Array): Content | undefined {
       ...(isTime(heldSince) && { heldSince }),
       ...((mode === 'read' || mode === 'write') && { mode }),
       ...(typeof weight === 'number' && weight >= 1 && { weight }),
-      ...(typeof value === 'string' && { value }),
-      ...(typeof priority === 'number' && { priority }),
-      ...(typeof transferTo === 'string' && { transferTo }),
+      ...electionFields(content),
       ...(progress !== undefined && { progress }),
       ...(typeof parties === 'number' && { parties }),
       ...(typeof entered === 'string' && { entered }),
@@ -161,6 +169,18 @@ function parse(bytes: Uint8Array): Content | undefined {
   } catch {
     return undefined;
   }
+}
+
+function electionFields(fields: Fields): TicketFields {
+  const { value, priority, transferTo, confirmsTransfer, isSuccessor, joined } = fields;
+  return {
+    ...(typeof value === 'string' && { value }),
+    ...(typeof priority === 'number' && { priority }),
+    ...(typeof transferTo === 'string' && { transferTo }),
+    ...(confirmsTransfer === true && { confirmsTransfer }),
+    ...(isSuccessor === true && { isSuccessor }),
+    ...(typeof joined === 'string' && /^\d+$/.test(joined) && { joined }),
+  };
 }
 
 type Fields = Partial<Record<keyof Content, unknown>>;

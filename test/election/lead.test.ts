@@ -759,28 +759,32 @@ describe('inside a lead callback', () => {
     ]);
   });
 
-  it('resign releases the leadership immediately, and lead still waits for the callback', async () => {
-    await using world = await World.open();
-    const [client, other] = [await world.client(), await world.client()];
-    const work = new Work(world);
-    const stop = new AbortController();
-    const leading = client.election('e').lead(work.run, { signal: stop.signal, pauseMs: 0 });
-    const next = other.election('e').campaign('next');
-    await world.settle();
+  // guarantees.md: one-leader-callback
+  it.for(['resign', 'release'] as const)(
+    '%s aborts the callback, and the next leader waits for it #resign-in-lead',
+    async (method) => {
+      await using world = await World.open();
+      const [client, other] = [await world.client(), await world.client()];
+      const work = new Work(world);
+      const stop = new AbortController();
+      const leading = client.election('e').lead(work.run, { signal: stop.signal, pauseMs: 0 });
+      const next = other.election('e').campaign('next');
+      await world.settle();
 
-    await work.last.resign();
-    const leadership = await next;
-    await leadership.resign();
-    await world.advance(5_000);
-    expect(work.held).toHaveLength(1);
+      await work.last[method]();
+      expect(work.last.signal.aborted).toBe(true);
+      await world.advance(5_000);
+      expect(work.last.isHeld()).toBe(true);
 
-    work.finish();
-    await world.advance(1);
-    expect(work.held).toHaveLength(2);
-    stop.abort();
-    work.finish();
-    await leading;
-  });
+      work.finish();
+      await (await next).resign();
+      await world.advance(1);
+      expect(work.held).toHaveLength(2);
+      stop.abort();
+      work.finish();
+      await leading;
+    },
+  );
 });
 
 describe('lead, when etcd denies permission,', () => {

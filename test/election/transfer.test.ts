@@ -63,19 +63,18 @@ describe('transferTo', () => {
     await leadership.transferTo(key);
     await world.settle();
 
-    expect(world.revision).toBe(before + 4n); // the transfer request, two requeued tickets and the resignation
+    expect(world.revision).toBe(before + 5n); // the request, two yields, the confirmation and the resignation
     expect(leadership.isHeld()).toBe(false);
     const next = await d.crowned;
     expect(next.fencingToken).toBeGreaterThan(leadership.fencingToken);
-    expect((await lineOf(world)).slice(1).sort()).toEqual(['b', 'c']);
+    expect(await lineOf(world)).toEqual(['d', 'b', 'c']);
     expect(observer.values).toEqual(['leader', 'd']);
     await next.resign();
-    await Promise.race([b.crowned, c.crowned]).then((other) => other.resign());
-    await Promise.all([b.crowned, c.crowned]).then((all) => all.at(-1)?.resign());
+    for (const { crowned } of [b, c]) await (await crowned).resign();
     await observer.stop();
   });
 
-  it('costs three requests and requeues no candidate if the target is already next', async () => {
+  it('costs four requests and requeues no candidate if the target is already next', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -90,8 +89,8 @@ describe('transferTo', () => {
         .calls(client)
         .slice(before)
         .map(({ method }) => method),
-    ).toEqual(['txn', 'get', 'txn']);
-    expect(world.revision).toBe(revision + 2n);
+    ).toEqual(['get', 'txn', 'txn', 'txn']);
+    expect(world.revision).toBe(revision + 3n);
     await (await b.crowned).resign();
   });
 
@@ -374,7 +373,7 @@ describe('transferTo', () => {
     expect(await wishOf(world)).toBeUndefined();
   });
 
-  it('uses the second of two transfer requests, and the failure of the first does not withdraw it #election-52', async () => {
+  it('starts the second of two transfers after the first has failed #election-52', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);
     const b = await candidate(world, 'b');
@@ -385,7 +384,7 @@ describe('transferTo', () => {
     const key = await keyOf(world, 'd');
     const second = leadership.transferTo(key);
     await world.advance(1_000);
-    expect(await first).toMatchObject({ code: expect.stringMatching(/WAIT_TIMEOUT|NOT_FOUND/) as unknown });
+    expect(await first).toBeInstanceOf(WaitTimeoutError);
     expect(await wishOf(world)).toBe(key);
 
     world.heal(b.client);

@@ -1,0 +1,40 @@
+import { Registry } from '../base/registry.js';
+import type { Admission } from '../hold/acquirer.js';
+import { describeBlockers } from '../hold/wait-messages.js';
+import { type Line, type LineState, positionOf } from '../line/line.js';
+import type { Ticket } from '../line/ticket.js';
+import type { Session } from '../session/session.js';
+import { WaitingCandidates } from './waiting-candidates.js';
+import { yieldTicket } from './yield-ticket.js';
+
+/** The waiting candidates of each session, by the prefix of their election. */
+const registries = new WeakMap<Session, Registry<WaitingCandidates>>();
+
+/** Returns how the candidates of an election wait for leadership. */
+export function candidateAdmission(line: Line, { mayYield }: { readonly mayYield: boolean }): Admission {
+  return async (ticket, wait) => {
+    if (ticket.entries[0]?.isFirst) return 'admitted';
+    const { session, request } = ticket;
+    const registry = registries.get(session) ?? new Registry<WaitingCandidates>();
+    registries.set(session, registry);
+    const verdict = await registry.use(
+      line.prefix,
+      () => new WaitingCandidates(() => request.views.view(line), session.leaseId),
+      (candidates) => {
+        wait.waitReason = () => describeWait(ticket, candidates.state);
+        return candidates.verdictOn(ticket, { mayYield, signal: wait.ended });
+      },
+    );
+    if (verdict === 'leads') return 'admitted';
+    if (verdict === 'gone') return ticket.explainGone(wait.ended);
+    return { replacement: yieldTicket(ticket, verdict) };
+  };
+}
+
+function describeWait({ key, createRevision, session }: Ticket, { tickets }: LineState): string {
+  const [oldest] = tickets;
+  const position = positionOf(tickets, key, createRevision);
+  if (!oldest || position === 0) return '';
+  const others = position > 0 ? position - 1 : undefined;
+  return describeBlockers({ oldest, others }, ';', session.options.runtime.wallNow());
+}
