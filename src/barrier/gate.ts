@@ -1,11 +1,10 @@
 import { AlreadyExistsError } from '../base/errors.js';
 import { gateKey, type Place, placeText } from '../base/keys.js';
 import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
-import { untilLine } from '../hold/observe.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';
 import type { ClientContext } from '../hold/client-context.js';
-import { Line } from '../line/line.js';
+import { Line, type LineState } from '../line/line.js';
 import {
   commitExactlyOnce,
   commitExactlyOnceAcrossSessions,
@@ -16,6 +15,7 @@ import { compare, get, type Op, put, remove } from '../store/model/operations.js
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import type { KeyValue, OpResult } from '../store/model/results.js';
 import { commitIdempotent } from './commit-idempotent.js';
+import { waitsByConnection } from './shared-waits.js';
 
 export interface CloseGateOptions {
   /**
@@ -28,6 +28,8 @@ export interface CloseGateOptions {
   readonly whileAlive?: boolean;
 }
 
+const waitsOf = waitsByConnection<LineState>();
+
 /**
  * A gate shared by all processes that use the same name. Processes wait while it is closed, and all of them
  * pass when it opens. A gate is initially open, and any process can open a closed gate.
@@ -36,6 +38,7 @@ export interface CloseGateOptions {
  * - A waiter passes if the gate was open at any etcd revision since its call, even if the gate has closed
  *   again.
  * - If several processes close the gate concurrently, one succeeds and the others get `AlreadyExistsError`.
+ * - Calls of `close` and `open` on one Conclave take effect in call order, even if they are not awaited.
  * - A delayed request to open the gate has no effect if the gate was closed again in the meantime.
  *
  * With `{ path }`, the path is used as the key, as in Go's `recipes.Barrier`, so both libraries can share one
@@ -75,9 +78,7 @@ export class Gate {
     checkOptions(options, ['whileAlive'], what);
     const { whileAlive = false } = options;
     if (typeof whileAlive !== 'boolean') throw new TypeError(`${what}: whileAlive must be true or false`);
-    const result = await withStoreTimeout(this.#connection, what, (wait) =>
-      this.#closeOnce(whileAlive, wait),
-    );
+    const result = await this.#inOrder(what, (wait) => this.#closeOnce(whileAlive, wait));
     if (!result.isDone) throw this.#alreadyClosedError(result.responses);
   }
 
@@ -90,7 +91,7 @@ export class Gate {
    */
   async open(): Promise<void> {
     const what = `${this.#line.title}: open`;
-    return withStoreTimeout(this.#connection, what, async (wait) => {
+    return this.#inOrder(what, async (wait) => {
       const { kvs } = await this.#connection.store.get(this.#key, { signal: wait.signal });
       if (kvs[0]) await this.#openIfUnchanged(kvs[0], wait);
     });
@@ -104,14 +105,43 @@ export class Gate {
    *   ClosedError; AuthError; TypeError, RangeError for invalid options, before any request is sent
    */
   async wait(options: WaitOptions = {}): Promise<void> {
-    let closure: KeyValue | undefined;
-    await withWait(this.#connection, options, this.#line.title, (wait) =>
-      untilLine(this.#connection, this.#line, wait, ({ settings: [kv] }) => {
-        if (kv) wait.waitReason = `; closed by ${describeTicket(kv)}`;
-        closure ??= kv;
-        // If the key was re-created since it was first seen, the gate was open in between.
-        return kv === undefined || kv.createRevision !== closure?.createRevision;
-      }),
+    const waits = waitsOf(this.#connection);
+    await withWait(this.#connection, options, this.#line.title, async (wait) => {
+      const known = await waits.read(this.#key, () => this.#read(), wait);
+      const [closure] = known.settings;
+      if (!closure) return;
+      await waits.next(
+        {
+          id: `${closure.createRevision} ${this.#key}`,
+          known,
+          follow: (signal) => this.#untilOpened(known, closure, signal),
+          describe: () => `; closed by ${describeTicket(closure)}`,
+        },
+        wait,
+      );
+    });
+  }
+
+  async #read(): Promise<LineState> {
+    const { header, kvs } = await this.#connection.store.get(this.#key);
+    return this.#line.stateOf(header.revision, kvs);
+  }
+
+  async #untilOpened(known: LineState, closure: KeyValue, signal: AbortSignal): Promise<LineState> {
+    let now = known;
+    const wasOpened = (state: LineState): boolean => {
+      now = state;
+      const [kv] = state.settings;
+      // If the key was re-created since it was first seen, the gate was open in between.
+      return kv === undefined || kv.createRevision !== closure.createRevision;
+    };
+    await this.#connection.views.view(this.#line).until(known, wasOpened, signal);
+    return now;
+  }
+
+  #inOrder<T>(what: string, work: (wait: Wait) => Promise<T>): Promise<T> {
+    return withStoreTimeout(this.#connection, what, (wait) =>
+      this.#connection.callOrder.run(this.#key, wait.ended, () => work(wait)),
     );
   }
 

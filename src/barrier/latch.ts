@@ -2,11 +2,11 @@ import { toText } from '../base/bytes.js';
 import { ConflictError } from '../base/errors.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { encodeName, linePrefix, type Place, placeText } from '../base/keys.js';
-import { checkOptions, type WaitOptions } from '../base/wait.js';
+import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import type { ClientContext } from '../hold/client-context.js';
-import { Line, type LineState } from '../line/line.js';
-import { observe, untilLine } from '../hold/observe.js';
+import { Line } from '../line/line.js';
+import { observe } from '../hold/observe.js';
 import { withWait } from '../hold/with-wait.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { encodeTicket } from '../line/ticket-value.js';
@@ -14,6 +14,8 @@ import { kvsOf } from '../store/model/results.js';
 import { compare, get, prefix, put, remove } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { commitIdempotent } from './commit-idempotent.js';
+import { generationOf, LatchReader, type LatchState } from './latch-reader.js';
+import { waitsByConnection } from './shared-waits.js';
 
 export interface LatchOptions {
   /**
@@ -33,6 +35,8 @@ export interface LatchProgress {
 /** The type returned by `conclave.latch()`. */
 export type Latch = CountDownLatch;
 
+const waitsOf = waitsByConnection<LatchState>();
+
 /**
  * A countdown latch shared by all processes that use the same name. It opens after `count` arrivals and stays
  * open.
@@ -42,7 +46,9 @@ export type Latch = CountDownLatch;
  *   lost or a process crashes.
  * - Once open, the latch is open for all processes until `reset`. An arrival at one latch never counts toward
  *   the next latch with the same name. An `arrive` that is in flight during a `reset` may count toward either
- *   the old latch or the new one.
+ *   the old latch or the new one, unless both were called on one Conclave, which applies them in call order.
+ * - A waiter passes if the latch was open at any etcd revision since its call, even if it has been reset,
+ *   unless etcd compacted that revision before the waiter could see it.
  *
  * Arrivals are not attached to a lease, so a worker can exit after it arrives. The latch stays in etcd until
  * `reset`.
@@ -52,6 +58,7 @@ export class CountDownLatch {
   readonly #count: number;
   readonly #line: Line;
   readonly #countKey: string;
+  readonly #reader: LatchReader;
   /** The last observed create revision of the latch. Each arrival compares it. */
   #generation = 0n;
 
@@ -67,6 +74,7 @@ export class CountDownLatch {
     this.#count = checkIntegerRange(options.count, 'count');
     this.#countKey = `${start}count`;
     this.#line = new Line({ prefix: start, ticketPrefix: `${start}arrived/`, title });
+    this.#reader = new LatchReader(connection, this.#line, this.#countKey);
   }
 
   /**
@@ -84,38 +92,28 @@ export class CountDownLatch {
   async arrive(id?: string): Promise<boolean> {
     const what = `${this.#line.title}: arrive`;
     const name = id === undefined ? this.#connection.runtime.id().toString(16) : encodeName(id);
-    return withStoreTimeout(this.#connection, what, async ({ signal }) => {
-      this.#generation ||= await this.#ensureCreated(signal);
-      while (true) {
-        const hasCounted = await this.#arriveAt(this.#generation, this.#line.keyOf(name), signal);
-        if (hasCounted !== undefined) return hasCounted;
-        this.#generation = await this.#ensureCreated(signal); // the latch was reset in the meantime
-      }
-    });
+    return withStoreTimeout(this.#connection, what, ({ signal }) =>
+      this.#connection.callOrder.runShared(this.#countKey, signal, () => this.#arrive(name, signal)),
+    );
   }
 
   /**
    * Resolves when there have been `count` arrivals. Costs one read, plus one watch if arrivals are missing.
    * Needs no session and writes no keys. Keeps waiting while etcd is unreachable.
    *
-   * @throws ConflictError if the latch was created with a different count, or was reset during the wait;
+   * @throws ConflictError if the latch was created with a different count, or was reset before it opened;
    *   WaitTimeoutError; the signal's reason; ClosedError; AuthError; TypeError, RangeError for invalid
    *   options, before any request is sent
    */
   async wait(options: WaitOptions = {}): Promise<void> {
-    let generation = 0n;
-    let conflict: ConflictError | undefined;
-    await withWait(this.#connection, options, this.#line.title, (wait) =>
-      untilLine(this.#connection, this.#line, wait, (state) => {
-        const latch = this.#latchIn(state);
-        if (generation === 0n) generation = latch?.createRevision ?? 0n;
-        wait.waitReason = `; ${this.#arrivedIn(state)} of ${this.#count} have arrived`;
-        if (generation !== (latch?.createRevision ?? 0n)) conflict ??= this.#resetError();
-        else conflict ??= this.#countMismatch(latch);
-        return conflict !== undefined || this.#arrivedIn(state) >= this.#count;
-      }),
-    );
-    if (conflict) throw conflict;
+    await withWait(this.#connection, options, this.#line.title, async (wait) => {
+      let state = await waitsOf(this.#connection).read(this.#countKey, () => this.#reader.read(), wait);
+      while (!this.#isOpen(state)) {
+        const next = await this.#next(state, wait);
+        if (state.latch && generationOf(next) !== generationOf(state)) throw this.#resetError();
+        state = next;
+      }
+    });
   }
 
   /**
@@ -124,7 +122,9 @@ export class CountDownLatch {
    * @throws ConflictError if the latch was created with a different count
    */
   async remaining(): Promise<number> {
-    this.#connection.closing.throwIfAborted();
+    const { callOrder, closing } = this.#connection;
+    closing.throwIfAborted();
+    await callOrder.afterExclusive(this.#countKey, closing);
     const arrivals = get(prefix(this.#line.keyOf('')), { countOnly: true });
     const { responses } = await this.#connection.store.txn({ then: [get(this.#countKey), arrivals] });
     const [counted, arrived] = responses;
@@ -147,10 +147,9 @@ export class CountDownLatch {
     const { range, title } = this.#line;
     let last = -1;
     for await (const { revision, kvs } of observe(this.#connection, range, options, `${title}: observe`)) {
-      const state = this.#line.stateOf(revision, kvs);
-      const conflict = this.#countMismatch(this.#latchIn(state));
+      const { latch, arrived } = this.#reader.stateOf(this.#line.stateOf(revision, kvs));
+      const conflict = this.#countMismatch(latch);
       if (conflict) throw conflict;
-      const arrived = this.#arrivedIn(state);
       if (arrived === last) continue;
       last = arrived;
       yield { arrived, count: this.#count, revision };
@@ -165,18 +164,31 @@ export class CountDownLatch {
    *   deleted); AuthError
    */
   async reset(): Promise<void> {
-    const { store } = this.#connection;
-    return withStoreTimeout(this.#connection, `${this.#line.title}: reset`, async (wait) => {
-      const [latch] = (await store.get(this.#countKey, { signal: wait.signal })).kvs;
-      if (!latch) return;
-      // A delayed duplicate request must not delete a newer latch.
-      const isThis = compare.createRevision(this.#countKey, '=', latch.createRevision);
-      await commitIdempotent(this.#connection, { if: [isThis], then: [remove(this.#line.range)] }, wait);
-    });
+    return withStoreTimeout(this.#connection, `${this.#line.title}: reset`, (wait) =>
+      this.#connection.callOrder.run(this.#countKey, wait.ended, () => this.#reset(wait)),
+    );
+  }
+
+  async #reset(wait: Wait): Promise<void> {
+    const [latch] = (await this.#connection.store.get(this.#countKey, { signal: wait.signal })).kvs;
+    if (!latch) return;
+    // A delayed duplicate request must not delete a newer latch.
+    const isThis = compare.createRevision(this.#countKey, '=', latch.createRevision);
+    await commitIdempotent(this.#connection, { if: [isThis], then: [remove(this.#line.range)] }, wait);
+  }
+
+  async #arrive(name: string, signal: AbortSignal): Promise<boolean> {
+    this.#generation ||= await this.#ensureCreated(signal);
+    while (true) {
+      const hasCounted = await this.#arriveAt(this.#generation, this.#line.keyOf(name), signal);
+      if (hasCounted !== undefined) return hasCounted;
+      this.#generation = await this.#ensureCreated(signal); // the latch was reset in the meantime
+    }
   }
 
   /**
-   * Creates the latch if it does not exist.
+   * Creates the latch if it does not exist. Deletes the arrivals that remain if an operator deleted only the
+   * count of the previous latch.
    *
    * @returns its create revision
    * @throws ConflictError
@@ -186,7 +198,7 @@ export class CountDownLatch {
       this.#connection,
       {
         if: [compare.createRevision(this.#countKey, '=', 0n)],
-        then: [put(this.#countKey, String(this.#count))],
+        then: [remove(prefix(this.#line.keyOf(''))), put(this.#countKey, String(this.#count))],
         else: [get(this.#countKey)],
       },
       signal,
@@ -216,12 +228,24 @@ export class CountDownLatch {
     return kvsOf(result.responses)[0]?.createRevision === generation ? false : undefined;
   }
 
-  #latchIn({ settings }: LineState): KeyValue | undefined {
-    return settings.find(({ key }) => toText(key) === this.#countKey);
+  /** Waits until the latch opens, is created or is reset. */
+  #next(known: LatchState, wait: Wait): Promise<LatchState> {
+    return waitsOf(this.#connection).next(
+      {
+        id: `${generationOf(known)} ${this.#count} ${this.#countKey}`,
+        known,
+        follow: (signal, onProgress) => this.#reader.follow(known, this.#count, signal, onProgress),
+        describe: ({ arrived }) => `; ${arrived} of ${this.#count} have arrived`,
+      },
+      wait,
+    );
   }
 
-  #arrivedIn(state: LineState): number {
-    return this.#latchIn(state) ? state.tickets.length : 0;
+  /** @throws ConflictError if the latch was created with a different count */
+  #isOpen({ latch, arrived }: LatchState): boolean {
+    const conflict = this.#countMismatch(latch);
+    if (conflict) throw conflict;
+    return arrived >= this.#count;
   }
 
   #countMismatch(latch: KeyValue | undefined): ConflictError | undefined {

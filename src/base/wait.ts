@@ -115,10 +115,8 @@ export class Wait {
   /** Creates the timeout error of this wait. */
   timeout(): WaitTimeoutError {
     const waitedMs = Math.round(this.waitedMs());
-    this.#timeout = new WaitTimeoutError(
-      `${this.#what}: timed out after ${waitedMs} ms${typeof this.waitReason === 'string' ? this.waitReason : this.waitReason()}`,
-      waitedMs,
-    );
+    const reason = typeof this.waitReason === 'string' ? this.waitReason : this.waitReason();
+    this.#timeout = new WaitTimeoutError(`${this.#what}: timed out after ${waitedMs} ms${reason}`, waitedMs);
     return this.#timeout;
   }
 

@@ -10,7 +10,7 @@ import { get } from '../store/model/operations.js';
 import type { StoreEvent } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { Watch } from '../store/watch/watch.js';
-import { type Line, type LineState, unread } from './line.js';
+import { type Line, type LineState, maxShortLineKeys, unread } from './line.js';
 import { LineReplica } from './line-replica.js';
 import { type ResyncRead, PeriodicResync, type PeriodicResyncOptions, type Resyncable } from './resync.js';
 
@@ -22,8 +22,8 @@ interface Waiter {
 }
 
 /**
- * How long a view outlives its last waiter if tickets relied on it instead of listing the wait queue. Such
- * tickets come in waves, and each wave would otherwise list the wait queue again.
+ * How long the view of a long wait queue outlives its last waiter. Tickets come in waves, and each wave would
+ * otherwise list the wait queue again.
  */
 const lingerMs = 1_000;
 
@@ -47,7 +47,6 @@ export class LineView implements Resyncable {
   readonly #waiters = new Set<Waiter>();
   #replica: LineReplica;
   #isNotifyPending = false;
-  #lingers = false;
   #lingerTimer: Timer | undefined;
   #watch: Watch | undefined;
   #link: Link<Resyncable> | undefined;
@@ -94,7 +93,6 @@ export class LineView implements Resyncable {
         this.#waiters.add(waiter);
         forget = whenAborted(signal, () => reject(signal.reason));
         this.#lingerTimer?.cancel();
-        this.#lingers ||= base === unread;
         this.#replaceIfNewer(base);
         this.#notify(waiter);
         this.#watch ??= this.#open();
@@ -231,13 +229,12 @@ export class LineView implements Resyncable {
 
   #fail(error: unknown): void {
     this.#notifyAll();
-    this.#lingers = false;
     for (const waiter of [...this.#waiters]) waiter.reject(error);
     this.#close();
   }
 
   #idle(): void {
-    if (!this.#lingers) return this.#close();
+    if (!this.#watch || this.#replica.keyCount <= maxShortLineKeys) return this.#close();
     this.#lingerTimer?.cancel();
     this.#lingerTimer = this.#runtime.setTimer(lingerMs, () => this.#close(), { background: true });
   }

@@ -26,6 +26,9 @@ export interface LineState {
   readonly changes?: { readonly since: bigint; readonly events: readonly StoreEvent[] };
 }
 
+/** A wait queue with at most this many keys is cheap enough for every participant to list. */
+export const maxShortLineKeys = 16;
+
 /** Stands in for a wait queue that has not been read. It is older than every real state. */
 export const unread: LineState = { revision: 0n, tickets: [], settings: [] };
 

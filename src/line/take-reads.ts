@@ -1,7 +1,7 @@
 import { toText } from '../base/bytes.js';
 import { get, type GetOp } from '../store/model/operations.js';
 import { type GetResult, kvsOf } from '../store/model/results.js';
-import { type Line, unread } from './line.js';
+import { type Line, maxShortLineKeys, unread } from './line.js';
 import { type LineReads, readsOf, type TicketEntry, statesOf, Ticket, type TicketRequest } from './ticket.js';
 
 /**
@@ -67,8 +67,6 @@ const positionRead: ReadStrategy = {
 
   linesIn: () => [],
 };
-
-const maxShortLineKeys = 16;
 
 /** Reads a short wait queue like `fullRead`, and leaves a longer one unread. */
 const shortRead: ReadStrategy = {

@@ -19,6 +19,9 @@ const writes =
         : op.kind === 'remove' && toText(op.range.key).includes(part),
     );
 
+const arrives = ({ then }: RequestTo<'txn'>): boolean =>
+  then.some((op) => op.kind === 'put' && toText(op.key).includes('/arrived/'));
+
 describe.each(fates)('a request %s', (_, strike) => {
   it('closes a gate once, and does not close it again after it is opened', async () => {
     await using world = await World.open();
@@ -60,7 +63,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const latch = b.latch('l', { count: 3 });
     await latch.arrive('b');
-    const fault = strike(world, a, { method: 'txn', where: writes('/arrived/') });
+    const fault = strike(world, a, { method: 'txn', where: arrives });
 
     expect(await world.run(a.latch('l', { count: 3 }).arrive('a'))).toBe(true);
 
@@ -287,7 +290,7 @@ describe('a latch', () => {
     const [a, b] = [await opened(world, ttlMs), await opened(world, ttlMs)];
     const latch = b.latch('l', { count: 2 });
     await latch.arrive('b');
-    world.delayRequest(a, { method: 'txn', where: writes('/arrived/'), ms: 3_000, isSilent: true });
+    world.delayRequest(a, { method: 'txn', where: arrives, ms: 3_000, isSilent: true });
     void outcome(a.latch('l', { count: 2 }).arrive('a'));
     await world.settle();
     world.crash(a);

@@ -77,7 +77,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     // the watch.
     expect(more.length).toBeLessThanOrEqual(2);
     await promise;
-    expect(asked()).toEqual(['get', ...more]);
+    expect(asked()).toEqual(['txn', ...more]);
     await latch.reset();
   });
 

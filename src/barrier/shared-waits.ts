@@ -1,0 +1,139 @@
+import { Cancellation } from '../base/cancellation.js';
+import { raceSignal, type Wait } from '../base/wait.js';
+import { whenAborted } from '../base/when-aborted.js';
+import type { ClientContext } from '../hold/client-context.js';
+import { retry, whileUnavailable } from '../store/request/retry.js';
+
+interface AtRevision {
+  readonly revision: bigint;
+}
+
+/** A wait for the next state that ends the wait of every caller with the same `id`. */
+export interface SharedWait<State> {
+  readonly id: string;
+  /** The state that the caller has seen. */
+  readonly known: State;
+  /** Waits for that next state after `known`, and reports the states before it to `onProgress`. */
+  readonly follow: (signal: AbortSignal, onProgress: (state: State) => void) => Promise<State>;
+  /** Returns the wait reason for a timeout message. */
+  readonly describe: (state: State) => string;
+}
+
+/**
+ * The waiters of one connection at gates or at latches. Thousands may wait for the same one, so they share
+ * their reads, and a change costs the same however many of them there are.
+ */
+export class SharedWaits<State extends AtRevision> {
+  readonly #connection: ClientContext;
+  /** Reads that are about to be sent. */
+  readonly #reads = new Map<string, Promise<State>>();
+  readonly #followers = new Map<string, Follower<State>>();
+
+  constructor(connection: ClientContext) {
+    this.#connection = connection;
+  }
+
+  /**
+   * Reads the current state once the earlier exclusive calls for `key` have settled. Calls in the same event
+   * loop turn share one request. Keeps trying while etcd is unavailable.
+   *
+   * @throws the abort reason of `wait`; AuthError
+   */
+  async read(key: string, read: () => Promise<State>, { ended: signal }: Wait): Promise<State> {
+    const { callOrder, runtime } = this.#connection;
+    await callOrder.afterExclusive(key, signal);
+    return retry(runtime, () => raceSignal(this.#readSoon(key, read), signal), whileUnavailable(signal));
+  }
+
+  /**
+   * Resolves with the result of `follow`, which may have been started by another caller.
+   *
+   * @throws the timeout error of `wait` if it does not allow waiting; its abort reason; any error from
+   *   `follow`
+   */
+  async next(shared: SharedWait<State>, wait: Wait): Promise<State> {
+    const { known, describe } = shared;
+    wait.waitReason = () => describe(known);
+    if (wait.immediate) throw wait.timeout();
+    while (true) {
+      wait.ended.throwIfAborted();
+      const follower = this.#followerFor(shared);
+      wait.waitReason = () => describe(follower.latest.revision > known.revision ? follower.latest : known);
+      const state = await follower.join(wait.ended);
+      // A follower that started earlier may end with a state that precedes this call.
+      if (follower.since === known.revision || state.revision > known.revision) return state;
+    }
+  }
+
+  #readSoon(key: string, read: () => Promise<State>): Promise<State> {
+    const { runtime } = this.#connection;
+    if (!runtime.afterArrivals) return read();
+    const state =
+      this.#reads.get(key) ??
+      new Promise<State>((resolve) =>
+        runtime.afterArrivals?.(() => {
+          this.#reads.delete(key);
+          resolve(read());
+        }),
+      );
+    this.#reads.set(key, state);
+    return state;
+  }
+
+  #followerFor(shared: SharedWait<State>): Follower<State> {
+    const { id, known } = shared;
+    const running = this.#followers.get(id);
+    // A follower that started later would miss the revisions in between.
+    if (running && running.since <= known.revision) return running;
+    const follower = new Follower(shared, () => {
+      if (this.#followers.get(id) === follower) this.#followers.delete(id);
+    });
+    this.#followers.set(id, follower);
+    return follower;
+  }
+}
+
+/** Returns a function that provides one `SharedWaits` per connection. */
+export function waitsByConnection<State extends AtRevision>(): (of: ClientContext) => SharedWaits<State> {
+  const all = new WeakMap<ClientContext, SharedWaits<State>>();
+  return (connection) => {
+    const waits = all.get(connection) ?? new SharedWaits<State>(connection);
+    all.set(connection, waits);
+    return waits;
+  };
+}
+
+/** One call of `follow`, which runs until it settles or its last waiter leaves. */
+class Follower<State extends AtRevision> {
+  readonly since: bigint;
+  latest: State;
+  readonly #waiters = new Set<(result: Promise<State>) => void>();
+  readonly #stop = new Cancellation();
+  readonly #onEnd: () => void;
+
+  constructor({ known, follow }: SharedWait<State>, onEnd: () => void) {
+    this.since = known.revision;
+    this.latest = known;
+    this.#onEnd = onEnd;
+    const result = follow(this.#stop.signal, (state) => (this.latest = state));
+    const end = (): void => {
+      onEnd();
+      for (const resolve of this.#waiters) resolve(result);
+    };
+    result.then(end, end);
+  }
+
+  /** @param signal must belong to this call alone */
+  join(signal: Cancellation): Promise<State> {
+    return new Promise((resolve, reject) => {
+      this.#waiters.add(resolve);
+      whenAborted(signal, () => {
+        reject(signal.reason);
+        this.#waiters.delete(resolve);
+        if (this.#waiters.size > 0) return;
+        this.#onEnd();
+        this.#stop.abort(signal.reason);
+      });
+    });
+  }
+}

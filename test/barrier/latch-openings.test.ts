@@ -1,0 +1,167 @@
+import { describe, expect, it } from 'vitest';
+import { type Latch, remove, toText } from '../../src/index.js';
+import { type RequestTo, World } from '../../src/testing/index.js';
+import { opened, watched } from '../lock/lines.js';
+import { outcome } from '../lock/observe.js';
+import { keysBelow } from './parties.js';
+
+async function arrive(latch: Latch, from: number, to: number): Promise<void> {
+  for (let id = from; id < to; id++) await latch.arrive(String(id));
+}
+
+// guarantees.md: latch-open
+describe('a waiter at a latch that opens and is reset', () => {
+  it.each([0, 1, 20])(
+    'passes if that happens between its read and its watch, after %i arrivals #latch-brief-opening',
+    async (arrived) => {
+      await using world = await World.open();
+      const [a, b] = [await opened(world), await opened(world)];
+      const count = arrived + 1;
+      const latch = a.latch('l', { count });
+      await arrive(latch, 0, arrived);
+      world.latency(b, { requestMs: 10, replyMs: 10 });
+      const waiting = outcome(b.latch('l', { count }).wait());
+      await world.advance(15);
+
+      await arrive(latch, arrived, count);
+      await latch.reset();
+
+      expect(await world.run(waiting, { limitMs: 1_000 })).toBeUndefined();
+    },
+  );
+
+  it('passes even if the read of a later waiter overtakes the watch, and the later waiter stays', async () => {
+    await using world = await World.open();
+    const [a, b] = [await opened(world), await opened(world)];
+    const latch = a.latch('l', { count: 2 });
+    await latch.arrive('1');
+    const early = watched(world, b.latch('l', { count: 2 }).wait());
+    await world.settle();
+    world.breakStreams(b, 'watch');
+    await latch.arrive('2');
+    await latch.reset();
+    await latch.arrive('1');
+
+    const late = watched(world, b.latch('l', { count: 2 }).wait());
+    await world.advance(5_000);
+
+    expect([early.isIn, late.isIn]).toEqual([true, false]);
+    await latch.arrive('2');
+    await world.run(late.promise);
+    await latch.reset();
+  });
+
+  it('does not pass if that happened before its call #latch-earlier-opening', async () => {
+    await using world = await World.open();
+    const [a, b] = [await opened(world), await opened(world)];
+    const latch = a.latch('l', { count: 1 });
+    const early = watched(world, b.latch('l', { count: 1 }).wait());
+    await world.settle();
+    world.breakStreams(b, 'watch');
+    await latch.arrive();
+    await latch.reset();
+
+    const late = outcome(b.latch('l', { count: 1 }).wait({ timeoutMs: 5_000 }));
+
+    expect(await world.run(late)).toMatchObject({ code: 'WAIT_TIMEOUT' });
+    expect(early.isIn).toBe(true);
+  });
+
+  it('passes even if its read is answered after that of a later waiter #latch-slow-read', async () => {
+    await using world = await World.open();
+    const [a, b] = [await opened(world), await opened(world)];
+    const latch = a.latch('l', { count: 1 });
+    world.delayReply(b, { method: 'txn', ms: 100 });
+    const early = watched(world, b.latch('l', { count: 1 }).wait());
+    await world.settle();
+    await latch.arrive();
+    await latch.reset();
+
+    await world.run(outcome(b.latch('l', { count: 1 }).wait({ timeoutMs: 1_000 })));
+
+    expect(early.isIn).toBe(true);
+  });
+});
+
+describe('a latch', () => {
+  it('rejects a waiter if it is created and reset without opening', async () => {
+    await using world = await World.open();
+    const [a, b] = [await opened(world), await opened(world)];
+    const latch = a.latch('l', { count: 2 });
+    world.latency(b, { requestMs: 10, replyMs: 10 });
+    const waiting = outcome(b.latch('l', { count: 2 }).wait());
+    await world.advance(15);
+
+    await latch.arrive();
+    await latch.reset();
+
+    expect(await world.run(waiting, { limitMs: 1_000 })).toMatchObject({ code: 'CONFLICT' });
+  });
+
+  it('starts from zero after an operator deletes its count #latch-count-deleted', async () => {
+    await using world = await World.open();
+    const latch = (await opened(world)).latch('l', { count: 3 });
+    await arrive(latch, 0, 2);
+
+    await world.store.txn({ then: [remove('conclave/latch/l/count')] });
+
+    expect(await latch.arrive('0')).toBe(true);
+    expect(await latch.remaining()).toBe(2);
+    await latch.reset();
+  });
+});
+
+describe('calls that are not awaited take effect in call order, even through different objects', () => {
+  const puts = ({ then }: RequestTo<'txn'>): boolean =>
+    then.some((op) => op.kind === 'put' && /\/(gate|latch)\//.test(toText(op.key)));
+
+  it('at a gate #gate-call-order', async () => {
+    await using world = await World.open();
+    const a = await opened(world);
+    world.delayRequest(a, { method: 'txn', where: puts, ms: 100, isSilent: true });
+
+    await world.run(
+      Promise.all([a.gate('g').close(), a.gate('g').open(), a.gate('g').close(), a.gate('g').open()]),
+    );
+
+    expect(await keysBelow(world, 'conclave/gate/')).toEqual([]);
+  });
+
+  it('at a latch #latch-call-order', async () => {
+    await using world = await World.open();
+    const a = await opened(world);
+    const latch = (): Latch => a.latch('l', { count: 3 });
+    world.delayRequest(a, { method: 'txn', where: puts, ms: 100, isSilent: true });
+
+    await world.run(
+      Promise.all([latch().arrive('1'), latch().arrive('2'), latch().reset(), latch().arrive('3')]),
+    );
+
+    expect(await keysBelow(world, 'conclave/latch/l/arrived/')).toEqual(['3']);
+    await latch().reset();
+  });
+
+  it('so that a read sees an earlier reset #latch-read-order', async () => {
+    await using world = await World.open();
+    const latch = (await opened(world)).latch('l', { count: 1 });
+    await latch.arrive();
+
+    const [, waited, remaining] = await world.run(
+      Promise.all([latch.reset(), outcome(latch.wait({ timeoutMs: 0 })), latch.remaining()]),
+    );
+
+    expect(waited).toMatchObject({ code: 'WAIT_TIMEOUT' });
+    expect(remaining).toBe(1);
+  });
+
+  it('except that arrivals do not wait for each other #latch-concurrent-arrivals', async () => {
+    await using world = await World.open();
+    const a = await opened(world);
+    const latch = a.latch('l', { count: 20 });
+    world.latency(a, { requestMs: 100 });
+
+    await world.run(Promise.all(Array.from({ length: 20 }, () => latch.arrive())), { limitMs: 1_500 });
+
+    await world.run(latch.reset());
+  });
+});
