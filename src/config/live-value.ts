@@ -38,6 +38,8 @@ export type Config<T = unknown> = LiveValue<OutputOf<T>, InputOf<T>>;
  *   after a compaction, or if a reader falls more than 64 values behind.
  * - By default, `set` never overwrites a change that this object has not seen. `set` and `update` write at
  *   most once, even if responses are lost.
+ * - The writes of one Conclave to one key are applied in call order, even if they are not awaited or use
+ *   different objects. Only a write that rejected with `OutcomeUnknownError` may be applied later.
  *
  * Not guaranteed: that all processes switch to a new value at the same time. Each process learns of a change
  * through its own watch.

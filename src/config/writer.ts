@@ -1,5 +1,6 @@
 import { ConflictError } from '../base/errors.js';
-import { checkOptions, type WaitOptions } from '../base/wait.js';
+import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
+import { CallbackContext } from '../hold/callback-context.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';
 import type { ClientContext } from '../hold/client-context.js';
@@ -33,9 +34,19 @@ interface OwnWrite {
   readonly generation: number;
 }
 
+interface Commit {
+  readonly isDone: boolean;
+  readonly revision: bigint;
+  /** The stored value, if the conditions failed. */
+  readonly found: KeyValue | undefined;
+}
+
+/** The keys whose `update` callbacks enclose the running code. */
+const updating = new CallbackContext<{ readonly connection: ClientContext; readonly key: string }>();
+
 /**
  * Writes configuration values. Each write is applied at most once and, by default, never overwrites a change
- * that this object has not seen.
+ * that this object has not seen. The writes of one connection to one key are applied in call order.
  */
 export class ConfigWriter {
   readonly #connection: ClientContext;
@@ -59,9 +70,15 @@ export class ConfigWriter {
    */
   async put(key: string, encode: () => Promise<string>, options: SetOptions): Promise<bigint> {
     const expected = this.#expected(key, options, 'set');
-    const text = await encode();
     const guard = expected === undefined ? [] : [compare.modRevision(key, '=', expected)];
-    const { isDone, revision, found } = await this.#commitOnce(key, guard, put(key, text), 'set');
+    const { isDone, revision, found } = await this.#withTimeout('set', (wait) => {
+      // Encode before queuing: the caller may mutate the value, and an invalid one should fail immediately.
+      const encoding = encode();
+      encoding.catch((error: unknown) => wait.ended.abort(error));
+      return this.#inCallOrder(key, wait, async () =>
+        this.#commitOnce(key, guard, put(key, await wait.race(encoding)), wait),
+      );
+    });
     if (!isDone) throw this.#conflict(key, found, options);
     return this.#recordWrite(key, revision, revision);
   }
@@ -74,7 +91,9 @@ export class ConfigWriter {
   async remove(key: string, options: SetOptions): Promise<void> {
     const expected = this.#expected(key, options, 'delete');
     const isExpected = compare.modRevision(key, expected === undefined ? '!=' : '=', expected ?? 0n);
-    const { isDone, revision, found } = await this.#commitOnce(key, [isExpected], remove(key), 'delete');
+    const { isDone, revision, found } = await this.#withTimeout('delete', (wait) =>
+      this.#inCallOrder(key, wait, () => this.#commitOnce(key, [isExpected], remove(key), wait)),
+    );
     if (found && expected !== undefined) throw this.#conflict(key, found, options);
     if (isDone && expected !== 0n) await this.#recordWrite(key, revision, 0n);
   }
@@ -93,44 +112,71 @@ export class ConfigWriter {
       const { signal } = wait;
       const attempt = async (): Promise<bigint> => {
         const kv = await this.#read(key, signal);
-        const text = await wait.race(next(kv));
+        const text = await this.#asCallback(key, () => wait.race(next(kv)));
         const guard = [compare.modRevision(key, '=', kv?.modRevision ?? 0n)];
-        const { isDone, revision } = await this.#commitOnce(key, guard, put(key, text), 'update', signal);
+        const { isDone, revision } = await this.#withTimeout('update', (request) => {
+          request.abortOn(signal);
+          return this.#commitOnce(key, guard, put(key, text), request);
+        });
         if (isDone) return revision;
         throw wait.immediate ? wait.timeout() : tryAgain;
       };
-      const revision = await retry(this.#connection.runtime, attempt, { signal, backoff: updateBackoff });
+      const revision = await this.#inCallOrder(key, wait, () =>
+        retry(this.#connection.runtime, attempt, { signal, backoff: updateBackoff }),
+      );
       return this.#recordWrite(key, revision, revision);
     });
   }
 
+  /**
+   * Runs `write` after the earlier writes to the key. A write from inside an `update` callback for the same
+   * key runs immediately, because that update may be waiting for it.
+   */
+  #inCallOrder<T>(key: string, wait: Wait, write: () => Promise<T>): Promise<T> {
+    const connection = this.#connection;
+    if (updating.around().some((outer) => outer.connection === connection && outer.key === key))
+      return write();
+    wait.waitReason = '; an earlier write to this key has not finished';
+    return connection.callOrder.run(key, wait.ended, () => {
+      wait.waitReason = '';
+      return write();
+    });
+  }
+
+  async #asCallback<T>(key: string, callback: () => Promise<T>): Promise<T> {
+    let current: { connection: ClientContext; key: string } | undefined = {
+      connection: this.#connection,
+      key,
+    };
+    try {
+      return await updating.run(() => current, callback);
+    } finally {
+      current = undefined;
+    }
+  }
+
+  #withTimeout<T>(verb: string, work: (wait: Wait) => Promise<T>): Promise<T> {
+    return withStoreTimeout(this.#connection, `${this.#title}: ${verb}`, work);
+  }
+
   async #read(key: string, signal: AbortSignal): Promise<KeyValue | undefined> {
     const { store } = this.#connection;
-    return withStoreTimeout(this.#connection, `${this.#title}: update`, async (wait) => {
+    return this.#withTimeout('update', async (wait) => {
       wait.abortOn(signal);
       const { kvs } = await store.get(key, { signal: wait.signal });
       return kvs[0];
     });
   }
 
-  async #commitOnce(
-    key: string,
-    guard: readonly Compare[],
-    op: Op,
-    verb: string,
-    signal?: AbortSignal,
-  ): Promise<{ isDone: boolean; revision: bigint; found: KeyValue | undefined }> {
-    return withStoreTimeout(this.#connection, `${this.#title}: ${verb}`, async (wait) => {
-      if (signal) wait.abortOn(signal);
-      const parts = { if: guard, then: [op], else: [get(key)] };
-      const { isDone, revision, responses } = await commitExactlyOnceAcrossSessions(
-        this.#connection,
-        parts,
-        wait.signal,
-      );
-      const [read] = isDone ? [] : responses;
-      return { isDone, revision, found: read?.kind === 'get' ? read.kvs[0] : undefined };
-    });
+  async #commitOnce(key: string, guard: readonly Compare[], op: Op, { signal }: Wait): Promise<Commit> {
+    const parts = { if: guard, then: [op], else: [get(key)] };
+    const { isDone, revision, responses } = await commitExactlyOnceAcrossSessions(
+      this.#connection,
+      parts,
+      signal,
+    );
+    const [read] = isDone ? [] : responses;
+    return { isDone, revision, found: read?.kind === 'get' ? read.kvs[0] : undefined };
   }
 
   /**

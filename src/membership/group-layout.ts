@@ -1,5 +1,6 @@
 import { decodeName, encodeName, folderPrefix } from '../base/keys.js';
 import { Line } from '../line/line.js';
+import { type KeyRange, prefix } from '../store/model/operations.js';
 
 /** The key layout of a group. Each id has its own wait queue, and the oldest ticket in it is the member. */
 export class GroupLayout {
@@ -15,9 +16,9 @@ export class GroupLayout {
     this.title = `group ${JSON.stringify(name)}`;
   }
 
-  /** Returns all members as a single wait queue, for reading and watching. */
-  all(): Line {
-    return new Line({ prefix: this.prefix, title: this.title });
+  /** The range of the tickets of all ids. */
+  get range(): KeyRange {
+    return prefix(this.prefix);
   }
 
   /**
@@ -26,8 +27,8 @@ export class GroupLayout {
    * @throws TypeError, RangeError for an invalid id
    */
   lineOf(id: string): Line {
-    const prefix = `${this.prefix}${encodeName(id)}/`;
-    return new Line({ prefix, title: `member ${JSON.stringify(id)} of ${this.title}` });
+    const title = `member ${JSON.stringify(id)} of ${this.title}`;
+    return new Line({ prefix: `${this.prefix}${encodeName(id)}/`, title });
   }
 
   /** Returns the id that a ticket key belongs to, or undefined for any other key. */

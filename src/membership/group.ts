@@ -3,12 +3,13 @@ import { checkSchema, type InputOf, type OutputOf, type StandardSchema } from '.
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { ClientContext } from '../hold/client-context.js';
-import { mirror } from '../store/read/mirror.js';
-import { MemberTicketValue } from './member-ticket-value.js';
+import { mirrorChanges } from '../store/read/mirror.js';
 import { GroupLayout } from './group-layout.js';
+import { MemberValue } from './member-value.js';
 import { Membership } from './membership.js';
 import { Registration } from './registration.js';
-import { changeOf, type GroupChange, type MemberList, MemberListReader } from './member-list.js';
+import type { GroupChange, MemberList } from './member-list.js';
+import { MemberListReader } from './member-list-reader.js';
 import { Shards } from './shards.js';
 import { ShardsLayout } from './shards-layout.js';
 import { Values } from './values.js';
@@ -75,8 +76,8 @@ export class Group<T = StandardSchema<string>> {
    * Joins the group and remains a member until `leave`. Costs one round trip. If the id is in use, waits
    * until that member is gone. After a crash and restart, that happens when the old lease expires.
    *
-   * @throws InvalidValueError if the schema rejects the value; TypeError, RangeError for invalid arguments.
-   *   In these cases no request is sent
+   * @throws InvalidValueError if the schema rejects the value; TypeError, RangeError for invalid arguments,
+   *   such as a value of more than 900,000 bytes. In these cases no request is sent
    * @throws WaitTimeoutError, which identifies the member that has the id; the signal's reason;
    *   SessionLostError; ClosedError; AuthError; ResourceExhaustedError if etcd is over quota
    */
@@ -92,11 +93,11 @@ export class Group<T = StandardSchema<string>> {
     const text = await checking
       .race(this.#values.write(value, `the value of ${line.title}`))
       .finally(() => checking.end());
-    const ticketValue = new MemberTicketValue(connection, text);
+    const memberValue = new MemberValue(connection, text);
     const acquirer = new Acquirer(connection, { lines: [line], title: line.title });
     const acquire = (waitOptions: WaitOptions): Promise<Registration> =>
-      acquirer.acquire(ticketValue.spec, waitOptions, (grant) => new Registration(grant, ticketValue));
-    const parts = { connection, id, title: line.title, values: this.#values, ticketValue, acquire };
+      acquirer.acquire(memberValue.spec, waitOptions, (grant) => new Registration(grant, memberValue));
+    const parts = { connection, id, title: line.title, values: this.#values, memberValue, acquire };
     const { timeoutMs } = wait;
     const left = timeoutMs === undefined ? {} : { timeoutMs: Math.max(0, timeoutMs - checking.waitedMs()) };
     return new Membership(parts, await acquire({ ...wait, ...left }));
@@ -109,9 +110,9 @@ export class Group<T = StandardSchema<string>> {
    */
   async members(): Promise<MemberList<OutputOf<T>>> {
     this.#connection.closing.throwIfAborted();
-    const line = this.#layout.all();
-    const { header, kvs } = await this.#connection.store.get(line.range);
-    return this.#reader().read(line.stateOf(header.revision, kvs));
+    const { header, kvs } = await this.#connection.store.get(this.#layout.range);
+    const { revision, members, unreadable } = await this.#reader().reset(header.revision, kvs);
+    return { revision, members, unreadable };
   }
 
   /**
@@ -127,18 +128,17 @@ export class Group<T = StandardSchema<string>> {
   ): AsyncGenerator<GroupChange<OutputOf<T>>, void, undefined> {
     checkOptions(options, ['signal'], `${this.#layout.title}: watch`);
     const reader = this.#reader();
-    const line = this.#layout.all();
-    let last: MemberList<OutputOf<T>> | undefined;
+    let isFirst = true;
     const wait = Wait.start(this.#connection.runtime, options, `${this.#layout.title}: watch`);
     wait.abortOn(this.#connection.closing);
     try {
       const { signal } = wait;
-      for await (const { revision, kvs } of mirror(this.#connection.store, line.range, { signal })) {
-        const now = await wait.race(reader.read(line.stateOf(revision, kvs))); // async validation may never settle
-        const change = changeOf(last, now);
-        const isFirst = last === undefined;
-        last = now;
+      const changes = mirrorChanges(this.#connection.store, this.#layout.range, { signal });
+      for await (const { revision, events, kvs } of changes) {
+        const reading = events ? reader.apply(revision, events) : reader.reset(revision, kvs.values());
+        const change = await wait.race(reading); // async validation may never settle
         if (isFirst || change.joined.length + change.updated.length + change.left.length > 0) yield change;
+        isFirst = false;
       }
     } finally {
       wait.end();

@@ -3,10 +3,9 @@ import { ClosedError, isConclaveError } from '../base/errors.js';
 import { PublicAbortController } from '../base/outside-callbacks.js';
 import type { InputOf, StandardSchema } from '../base/schema.js';
 import { Wait, type WaitOptions } from '../base/wait.js';
-import { whenAborted } from '../base/when-aborted.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { wheneverHeld } from '../hold/whenever-held.js';
-import type { MemberTicketValue, ValueChange } from './member-ticket-value.js';
+import type { MemberValue } from './member-value.js';
 import type { Registration } from './registration.js';
 import type { Values } from './values.js';
 
@@ -16,7 +15,7 @@ export interface MembershipParts {
   /** The name used in messages. */
   readonly title: string;
   readonly values: Values;
-  readonly ticketValue: MemberTicketValue;
+  readonly memberValue: MemberValue;
   readonly acquire: (wait: WaitOptions) => Promise<Registration>;
 }
 
@@ -38,11 +37,6 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   readonly #leaving = new AbortController();
   readonly #lifecycle: Promise<void>;
   #registration: Registration | undefined;
-  /** Resolves at the next registration. */
-  #next: {
-    readonly registered: Promise<Registration>;
-    readonly resolveNext: (registration: Registration) => void;
-  };
 
   /**
    * @internal
@@ -53,7 +47,6 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
     this.id = parts.id;
     this.signal = this.#controller.signal;
     setMaxListeners(0, this.signal, this.#leaving.signal); // every waiting call adds a listener, so many listeners are not a leak
-    this.#next = deferred();
     this.#registration = first;
     this.#lifecycle = this.#keepRegistered(first);
     this.#lifecycle.catch((error: unknown) => this.#controller.abort(error));
@@ -80,22 +73,23 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
    * etcd has stored this value or a later one. If the member is not registered, waits until it has
    * re-registered.
    *
-   * @throws InvalidValueError, TypeError before any request is sent; ClosedError after `leave`; the error
-   *   that ended the membership
+   * @throws InvalidValueError, TypeError, RangeError before any request is sent; ClosedError after `leave`;
+   *   the error that ended the membership
+   * @throws InvalidRequestError, AuthError, ResourceExhaustedError if etcd rejects the write. The value is
+   *   discarded, although etcd may have stored the one write that exceeded its quota
    * @throws WaitTimeoutError or the signal's reason. If the schema has already accepted the value, it is
    *   still written, no later than the next registration
    */
   async update(value: InputOf<T>, options: WaitOptions = {}): Promise<void> {
-    const { connection, title, values, ticketValue } = this.#parts;
+    const { connection, title, values, memberValue } = this.#parts;
     const wait = Wait.start(connection.runtime, options, `${title}: update`);
     wait.abortOn(this.signal);
     wait.abortOn(this.#leaving.signal);
-    const change = ticketValue.startChange();
+    const sequence = memberValue.nextSequence();
     try {
       const text = await wait.race(values.write(value, `the value of ${title}`));
       wait.signal.throwIfAborted();
-      ticketValue.change(change, text);
-      await wait.race(this.#write(change, wait.signal));
+      await wait.race(memberValue.update({ sequence, text }, wait.ended));
     } finally {
       wait.end();
     }
@@ -109,7 +103,10 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   async leave(): Promise<void> {
     if (this.signal.aborted) return;
     this.#leaving.abort(new ClosedError(`${this.#parts.title} has left`));
-    await this.#lifecycle;
+    await this.#lifecycle.catch((error: unknown) => {
+      // A Conclave that is closing removes the member too.
+      if (!isConclaveError(error, 'CLOSED')) throw error;
+    });
   }
 
   /** Leaves like `leave`, but never rejects. */
@@ -123,14 +120,14 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
   }
 
   async #keepRegistered(first: Registration): Promise<void> {
-    const { connection, title, acquire } = this.#parts;
+    const { connection, title } = this.#parts;
     let initialRegistration: Registration | undefined = first;
     await wheneverHeld(
       connection,
       {
         title,
         acquire: async (signal) => {
-          const registration = initialRegistration ?? (await acquire({ signal }));
+          const registration = initialRegistration ?? (await this.#register(signal));
           initialRegistration = undefined;
           return registration;
         },
@@ -140,39 +137,24 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
     );
   }
 
-  /** Resolves when the registration ends. */
-  async #untilEnded(registration: Registration): Promise<void> {
-    const { signal } = registration;
-    this.#registration = registration;
-    this.#next.resolveNext(registration);
-    this.#next = deferred();
-    await new Promise<void>((resolve) => void whenAborted(signal, resolve));
-    this.#registration = undefined;
-  }
-
-  /**
-   * Resolves when etcd has stored this update or a later one. If the registration is lost in the meantime,
-   * waits for the next one.
-   */
-  async #write(change: ValueChange, signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      const registration = this.#registration ?? (await this.#next.registered);
+  /** Registers with the latest value that etcd accepts. */
+  async #register(signal: AbortSignal): Promise<Registration> {
+    const { acquire, memberValue } = this.#parts;
+    while (true) {
       try {
-        await registration.write(change);
-        return;
+        return await acquire({ signal });
       } catch (error) {
-        if (!isConclaveError(error, 'HOLD_LOST')) throw error;
-        if (this.#registration === registration) this.#registration = undefined;
+        const { offered } = memberValue;
+        if (!offered || !isConclaveError(error, 'INVALID_REQUEST')) throw error;
+        memberValue.discard(offered, error);
       }
     }
   }
-}
 
-function deferred(): {
-  readonly registered: Promise<Registration>;
-  readonly resolveNext: (registration: Registration) => void;
-} {
-  let resolveNext: (registration: Registration) => void = () => {};
-  const registered = new Promise<Registration>((resolve) => (resolveNext = resolve));
-  return { registered, resolveNext };
+  /** Resolves when the registration ends. */
+  async #untilEnded(registration: Registration): Promise<void> {
+    this.#registration = registration;
+    await registration.writeUpdates();
+    this.#registration = undefined;
+  }
 }

@@ -30,10 +30,51 @@ export function encodePlan(assignment: Assignment): string {
  * @throws ConflictError if a newer version of Conclave wrote the plan
  */
 export function readPlan(kv: KeyValue | undefined, shards: number): Assignment {
-  const stored = kv && parse(kv.value);
+  const stored = planFor(kv, shards);
+  return stored?.owners.map((index) => stored.members[index]) ?? [];
+}
+
+/** Returns the number of shards that a plan assigns, or undefined if another application wrote it. */
+export function shardCountOf(kv: KeyValue): number | undefined {
+  return storedIn(kv)?.owners.length;
+}
+
+type ShardsByMember = ReadonlyMap<string | undefined, ReadonlySet<number>>;
+
+/** Caches the shards of each member, because all members in a process read the same plan. */
+const shardsByMember = new WeakMap<KeyValue, ShardsByMember>();
+
+/**
+ * Returns the shards that a plan assigns to a member, which are none if `readPlan` finds no assignment.
+ *
+ * @throws ConflictError if a newer version of Conclave wrote the plan
+ */
+export function shardsOf(id: string, kv: KeyValue, shards: number): ReadonlySet<number> {
+  if (!planFor(kv, shards)) return new Set();
+  const byMember = shardsByMember.get(kv) ?? groupByMember(readPlan(kv, shards));
+  shardsByMember.set(kv, byMember);
+  return byMember.get(id) ?? new Set();
+}
+
+function groupByMember(assignment: Assignment): ShardsByMember {
+  const byMember = new Map<string | undefined, Set<number>>();
+  assignment.forEach((member, shard) =>
+    byMember.set(member, (byMember.get(member) ?? new Set<number>()).add(shard)),
+  );
+  return byMember;
+}
+
+function planFor(kv: KeyValue | undefined, shards: number): Stored | undefined {
+  const stored = kv && storedIn(kv);
   if (kv && stored) checkFormat(kv.key, stored.v, version);
-  if (stored?.owners.length !== shards) return [];
-  return stored.owners.map((index) => stored.members[index]);
+  return stored?.owners.length === shards ? stored : undefined;
+}
+
+const parsed = new WeakMap<KeyValue, Stored | undefined>();
+
+function storedIn(kv: KeyValue): Stored | undefined {
+  if (!parsed.has(kv)) parsed.set(kv, parse(kv.value));
+  return parsed.get(kv);
 }
 
 function parse(bytes: Uint8Array): Stored | undefined {

@@ -1,16 +1,19 @@
 import { ConflictError, isConclaveError } from '../base/errors.js';
 import { sleep } from '../base/runtime.js';
+import { withOwnSignal } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { type TicketSpec, ticketSpec } from '../line/ticket-spec.js';
 import type { Hold } from '../hold/hold.js';
 import type { LineState } from '../line/line.js';
-import { type RangeState, readRange } from '../store/read/mirror.js';
+import { readRange } from '../store/read/mirror.js';
 import { noOlderTicket, type Rule } from '../line/rules.js';
 import { contentOf } from '../line/ticket-value.js';
 import { compare, put } from '../store/model/operations.js';
 import { fastBackoff, retry } from '../store/request/retry.js';
-import { assign } from './assignment.js';
-import { encodePlan, readPlan } from './plan.js';
+import { assign, type Assignment } from './assignment.js';
+import { encodePlan, readPlan, shardCountOf } from './plan.js';
+import { PlanWatch } from './plan-watch.js';
+import { untilOtherCountsRelease } from './recount.js';
 import type { ShardsLayout } from './shards-layout.js';
 
 /** The minimum interval between plans, because a deploy changes many members in quick succession. */
@@ -46,7 +49,10 @@ export function candidateSpec(layout: ShardsLayout, id: string): TicketSpec {
   return ticketSpec(oldestWithSameCount(layout), { value: id, parties: layout.shards });
 }
 
-/** Assigns shards to members for as long as this process is the leader. */
+/**
+ * Assigns shards to members for as long as this process is the leader. Plans again when the members change,
+ * and when another client deletes or overwrites the plan.
+ */
 export async function plan(
   connection: ClientContext,
   layout: ShardsLayout,
@@ -55,48 +61,79 @@ export async function plan(
   const { candidates, shards } = layout;
   const { revision, kvs } = await readRange(connection.store, candidates.range, { signal });
   let state = candidates.stateOf(revision, kvs);
+  const plans = new PlanWatch(connection, layout);
+  let last: Assignment = [];
   while (true) {
     const members = membersIn(state, shards);
-    await writePlan(connection, layout, members, { signal, guard });
+    const { assignment, modRevision } = await writePlan(
+      connection,
+      layout,
+      { members, last },
+      { signal, guard },
+    );
+    last = assignment;
     await sleep(connection.runtime, minIntervalMs, { signal });
     const hasChanged = (now: LineState): boolean => {
       if (JSON.stringify(membersIn(now, shards)) === JSON.stringify(members)) return false;
       state = now;
       return true;
     };
-    await connection.views.view(candidates).until(state, hasChanged, signal);
+    await withOwnSignal(signal, (ended) =>
+      Promise.race([
+        connection.views.view(candidates).until(state, hasChanged, ended),
+        plans.untilReplaced(modRevision, ended),
+      ]),
+    );
   }
 }
 
 type PlannerHold = Pick<Hold, 'signal' | 'guard'>;
 
+interface PlanInputs {
+  readonly members: readonly string[];
+  /** This planner's previous assignment. It stands in for a deleted plan, so that no shard moves needlessly. */
+  readonly last: Assignment;
+}
+
+interface StoredPlan {
+  readonly assignment: Assignment;
+  readonly modRevision: bigint;
+}
+
 /**
- * Writes a new plan if the member list requires one. The transaction succeeds only if the previous plan is
- * unchanged and the planner's ticket still exists, so a delayed duplicate request has no effect. Safety does
- * not depend on plans, because a shard is owned by the holder of its mutex.
+ * Writes a new plan unless the stored one fits the members. The transaction succeeds only if the previous
+ * plan is unchanged and the planner's ticket still exists, so a delayed duplicate request has no effect. The
+ * first plan for a shard count waits until the shards of other counts are released.
  */
 async function writePlan(
   { store, runtime }: ClientContext,
-  { planKey, shards }: ShardsLayout,
-  members: readonly string[],
+  layout: ShardsLayout,
+  { members, last }: PlanInputs,
   { signal, guard }: PlannerHold,
-): Promise<void> {
-  const attempt = async (): Promise<void> => {
-    const { kvs } = await store.get(planKey, { signal });
-    const before = readPlan(kvs[0], shards);
-    const text = encodePlan(assign(shards, before, members));
-    if (before.length > 0 && text === encodePlan(before)) return;
-    const { succeeded } = await store.txn(
+): Promise<StoredPlan> {
+  const { planKey, shards } = layout;
+  const attempt = async (): Promise<StoredPlan> => {
+    const [stored] = (await store.get(planKey, { signal })).kvs;
+    const modRevision = stored?.modRevision ?? 0n;
+    const before = readPlan(stored, shards);
+    const isFirst = before.length === 0;
+    const assignment = assign(shards, isFirst ? last : before, members);
+    const text = encodePlan(assignment);
+    if (!isFirst && text === encodePlan(before)) return { assignment, modRevision };
+    const planned = stored && shardCountOf(stored);
+    const released = isFirst ? [await untilOtherCountsRelease(store, layout, { planned, signal })] : [];
+    const { succeeded, header } = await store.txn(
       {
-        if: [...guard(), compare.modRevision(planKey, '=', kvs[0]?.modRevision ?? 0n)],
+        if: [...guard(), compare.modRevision(planKey, '=', modRevision), ...released],
         then: [put(planKey, text)],
       },
       { signal },
     );
     if (!succeeded) throw planConflict;
     runtime.probe('shards.planned');
+    return { assignment, modRevision: header.revision };
   };
-  await retry(runtime, attempt, {
+  return retry(runtime, attempt, {
     signal,
     backoff: fastBackoff,
     shouldRetry: (error) => !signal.aborted && (error === planConflict || isRetryable(error)),
@@ -104,8 +141,8 @@ async function writePlan(
 }
 
 /**
- * Signals that another process has written a plan or become the leader. In the second case, the signal aborts
- * shortly.
+ * Signals that another process has written a plan, requested a shard or become the leader. In the last case,
+ * the signal aborts shortly.
  */
 const planConflict = new Error('the plan has changed');
 
@@ -121,14 +158,4 @@ function isRetryable(error: unknown): boolean {
 function membersIn({ tickets }: LineState, shards: number): readonly string[] {
   const contents = tickets.map(contentOf).filter((content) => content?.parties === shards);
   return [...new Set(contents.map((content) => content?.value))].filter((id) => id !== undefined);
-}
-
-/**
- * Returns the shards that the plan assigns to a member.
- *
- * @throws ConflictError if a newer version of Conclave wrote the plan
- */
-export function shardsOf(id: string, { shards }: ShardsLayout, { kvs }: RangeState): Set<number> {
-  const mine = readPlan(kvs[0], shards).flatMap((owner, shard) => (owner === id ? [shard] : []));
-  return new Set(mine);
 }

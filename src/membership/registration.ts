@@ -1,45 +1,46 @@
-import { Mutex } from 'async-mutex';
 import { toText } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
+import { raceSignal } from '../base/wait.js';
 import type { Grant } from '../hold/grant.js';
 import { Hold } from '../hold/hold.js';
 import { TicketWriter } from '../line/ticket-writer.js';
-import type { MemberTicketValue, ValueChange } from './member-ticket-value.js';
+import type { MemberValue, Update } from './member-value.js';
 
 /** The registration of a member under one session, which is a hold on the member id. */
 export class Registration extends Hold {
-  readonly #ticketValue: MemberTicketValue;
-  readonly #rewriter: TicketWriter;
-  readonly #writeMutex = new Mutex();
-  /** The latest update that the ticket contains. */
-  #lastWritten: ValueChange;
+  readonly #value: MemberValue;
+  readonly #writer: TicketWriter;
 
-  constructor(grant: Grant, ticketValue: MemberTicketValue) {
+  constructor(grant: Grant, value: MemberValue) {
     super(grant);
-    this.#ticketValue = ticketValue;
-    this.#rewriter = new TicketWriter(grant.ticket);
-    this.#lastWritten = writtenOn(grant) === ticketValue.encode() ? ticketValue.last : -1;
+    this.#value = value;
+    this.#writer = new TicketWriter(grant.ticket);
+    const { offered } = value;
+    if (offered && writtenOn(grant) === value.encode(offered)) value.confirm(offered);
   }
 
   /**
-   * Writes the member's value to the ticket, unless the ticket already contains this update. The ticket keeps
-   * its position and fencing token. Concurrent updates share one write.
-   *
-   * @throws HoldLostError if the registration is lost; AuthError
+   * Writes the member's updates to the ticket until `signal` aborts. The ticket keeps its position and fencing
+   * token. Concurrent updates share one write. Never rejects.
    */
-  async write(change: ValueChange): Promise<void> {
-    await this.#writeMutex.runExclusive(async () => {
-      this.assertActive();
-      if (change <= this.#lastWritten) return;
-      const { last } = this.#ticketValue;
-      try {
-        await this.#rewriter.write(this.#ticketValue.encode());
-      } catch (error) {
-        if (isConclaveError(error, 'HOLD_LOST')) this.keyGone(this.key);
-        throw error;
-      }
-      this.#lastWritten = last;
-    });
+  async writeUpdates(): Promise<void> {
+    const { stopped } = this;
+    while (!stopped.aborted) {
+      const update = this.#value.latest;
+      const step = update ? this.#write(update) : this.#value.untilUpdated();
+      await raceSignal(step, stopped).catch(() => {});
+    }
+  }
+
+  /** If the registration is lost, the update stays pending for the next one. */
+  async #write(update: Update): Promise<void> {
+    try {
+      await this.#writer.write(this.#value.encode(update));
+      this.#value.confirm(update);
+    } catch (error) {
+      if (isConclaveError(error, 'HOLD_LOST')) this.keyGone(this.key);
+      else this.#value.discard(update, error);
+    }
   }
 }
 

@@ -2,7 +2,8 @@ import { Semaphore } from 'async-mutex';
 import { settledWithin } from '../base/wait.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { ClientContext } from '../hold/client-context.js';
-import { exclusive } from '../line/ticket-spec.js';
+import { noOlderTicket } from '../line/rules.js';
+import { type TicketSpec, ticketSpec } from '../line/ticket-spec.js';
 import { Hold } from '../hold/hold.js';
 import { wheneverHeld, type WheneverHeldOptions } from '../hold/whenever-held.js';
 import type { ShardsLayout } from './shards-layout.js';
@@ -29,6 +30,7 @@ export class ShardWorkers {
   readonly #connection: ClientContext;
   readonly #layout: ShardsLayout;
   readonly #options: ShardWorkersOptions;
+  readonly #spec: TicketSpec;
   readonly #turns = new Semaphore(maxTurns);
   readonly #running = new Map<number, { readonly stop: AbortController; readonly ended: Promise<void> }>();
   #wanted: ReadonlySet<number> = new Set();
@@ -37,6 +39,8 @@ export class ShardWorkers {
     this.#connection = connection;
     this.#layout = layout;
     this.#options = options;
+    // The count is recorded so that a planner can tell it even if the plan was deleted.
+    this.#spec = { ...ticketSpec(noOlderTicket, { parties: layout.shards }), watches: 'predecessor' };
   }
 
   /**
@@ -80,7 +84,7 @@ export class ShardWorkers {
     });
     const acquire = async (acquireSignal: AbortSignal): Promise<Hold> => {
       const release = await this.#turn();
-      const acquiring = acquirer.acquire(exclusive, { signal: acquireSignal }, (grant) => new Hold(grant));
+      const acquiring = acquirer.acquire(this.#spec, { signal: acquireSignal }, (grant) => new Hold(grant));
       // Free the request slot after at most `turnMs`. Otherwise, shards that other members are slow to
       // release would delay the requests for free shards.
       void settledWithin(this.#connection.runtime, acquiring, turnMs).then(release);

@@ -44,11 +44,10 @@ export class ShardsLayout {
     return `${folderPrefix(this.#namespace, 'lock')}${encodeName(`${this.#name}/`)}`;
   }
 
-  /** Returns the shard that a ticket key belongs to, or undefined for any other key. */
+  /** Returns the shard that a ticket key belongs to under any count, or undefined for any other key. */
   shardIn(key: string): number | undefined {
     const [name, ticket, ...others] = key.slice(this.linesPrefix.length).split('/');
     const text = name && ticket && others.length === 0 ? decodeName(name) : '';
-    const shard = /^(0|[1-9]\d*)$/.test(text) ? Number(text) : NaN;
-    return shard < this.shards ? shard : undefined;
+    return /^(0|[1-9]\d*)$/.test(text) ? Number(text) : undefined;
   }
 }

@@ -6,13 +6,13 @@ import { Acquirer } from '../hold/acquirer.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
 import { Hold } from '../hold/hold.js';
-import { mirror } from '../store/read/mirror.js';
 import { readTicket, type TicketInfo } from '../line/ticket-value.js';
 import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../hold/whenever-held.js';
 import { get, prefix } from '../store/model/operations.js';
 import { readTogether } from '../store/read/read-together.js';
-import { candidateSpec, ShardCountMismatchError, plan, shardsOf } from './planner.js';
-import { readPlan } from './plan.js';
+import { candidateSpec, ShardCountMismatchError, plan } from './planner.js';
+import { readPlan, shardsOf } from './plan.js';
+import { PlanWatch } from './plan-watch.js';
 import { type ShardWork, ShardWorkers } from './shard-workers.js';
 import type { ShardsLayout } from './shards-layout.js';
 
@@ -57,6 +57,8 @@ export interface ShardState {
  *   Each owner's `fencingToken` is greater than that of every previous owner.
  * - A shard is handed over only after the work on it has finished. The owner's `signal` aborts, and the owner
  *   keeps the shard until the work stops.
+ * - Work under different shard counts never overlaps. A new count waits until every shard of the old count
+ *   is released.
  * - The assignment is balanced: the shard counts of any two members differ by at most one. When the group
  *   changes, the remaining members keep their shards up to their share. Only the excess and the shards of
  *   departed members move, which is at most ceil(shards / members) when one member joins or leaves.
@@ -65,11 +67,13 @@ export interface ShardState {
  * writes to etcd with `hold.guard()`, and writes to other systems with `hold.fencingToken`.
  *
  * One participating member, the leader of the election `<group>/shards`, writes the plan that assigns shards
- * to members. The plan only determines which member requests which mutex, so safety does not depend on it.
+ * to members. The plan determines which member requests which mutex, and which shard count applies. If it
+ * is deleted, the work continues and the leader writes it again.
  */
 export class Shards<Membership extends ShardMember = ShardMember> {
   readonly #connection: ClientContext;
   readonly #layout: ShardsLayout;
+  readonly #plans: PlanWatch;
   readonly #join: (signal: AbortSignal | undefined) => Promise<Membership>;
 
   /**
@@ -83,6 +87,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
   ) {
     this.#connection = connection;
     this.#layout = layout;
+    this.#plans = new PlanWatch(connection, layout);
     this.#join = join;
   }
 
@@ -171,7 +176,11 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     const forgetLeft = whenAborted(member.ending, () =>
       member.signal.aborted ? end(member.signal.reason) : controller.abort(left),
     );
-    const workers = new ShardWorkers(this.#connection, this.#layout, { ...others, work, onFailed: end });
+    const workers = new ShardWorkers(this.#connection, this.#layout, {
+      ...others,
+      work: (shard, hold) => this.#workOn(shard, hold, work),
+      onFailed: end,
+    });
     const participating = Promise.all([
       this.#campaign(member.id, controller.signal).catch(end),
       this.#watchPlan(member.id, workers, controller.signal).catch(end),
@@ -183,6 +192,12 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     const ended = raceSignal(Promise.all([participating, workers.ended()]), closed);
     await settledWithin(runtime, ended, drainTimeoutMs);
     if (failure) throw failure.error;
+  }
+
+  async #workOn(shard: number, hold: Hold, work: ShardWork): Promise<unknown> {
+    await this.#plans.confirmCount(hold);
+    hold.signal.throwIfAborted();
+    return work(shard, hold);
   }
 
   /** Campaigns while this member accepts shards, and writes plans while it is the leader. */
@@ -206,15 +221,13 @@ export class Shards<Membership extends ShardMember = ShardMember> {
 
   /** Acquires and releases shards according to the plan. */
   async #watchPlan(id: string, workers: ShardWorkers, signal: AbortSignal): Promise<void> {
-    const { planKey, title } = this.#layout;
+    const { shards, title } = this.#layout;
+    const reassigned = new Error(`${title}: this shard was reassigned to another member`);
     try {
-      for await (const state of mirror(this.#connection.store, planKey, { signal, latestOnly: true })) {
+      for await (const stored of this.#plans.plans(signal)) {
         // All work has already been signaled to stop, so nothing would stop work that started here.
         if (signal.aborted) return;
-        workers.want(
-          shardsOf(id, this.#layout, state),
-          new Error(`${title}: this shard was reassigned to another member`),
-        );
+        workers.want(shardsOf(id, stored, shards), reassigned);
       }
     } catch (error) {
       if (!signal.aborted) throw error;

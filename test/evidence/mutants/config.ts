@@ -82,6 +82,27 @@ export const configMutants: readonly Mutant[] = [
     simulation: { workload: 'config', size: 'micro', seed: 30, rule: 'I3' },
   },
   {
+    name: 'config: writes to one key are not ordered',
+    file: 'src/config/writer.ts',
+    find: 'return connection.callOrder.run(key,',
+    replace: 'return connection.callOrder.run(key + String(connection.runtime.id()),',
+    test: 'config-order',
+  },
+  {
+    name: 'config: an invalid value waits for earlier writes',
+    file: 'src/config/writer.ts',
+    find: 'encoding.catch((error: unknown) => wait.ended.abort(error));',
+    replace: 'encoding.catch(() => {});',
+    test: 'config-queued',
+  },
+  {
+    name: 'config: a write inside an update callback waits for that update',
+    file: 'src/config/writer.ts',
+    find: 'outer.connection === connection && outer.key === key',
+    replace: 'outer.key !== key',
+    test: 'config-nested',
+  },
+  {
     name: 'config: a value from a replaced cluster is treated as already seen',
     file: 'src/config/config-watcher.ts',
     find: 'state.readAt !== undefined && this.#generation !== store.generation',

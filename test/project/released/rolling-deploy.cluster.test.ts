@@ -304,6 +304,39 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await Promise.all(running);
   });
 
+  it('a new shard count waits for the shards that a released version still holds', async () => {
+    const [old, upgraded] = one === current ? [second, first] : [first, second];
+    const [stopOld, drained, stopNew] = [new AbortController(), new AbortController(), new AbortController()];
+    const working = new Set<string>();
+    const run = (client: Conclave, count: number, signal: AbortSignal, until: AbortSignal): Promise<void> =>
+      client
+        .group('recounted')
+        .shards(count)
+        .run(
+          async (shard) => {
+            working.add(`${shard}/${count}`);
+            await aborted(until);
+            working.delete(`${shard}/${count}`);
+          },
+          { signal },
+        );
+    const running = [run(old, 1, stopOld.signal, drained.signal)];
+    await vi.waitFor(() => expect([...working]).toEqual(['0/1']), patience);
+    stopOld.abort();
+    const planner = upgraded.election('recounted/shards');
+    await vi.waitFor(async () => expect(await planner.leader()).toBeUndefined(), patience);
+    running.push(run(upgraded, 2, stopNew.signal, stopNew.signal));
+    await vi.waitFor(async () => expect(await planner.leader()).toBeDefined(), patience);
+    // These round trips give a planner that does not wait the time to write its plan.
+    for (let i = 0; i < 10; i++) await upgraded.store.get('anything');
+    const { shards } = await upgraded.group('recounted').shards(2).inspect();
+    expect(shards.map(({ assignedTo }) => assignedTo)).toEqual([undefined, undefined]);
+    drained.abort();
+    await vi.waitFor(() => expect([...working].sort()).toEqual(['0/2', '1/2']), patience);
+    stopNew.abort();
+    await Promise.all(running);
+  });
+
   it('configuration values, counters and ids lose no updates', async () => {
     const [mine, theirs] = [first, second].map((client) => client.config('limits', { fallback: 0 }));
     await Promise.all([mine!.ready(), theirs!.ready()]);
