@@ -2,11 +2,11 @@ import { toText } from '../base/bytes.js';
 import { ticketNameIn } from '../base/keys.js';
 import { contentOf } from '../line/ticket-value.js';
 import { compare, put, type PutOp } from '../store/model/operations.js';
-import type { KeyValue } from '../store/model/results.js';
 import type { BarrierKeys } from './barrier-keys.js';
-import { type BarrierState, isSame, type TicketId } from './barrier-state.js';
+import type { BarrierChange, BarrierState, StoredKey } from './barrier-state.js';
 import type { Decision, Proposal } from './decision.js';
-import { encodeOutcome, type BarrierParty, partyOf } from './outcome-value.js';
+import { encodeOutcome, type BarrierParty, indexIn, partyOf } from './outcome-value.js';
+import type { TicketId } from './ticket-list.js';
 
 /** The outcome of a tripped round, as seen by one of its parties. */
 export interface TrippedRound {
@@ -38,7 +38,7 @@ export interface BarrierRules {
 }
 
 /**
- * Decides the outcome of a round from the point of view of one party.
+ * Decides the outcome of a round.
  *
  * A round trips (lets its parties pass) when one party sees all parties at a single revision and records that
  * outcome. The write succeeds only if no other outcome was written and no party withdrew since that revision.
@@ -46,108 +46,104 @@ export interface BarrierRules {
  */
 export class ArrivalDecision implements Decision<ArrivalResult> {
   readonly #rules: BarrierRules;
-  readonly #mine: TicketId;
-  #last: BarrierState | undefined;
   /** Tickets of the current round that vanished without being withdrawn. */
-  #died: readonly KeyValue[] = [];
+  #died: readonly StoredKey[] = [];
 
-  constructor(rules: BarrierRules, ticket: TicketId) {
+  constructor(rules: BarrierRules) {
     this.#rules = rules;
-    this.#mine = ticket;
   }
 
-  resultIn(barrier: BarrierState): ArrivalResult | undefined {
-    const before = this.#last;
-    this.#last = barrier;
-    const result = arrivalResultIn(barrier, this.#mine);
+  resultIn(barrier: BarrierState, ticket: TicketId): ArrivalResult | undefined {
+    const { isExclusive } = this.#rules;
+    const result = arrivalResultIn(barrier, ticket);
     if (result) return result;
-    const isGone = before
-      ? barrier.vanishedSince(before).some((ticket) => isSame(ticket, this.#mine))
-      : !barrier.hasTicket(this.#mine);
-    if (isGone) return { kind: 'gone' };
-    const reason = this.#rejectionReason(barrier, before === undefined);
-    if (reason !== undefined) return { kind: 'refused', reason };
-    if (before) this.#detectDeaths(before, barrier);
+    if (!barrier.hasTicket(ticket)) return { kind: 'gone' };
+    if (isExclusive && barrier.insideCount() > 0) {
+      const reason = `the previous round is still inside the barrier (${barrier.insideCount()} yet to leave). Retry after all its parties have left`;
+      return { kind: 'refused', reason };
+    }
     return undefined;
+  }
+
+  /** These conditions are checked only once, because no party can get ahead of this one later. */
+  resultOnArrival(barrier: BarrierState, ticket: TicketId): ArrivalResult | undefined {
+    const { parties, isExclusive } = this.#rules;
+    const oldest = barrier.oldestUndecided();
+    const expectedParties = oldest && contentOf(oldest.kv)?.parties;
+    if (expectedParties !== parties) {
+      const reason =
+        expectedParties === undefined
+          ? 'the oldest ticket was written by another application or a newer version of Conclave'
+          : `this client specifies ${parties} parties, but the round was started with ${expectedParties}. Use the same number in every client`;
+      return { kind: 'refused', reason };
+    }
+    const { tickets, first } = barrier.waitingFor(parties);
+    const position = tickets.indexOf(ticket) - first;
+    if (isExclusive && position >= parties)
+      return { kind: 'refused', reason: `the round is full: all ${parties} parties have already arrived` };
+    return undefined;
+  }
+
+  observe(barrier: BarrierState, change: BarrierChange | undefined): void {
+    const died = change ? [...this.#died, ...this.#deathsIn(change, barrier)] : [];
+    this.#died = died.filter(({ createRevision }) => createRevision > barrier.decidedUpTo);
   }
 
   proposalFor(barrier: BarrierState): Proposal | undefined {
     const { keys, parties, isExclusive } = this.#rules;
-    const round = barrier.partiesOf(parties);
-    // Without this key, a withdrawal that deletes it could not invalidate a proposal.
-    if (!barrier.withdrawal) return this.#propose(barrier, () => put(keys.withdrawal, ''), round[0]);
+    const { tickets, first } = barrier.waitingFor(parties);
     const [dead] = this.#died;
-    const youngest = round.at(-1);
-    if (dead && youngest) {
-      const value = encodeOutcome({ kind: 'broken', by: partyOf(dead) });
-      return this.#propose(barrier, () => put(keys.outcome(youngest.createRevision), value), round[0]);
+    const [oldest, youngest] = [tickets.all[first], tickets.all.at(-1)];
+    if (!oldest || !youngest) return undefined;
+    // Without this key, a withdrawal that deletes it could not invalidate a proposal.
+    if (!barrier.withdrawal) return this.#propose(barrier, oldest, () => put(keys.withdrawal, ''));
+    if (dead) {
+      const outcome = (): string => encodeOutcome({ kind: 'broken', by: partyOf(dead.kv) });
+      return this.#propose(barrier, oldest, () => put(keys.outcome(youngest.createRevision), outcome()));
     }
-    const last = round[parties - 1];
-    if (!last || (isExclusive && barrier.inside().length > 0)) return undefined;
-    const trip = (): PutOp => {
-      const value = encodeOutcome({ kind: 'tripped', parties: round.slice(0, parties).map(partyOf) });
-      return put(keys.outcome(last.createRevision), value);
-    };
-    return this.#propose(barrier, trip, last);
+    const last = tickets.all[first + parties - 1];
+    if (!last || (isExclusive && barrier.insideCount() > 0)) return undefined;
+    return this.#propose(barrier, last, () => {
+      const round = tickets.all.slice(first, first + parties).map(({ kv }) => partyOf(kv));
+      return put(keys.outcome(last.createRevision), encodeOutcome({ kind: 'tripped', parties: round }));
+    });
   }
 
   progressIn(barrier: BarrierState): string {
     const { parties } = this.#rules;
-    return `${Math.min(parties, barrier.partiesOf(parties).length)} of ${parties} have arrived`;
+    return `${Math.min(parties, barrier.waitingFor(parties).count)} of ${parties} have arrived`;
   }
 
-  #rejectionReason(barrier: BarrierState, isFirst: boolean): string | undefined {
-    const { parties, isExclusive } = this.#rules;
-    if (isExclusive && barrier.inside().length > 0) {
-      return `the previous round is still inside the barrier (${barrier.inside().length} yet to leave). Retry after all its parties have left`;
-    }
-    // The remaining conditions are checked only once, because no party can get ahead of this one later.
-    if (!isFirst) return undefined;
-    const [oldest] = barrier.undecided();
-    const expectedParties = oldest && contentOf(oldest)?.parties;
-    if (expectedParties !== parties) {
-      return expectedParties === undefined
-        ? 'the oldest ticket was written by another application or a newer version of Conclave'
-        : `this client specifies ${parties} parties, but the round was started with ${expectedParties}. Use the same number in every client`;
-    }
-    const position = barrier.partiesOf(parties).findIndex((ticket) => isSame(ticket, this.#mine));
-    if (isExclusive && position >= parties)
-      return `the round is full: all ${parties} parties have already arrived`;
-    return undefined;
-  }
-
-  #detectDeaths(before: BarrierState, now: BarrierState): void {
-    const isUndecided = ({ createRevision }: KeyValue): boolean => createRevision > now.decidedUpTo;
-    const vanished = now
-      .vanishedSince(before)
-      .filter((ticket) => isUndecided(ticket) && contentOf(ticket)?.parties === this.#rules.parties);
+  #deathsIn({ deleted, decidedBefore, withdrawals }: BarrierChange, now: BarrierState): readonly StoredKey[] {
+    const { keys, parties } = this.#rules;
+    const vanished = deleted.filter(
+      ({ key, createRevision, kv }) =>
+        createRevision > decidedBefore &&
+        createRevision > now.decidedUpTo &&
+        key.startsWith(keys.arrivals) &&
+        contentOf(kv)?.parties === parties,
+    );
     // The two states may be several revisions apart. If more tickets vanished than were withdrawn, a party
     // died.
-    if (vanished.length > withdrawalsBetween(before, now)) {
-      const withdrawn = now.withdrawal && toText(now.withdrawal.value);
-      const died = vanished.filter(({ key }) => ticketNameIn(toText(key)) !== withdrawn);
-      this.#died = [...this.#died, ...(died.length > 0 ? died : vanished)];
-    }
-    this.#died = this.#died.filter(isUndecided);
+    if (vanished.length <= withdrawals) return [];
+    const withdrawn = now.withdrawal && toText(now.withdrawal.value);
+    const died = vanished.filter(({ key }) => ticketNameIn(key) !== withdrawn);
+    return died.length > 0 ? died : vanished;
   }
 
-  /** @param first the ticket of the party that proposes the outcome without delay */
-  #propose(
-    { revision, withdrawal }: BarrierState,
-    outcome: Proposal['then'],
-    first: KeyValue | undefined,
-  ): Proposal {
+  #propose(barrier: BarrierState, proposer: TicketId, outcome: () => PutOp): Proposal {
     const { keys } = this.#rules;
-    return {
+    const { revision, withdrawal } = barrier;
+    const build: Proposal['build'] = () => ({
       if: [
         // No outcome was written since this state.
         compare.modRevision(keys.outcomes(), '<', revision + 1n),
         // No party withdrew since this state. A party may have died, but no other party has recorded that.
         compare.modRevision(keys.withdrawal, '=', withdrawal?.modRevision ?? 0n),
       ],
-      then: outcome,
-      isDesignatedProposer: first !== undefined && isSame(first, this.#mine),
-    };
+      then: outcome(),
+    });
+    return { proposer, build };
   }
 }
 
@@ -162,16 +158,8 @@ export function arrivalResultIn(barrier: BarrierState, ticket: TicketId): Arriva
       reason: 'the outcome of the round was written by another application or a newer version of Conclave',
     };
   }
-  const name = ticketNameIn(ticket.key);
-  const index = outcome.parties.findIndex((party) => party.ticket === name);
+  const index = indexIn(outcome.parties, ticketNameIn(ticket.key));
   return index >= 0
     ? { ...outcome, index }
     : { kind: 'refused', reason: 'the round completed without this party' };
-}
-
-/** Returns Infinity if the withdrawal key was missing at any point, because withdrawals are not counted then. */
-function withdrawalsBetween({ withdrawal: before }: BarrierState, { withdrawal: now }: BarrierState): number {
-  return before && before.createRevision === now?.createRevision
-    ? Number(now.version - before.version)
-    : Infinity;
 }

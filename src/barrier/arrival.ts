@@ -33,6 +33,7 @@ export interface BarrierProgress {
 
 /** A party whose round has tripped. Its ticket still exists. */
 export interface TrippedArrival {
+  readonly line: BarrierLine<ArrivalResult>;
   readonly ticket: Ticket;
   readonly result: TrippedRound;
 }
@@ -71,17 +72,17 @@ export class Arrival {
     return withWait(this.connection, options, `${title} (${prefix})`, async (wait) => {
       const session = await sessionForWait(this.connection, wait);
       return withBackgroundCleanup(session, async (cleanup) => {
-        const { ticket, result } = await this.#enter(session, wait, cleanup);
+        const { line, ticket, result } = await this.#enter(session, wait, cleanup);
         try {
           if (result.kind === 'gone') return await ticket.explainGone(wait.signal);
           session.assertAlive();
           // A party passes while `close` is in progress, as the others do, but not after `close` has returned.
           this.connection.closed.throwIfAborted();
-          if (result.kind === 'tripped') return use({ ticket, result });
+          if (result.kind === 'tripped') return use({ line, ticket, result });
           if (result.kind === 'broken') throw this.broken(result.by);
           throw new ConflictError(`${title}: ${result.reason}`);
         } catch (error) {
-          if (result.kind !== 'refused' || !result.isWithdrawn) cleanup.add(leaveLine(ticket));
+          if (result.kind !== 'refused' || !result.isWithdrawn) cleanup.add(line.remove(ticket));
           throw error;
         }
       });
@@ -92,11 +93,12 @@ export class Arrival {
   async *progress(options: ObserveOptions): AsyncGenerator<BarrierProgress, void, undefined> {
     const { keys, rules } = this;
     const { parties } = rules;
+    const barrier = new BarrierState(keys, 0n, []);
     let last = -1;
     const states = observe(this.connection, prefix(keys.prefix), options, `${keys.title}: observe`);
     for await (const { revision, kvs } of states) {
-      const barrier = new BarrierState(keys, revision, kvs);
-      const arrived = Math.min(parties, barrier.partiesOf(parties).length);
+      barrier.replace(revision, kvs);
+      const arrived = Math.min(parties, barrier.waitingFor(parties).count);
       if (arrived !== last) yield { arrived, parties, revision };
       last = arrived;
     }
@@ -117,11 +119,12 @@ export class Arrival {
     session: Session,
     wait: Wait,
     cleanup: BackgroundCleanup,
-  ): Promise<{ readonly ticket: Ticket; readonly result: ArrivalResult }> {
+  ): Promise<Omit<TrippedArrival, 'result'> & { readonly result: ArrivalResult }> {
     const { keys, rules } = this;
     let isTaken = false;
     const line = new BarrierLine(this.connection, keys, {
       ticketPrefix: keys.arrivals,
+      decision: new ArrivalDecision(rules),
       opsToEnter: (ticket) => [ticket, createWithdrawalKey(keys)],
       opsToLeave: (ticketKey, lineItself) => [
         ...(isTaken ? [] : [withdrawRejected(keys, ticketKey)]),
@@ -135,15 +138,15 @@ export class Arrival {
     try {
       wait.waitReason = '; etcd has not responded yet';
       const ticket = await wait.race(taking);
-      const result = await line.untilDecided(ticket, new ArrivalDecision(rules, ticket), wait);
-      if (result.kind !== 'refused') return { ticket, result };
+      const result = await line.untilDecided(ticket, wait);
+      if (result.kind !== 'refused') return { line, ticket, result };
       // An outcome that covers this party may have been written in the meantime.
       const late = await wait.race(withdraw(keys, ticket));
-      return { ticket, result: late ?? { ...result, isWithdrawn: true } };
+      return { line, ticket, result: late ?? { ...result, isWithdrawn: true } };
     } catch (error) {
       const result = await this.#giveUp(session, taking, wait, cleanup);
       if (!result) throw error;
-      return { ticket: await taking, result };
+      return { line, ticket: await taking, result };
     } finally {
       line.end();
     }

@@ -168,19 +168,19 @@ export class BarrierEntry implements AsyncDisposable {
         throw new ConflictError(`${keys.title}: cannot read the outcome of the round`);
     } finally {
       line.end();
-      cleanup.add(this.#clean(taking));
+      cleanup.add(this.#clean(line, taking));
     }
   }
 
   async #untilAllLeft(
-    line: BarrierLine,
+    line: BarrierLine<Outcome | 'gone'>,
     taking: Promise<Ticket | NotTaken>,
     wait: Wait,
   ): Promise<Outcome | 'gone'> {
     wait.waitReason = '; etcd has not responded yet';
     const taken = await wait.race(taking);
     if (!(taken instanceof Ticket)) return 'gone';
-    return line.untilDecided(taken, new DepartureDecision(this.#arrival.keys, this.#entered, taken), wait);
+    return line.untilDecided(taken, wait);
   }
 
   /** @returns the outcome, or undefined if this party broke the round or the outcome is not known in time */
@@ -197,15 +197,17 @@ export class BarrierEntry implements AsyncDisposable {
     }).catch(() => undefined);
   }
 
-  #departures(): BarrierLine {
+  #departures(): BarrierLine<Outcome | 'gone'> {
     const { connection, keys } = this.#arrival;
     const { round } = this;
     const isBarrierEmpty = compare.createRevision(prefix(keys.arrivals), '=', 0n);
     return new BarrierLine(connection, keys, {
       ticketPrefix: keys.departures(round),
+      isUnordered: true,
+      decision: new DepartureDecision(keys, this.#entered),
       opsToLeave: (ticketKey, line, barrier) => {
         // Once no party of the round is inside, this outcome is never read again.
-        const haveAllLeft = barrier?.tickets.every(({ createRevision }) => createRevision > round) ?? false;
+        const haveAllLeft = barrier?.tickets.countUpTo(round) === 0;
         const isUnneeded = [...line.isOnly(ticketKey), ...(haveAllLeft ? [] : [isBarrierEmpty])];
         const outcome = txn({ if: isUnneeded, then: [remove(keys.departureOutcome(round))] });
         return [outcome, removeAllIf(keys, [isBarrierEmpty])];
@@ -213,12 +215,12 @@ export class BarrierEntry implements AsyncDisposable {
     });
   }
 
-  async #clean(taking: Promise<Ticket | NotTaken>): Promise<void> {
+  async #clean(line: BarrierLine<unknown>, taking: Promise<Ticket | NotTaken>): Promise<void> {
     const taken = await taking.catch(() => undefined);
     // The party could not leave cleanly. Its ticket is deleted, so the other parties see it as dead.
     if (taken === undefined) return leaveLine(this.#ticket);
     this.#ticket.session.messages.end(this.key);
-    if (taken instanceof Ticket) await leaveLine(taken);
+    if (taken instanceof Ticket) await line.remove(taken);
   }
 
   async #stop(reason: Error): Promise<void> {

@@ -1,6 +1,7 @@
 import type { Wait } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { Line, type LineSpec } from '../line/line.js';
+import { leaveLine } from '../line/remove-ticket.js';
 import { noOlderTicket } from '../line/rules.js';
 import type { Ticket, TicketRequest } from '../line/ticket.js';
 import { ticketSpec } from '../line/ticket-spec.js';
@@ -8,49 +9,59 @@ import type { TicketFields } from '../line/ticket-value.js';
 import type { Session } from '../session/session.js';
 import type { Op } from '../store/model/operations.js';
 import type { BarrierKeys } from './barrier-keys.js';
-import { type BarrierState, barrierStateOf } from './barrier-state.js';
-import { type Decision, untilDecided } from './decision.js';
+import type { BarrierState } from './barrier-state.js';
+import type { Decision } from './decision.js';
+import { LocalParties } from './local-parties.js';
+import { TicketRemover } from './ticket-remover.js';
 import { unneededKeys } from './unneeded-keys.js';
 
-export interface BarrierLineSpec extends Pick<LineSpec, 'opsToEnter'> {
+export interface BarrierLineSpec<Result> extends Pick<LineSpec, 'opsToEnter'> {
   /** The key prefix of the tickets in this wait queue. */
   readonly ticketPrefix: string;
+  readonly decision: Decision<Result>;
+  /** See `TicketRequest`. @default false */
+  readonly isUnordered?: boolean;
   /**
    * Returns the operations to commit together with the deletion of a ticket.
    *
-   * @param barrier the last observed state
+   * @param barrier the last observed state, if it is not older than the ticket
    */
   readonly opsToLeave: (ticketKey: string, line: Line, barrier: BarrierState | undefined) => readonly Op[];
 }
 
-/**
- * Tracks which party reads all of a barrier's keys on arrival. There is one such party per connection and
- * barrier. Parties that arrive while it waits get the state from its `LineView`. If each party did its own
- * read, 1,000 parties in one process would read 1,000 tickets each.
- */
-const readers = new WeakMap<ClientContext, Map<string, BarrierLine>>();
+interface Group {
+  readonly parties: LocalParties;
+  readonly remover: TicketRemover;
+  /** The number of parties between `request` and `end`. */
+  size: number;
+}
+
+/** The groups of each session, by wait queue and number of parties. A group exists while it has a party. */
+const groups = new WeakMap<Session, Map<string, Group>>();
 
 /**
  * A barrier's wait queue, as used by one ticket. A barrier has one wait queue for all arriving parties, and
  * each round has a separate wait queue for parties that are leaving.
  */
-export class BarrierLine {
+export class BarrierLine<Result> {
   readonly #connection: ClientContext;
   readonly #keys: BarrierKeys;
+  readonly #spec: BarrierLineSpec<Result>;
   readonly #line: Line;
-  #lastState: BarrierState | undefined;
+  #group: Group | undefined;
+  #ticket: Ticket | undefined;
+  #leaveGroup: (() => void) | undefined;
 
-  constructor(connection: ClientContext, keys: BarrierKeys, { opsToLeave, ...spec }: BarrierLineSpec) {
+  constructor(connection: ClientContext, keys: BarrierKeys, spec: BarrierLineSpec<Result>) {
     this.#connection = connection;
     this.#keys = keys;
+    this.#spec = spec;
     this.#line = new Line({
       prefix: keys.prefix,
-      ...spec,
+      ticketPrefix: spec.ticketPrefix,
+      ...(spec.opsToEnter && { opsToEnter: spec.opsToEnter }),
       title: keys.title,
-      opsToLeave: (ticketKey) => [
-        ...(this.#lastState ? unneededKeys(keys, this.#lastState, ticketKey) : []),
-        ...opsToLeave(ticketKey, this.#line, this.#lastState),
-      ],
+      opsToLeave: (ticketKey) => this.#opsToLeave(ticketKey),
     });
   }
 
@@ -60,35 +71,67 @@ export class BarrierLine {
    * @param fields the content of the ticket
    */
   request(session: Session, fields: TicketFields, { immediate }: Wait): TicketRequest {
-    const { title, prefix } = this.#keys;
+    const { title } = this.#keys;
+    // A party that cannot wait cannot rely on a view either, so it forms a group of its own.
+    const known = immediate ? new Map<string, Group>() : groupsOf(session);
+    const isFirst = this.#joinGroup(session, known, `${this.#spec.ticketPrefix} ${fields.parties ?? 0}`);
     // The rule has no effect here, because a party continues only once the round's outcome (tripped or
     // broken) is stored in etcd.
     const spec = ticketSpec(noOlderTicket, fields);
-    if (!immediate && !this.#readers.has(prefix)) this.#readers.set(prefix, this);
-    const reads = immediate || this.#isReader ? 'line' : 'place';
-    return { lines: [this.#line], title, session, spec, views: this.#connection.views, reads };
+    // If each party listed the barrier, 1,000 parties in one process would read half a million tickets.
+    const reads = isFirst ? 'line' : 'nothing';
+    const { views } = this.#connection;
+    return { lines: [this.#line], title, session, spec, views, reads, isUnordered: this.#spec.isUnordered };
   }
 
-  /** Waits until the parties have agreed on the round's outcome. See `untilDecided` in decision.ts. */
-  untilDecided<Result>(ticket: Ticket, decision: Decision<Result>, wait: Wait): Promise<Result> {
-    return untilDecided(ticket, decision, wait, {
-      stateOf: (state) => (this.#lastState = barrierStateOf(this.#keys, state)),
-      onDecided: () => this.end(),
-    });
+  /** Waits until the parties have agreed on the round's outcome. See `LocalParties.until`. */
+  untilDecided(ticket: Ticket, wait: Wait): Promise<Result> {
+    const { key, createRevision, entries } = ticket;
+    const taken = entries[0]?.taken;
+    if (!this.#group || !taken) throw new TypeError('the ticket was not requested from this wait queue');
+    this.#ticket = ticket;
+    return this.#group.parties.until({ key, createRevision, taken }, this.#spec.decision, wait);
+  }
+
+  /** Removes the ticket like `leaveLine`, but more cheaply if many local parties finish together. */
+  remove(ticket: Ticket): Promise<void> {
+    return this.#group?.remover.remove(ticket) ?? leaveLine(ticket);
   }
 
   /** Marks this party as having stopped waiting. Idempotent. */
   end(): void {
-    if (this.#isReader) this.#readers.delete(this.#keys.prefix);
+    this.#leaveGroup?.();
+    this.#leaveGroup = undefined;
   }
 
-  get #isReader(): boolean {
-    return this.#readers.get(this.#keys.prefix) === this;
+  /** @returns whether this party is the only one in the group */
+  #joinGroup(session: Session, known: Map<string, Group>, id: string): boolean {
+    const { views } = this.#connection;
+    const spec = { session, views, keys: this.#keys, line: this.#line, decision: this.#spec.decision };
+    const group = known.get(id) ?? { parties: new LocalParties(spec), remover: new TicketRemover(), size: 0 };
+    known.set(id, group);
+    this.#group = group;
+    this.#leaveGroup = () => {
+      if (--group.size > 0) return;
+      known.delete(id);
+      group.parties.close();
+    };
+    return ++group.size === 1;
   }
 
-  get #readers(): Map<string, BarrierLine> {
-    const known = readers.get(this.#connection) ?? new Map<string, BarrierLine>();
-    readers.set(this.#connection, known);
-    return known;
+  #opsToLeave(ticketKey: string): readonly Op[] {
+    if (this.#group?.remover.isPlain(ticketKey)) return [];
+    const seen = this.#group?.parties.barrier;
+    const barrier = seen && this.#ticket && seen.revision >= this.#ticket.createRevision ? seen : undefined;
+    return [
+      ...(barrier ? unneededKeys(this.#keys, barrier, ticketKey) : []),
+      ...this.#spec.opsToLeave(ticketKey, this.#line, barrier),
+    ];
   }
+}
+
+function groupsOf(session: Session): Map<string, Group> {
+  const known = groups.get(session) ?? new Map<string, Group>();
+  groups.set(session, known);
+  return known;
 }

@@ -1,187 +1,222 @@
 import { toText } from '../base/bytes.js';
-import { compareTickets, type LineState, positionOf } from '../line/line.js';
+import { compareTickets } from '../line/line.js';
 import { contentOf } from '../line/ticket-value.js';
-import type { KeyValue } from '../store/model/results.js';
-import type { BarrierKey, BarrierKeys } from './barrier-keys.js';
-import { type Outcome, type BarrierParty, readOutcome } from './outcome-value.js';
+import type { KeyValue, StoreEvent } from '../store/model/results.js';
+import type { BarrierKeys } from './barrier-keys.js';
+import { type BarrierParty, type Outcome, readOutcome } from './outcome-value.js';
+import { countWhile, type TicketId, TicketList } from './ticket-list.js';
 
 /** The outcome of a round. See `BarrierKeys.outcome`. */
 export type RoundOutcome = Outcome & { readonly round: bigint; readonly writtenAt: bigint };
 
-/** The progress of a round's parties in leaving the barrier. */
-export interface Departure {
-  /** The tickets of parties that have left and are waiting for the others, oldest first. */
-  readonly tickets: readonly KeyValue[];
-  readonly outcome: Outcome | undefined;
+/** A key of a barrier, as stored in etcd. */
+export interface StoredKey extends TicketId {
+  readonly kv: KeyValue;
 }
 
-/** The identity of a ticket. */
-export interface TicketId {
-  readonly key: string;
-  readonly createRevision: bigint;
+/** The progress of a round's parties in leaving the barrier. */
+export interface Departure {
+  /** The tickets of parties that have left and are waiting for the others. */
+  readonly tickets: TicketList<StoredKey>;
+  outcome: Outcome | undefined;
+}
+
+/** The difference between two states of a barrier, which may be several revisions apart. */
+export interface BarrierChange {
+  readonly deleted: readonly StoredKey[];
+  /** The value of `decidedUpTo` in the earlier state. */
+  readonly decidedBefore: bigint;
+  /**
+   * The number of parties that withdrew. It is Infinity if the withdrawal key was missing at any point,
+   * because withdrawals are not counted then.
+   */
+  readonly withdrawals: number;
 }
 
 /**
- * The state of a barrier at one revision. All parties in a process share it, so derived values are computed
- * only once.
+ * The state of a barrier at one revision. It advances in place, so that an event costs about the same for any
+ * number of parties.
  */
 export class BarrierState {
-  readonly revision: bigint;
-  /** The tickets of all parties that have arrived and not left, oldest first. */
-  readonly tickets: readonly KeyValue[];
-  /** The round outcomes, oldest first. */
-  readonly outcomes: readonly RoundOutcome[];
-  /** The latest withdrawal. Its value is the name of the withdrawn ticket. */
-  readonly withdrawal: KeyValue | undefined;
-  readonly departures: ReadonlyMap<bigint, Departure>;
-  /** The ticket names, in the same order as `tickets`. */
-  readonly #names: string[] = [];
-  readonly #parties = new Map<number, readonly KeyValue[]>();
-  readonly #missing = new Map<bigint, BarrierParty | undefined>();
-  readonly #vanished = new WeakMap<BarrierState, readonly KeyValue[]>();
-  #undecided: readonly KeyValue[] | undefined;
-  #inside: readonly KeyValue[] | undefined;
+  /** The tickets of all parties that have arrived and not left. */
+  readonly tickets: TicketList<StoredKey> = new TicketList();
+  readonly #keys: BarrierKeys;
+  readonly #stored = new Map<string, StoredKey>();
+  /** `tickets`, by the number of parties that they specify. */
+  readonly #byParties = new Map<number | undefined, TicketList<StoredKey>>();
+  readonly #outcomes: RoundOutcome[] = [];
+  readonly #departures = new Map<bigint, Departure>();
+  /** The ticket keys of the parties that are inside, by round. Computed on first use, then kept current. */
+  readonly #inside = new Map<bigint, Set<string>>();
+  #revision = 0n;
 
   constructor(keys: BarrierKeys, revision: bigint, kvs: readonly KeyValue[]) {
-    this.revision = revision;
-    const arrivals: KeyValue[] = [];
-    const outcomes: RoundOutcome[] = [];
-    const departures = new Map<bigint, { tickets: KeyValue[]; outcome: Outcome | undefined }>();
-    const departureOf = (round: bigint): { tickets: KeyValue[]; outcome: Outcome | undefined } => {
-      const departure = departures.get(round) ?? { tickets: [], outcome: undefined };
-      departures.set(round, departure);
-      return departure;
-    };
-    for (const kv of [...kvs].sort(compareTickets)) {
-      const key = read(keys, kv);
-      if (key?.kind === 'arrival') {
-        arrivals.push(kv);
-        this.#names.push(key.ticket);
-      }
-      if (key?.kind === 'withdrawal') this.withdrawal = kv;
-      if (key?.kind === 'outcome')
-        outcomes.push({ ...readOutcome(kv), round: key.round, writtenAt: kv.createRevision });
-      if (key?.kind === 'departure') departureOf(key.round).tickets.push(kv);
-      if (key?.kind === 'departure outcome') departureOf(key.round).outcome = readOutcome(kv);
-    }
-    this.tickets = arrivals;
-    this.outcomes = outcomes.sort((a, b) => (a.round < b.round ? -1 : 1));
-    this.departures = departures;
+    this.#keys = keys;
+    this.replace(revision, kvs);
+  }
+
+  get revision(): bigint {
+    return this.#revision;
+  }
+
+  /** The round outcomes, oldest first. */
+  get outcomes(): readonly RoundOutcome[] {
+    return this.#outcomes;
+  }
+
+  get departures(): ReadonlyMap<bigint, Readonly<Departure>> {
+    return this.#departures;
+  }
+
+  /** The latest withdrawal. Its value is the name of the withdrawn ticket. */
+  get withdrawal(): KeyValue | undefined {
+    return this.#stored.get(this.#keys.withdrawal)?.kv;
   }
 
   /** The latest decided round. Tickets with a greater create revision are undecided. */
   get decidedUpTo(): bigint {
-    return this.outcomes.at(-1)?.round ?? 0n;
+    return this.#outcomes.at(-1)?.round ?? 0n;
   }
 
-  /** Returns the tickets that no outcome covers yet, oldest first. */
-  undecided(): readonly KeyValue[] {
-    this.#undecided ??= this.tickets.filter(({ createRevision }) => createRevision > this.decidedUpTo);
-    return this.#undecided;
+  /** Advances to a snapshot of all keys of the barrier. */
+  replace(revision: bigint, kvs: readonly KeyValue[]): BarrierChange {
+    const absent = new Map(this.#stored);
+    const puts = kvs.filter((kv) => {
+      const key = toText(kv.key);
+      absent.delete(key);
+      return this.#stored.get(key)?.kv.modRevision !== kv.modRevision;
+    });
+    return this.apply(revision, [
+      ...[...absent.values()].map(({ kv }): StoreEvent => ({ type: 'delete', kv })),
+      ...puts.sort(compareTickets).map((kv): StoreEvent => ({ type: 'put', kv })),
+    ]);
   }
 
-  /**
-   * Returns the undecided tickets that specify this number of parties. There may be more than `count` of
-   * them.
-   */
-  partiesOf(count: number): readonly KeyValue[] {
-    const known = this.#parties.get(count);
-    if (known) return known;
-    const parties = this.undecided().filter((ticket) => contentOf(ticket)?.parties === count);
-    this.#parties.set(count, parties);
-    return parties;
-  }
-
-  /** Returns the tickets that were undecided in `before` and have since been deleted, oldest first. */
-  vanishedSince(before: BarrierState): readonly KeyValue[] {
-    const known = this.#vanished.get(before);
-    if (known) return known;
-    const vanished = this.#haveAll(before.undecided())
-      ? []
-      : before.undecided().filter((ticket) => !this.hasTicket(idOf(ticket)));
-    this.#vanished.set(before, vanished);
-    return vanished;
-  }
-
-  /** Returns the first outcome that covers the ticket, which is the one that applies. */
-  outcomeOf({ createRevision }: TicketId): RoundOutcome | undefined {
-    return this.outcomes.find(({ round }) => round >= createRevision);
-  }
-
-  /** Returns the tickets of parties whose round has tripped and that have not left. */
-  inside(): readonly KeyValue[] {
-    if (this.#inside) return this.#inside;
-    const entered = this.outcomes.flatMap((outcome) => (outcome.kind === 'tripped' ? outcome.parties : []));
-    const names = new Set(entered.map(({ ticket }) => ticket));
-    this.#inside = this.tickets.filter((_, i) => names.has(this.#names[i] ?? ''));
-    return this.#inside;
+  /** @param events all changes after the current revision and up to `revision` */
+  apply(revision: bigint, events: readonly StoreEvent[]): BarrierChange {
+    const { decidedUpTo: decidedBefore, withdrawal } = this;
+    const deleted: StoredKey[] = [];
+    for (const { type, kv } of events) {
+      const key = toText(kv.key);
+      const old = this.#stored.get(key);
+      if (old) this.#delete(old);
+      if (type === 'put') this.#add({ key, createRevision: kv.createRevision, kv });
+      if (old && (type === 'delete' || old.createRevision !== kv.createRevision)) deleted.push(old);
+    }
+    for (const inside of this.#inside.values()) for (const { key } of deleted) inside.delete(key);
+    this.#revision = revision;
+    return { deleted, decidedBefore, withdrawals: writesBetween(withdrawal, this.withdrawal) };
   }
 
   hasTicket(ticket: TicketId): boolean {
-    return this.#indexOf(ticket) >= 0;
+    return this.tickets.indexOf(ticket) >= 0;
   }
 
-  departure(round: bigint): Departure {
-    return this.departures.get(round) ?? { tickets: [], outcome: undefined };
-  }
-
-  /** Returns the first party of a round that is neither inside nor leaving. */
-  missingIn({
-    round,
-    parties,
-  }: {
-    readonly round: bigint;
-    readonly parties: readonly BarrierParty[];
-  }): BarrierParty | undefined {
-    if (this.#missing.has(round)) return this.#missing.get(round);
-    const arrivedNames = new Set(this.#names);
-    const leaving = new Set(this.departure(round).tickets.map((ticket) => contentOf(ticket)?.entered));
-    const missing = parties.find(({ ticket }) => !arrivedNames.has(ticket) && !leaving.has(ticket));
-    this.#missing.set(round, missing);
-    return missing;
+  /** Returns the oldest ticket that no outcome covers yet. */
+  oldestUndecided(): StoredKey | undefined {
+    return this.tickets.all[this.tickets.countUpTo(this.decidedUpTo)];
   }
 
   /**
-   * Checks whether all of these tickets still exist. A new ticket always joins at the back, so none is
-   * missing if the first and the last still exist and are the same distance apart.
-   *
-   * @param tickets tickets that were adjacent in an earlier state, in order
+   * Returns the undecided tickets that specify this number of parties: `count` of them, which may exceed
+   * `parties`, starting at index `first` of `tickets`.
    */
-  #haveAll(tickets: readonly KeyValue[]): boolean {
-    const [oldest, youngest] = [tickets[0], tickets.at(-1)];
-    if (!oldest || !youngest) return true;
-    const first = this.#indexOf(idOf(oldest));
-    return first >= 0 && this.#indexOf(idOf(youngest)) === first + tickets.length - 1;
+  waitingFor(parties: number): { tickets: TicketList<StoredKey>; first: number; count: number } {
+    const tickets = this.#specifying(parties);
+    const first = tickets.countUpTo(this.decidedUpTo);
+    return { tickets, first, count: tickets.all.length - first };
   }
 
-  #indexOf({ key, createRevision }: TicketId): number {
-    return positionOf(this.tickets, key, createRevision);
+  /** Returns the first outcome that covers the ticket, which is the one that applies. */
+  outcomeOf({ createRevision }: Pick<TicketId, 'createRevision'>): RoundOutcome | undefined {
+    return this.#outcomes[this.#countOutcomesBefore(createRevision)];
+  }
+
+  /** Returns the number of parties whose round has tripped and that have not left. */
+  insideCount(): number {
+    let count = 0;
+    for (const outcome of this.#outcomes)
+      if (outcome.kind === 'tripped') count += this.#insideOf(outcome).size;
+    return count;
+  }
+
+  departure(round: bigint): Readonly<Departure> {
+    return this.#departures.get(round) ?? { tickets: new TicketList(), outcome: undefined };
+  }
+
+  /** Returns the first party of a round that is neither inside nor leaving. */
+  missingIn(entered: EnteredRound): BarrierParty | undefined {
+    const inside = this.#insideOf(entered);
+    const { all: leaving } = this.departure(entered.round).tickets;
+    if (inside.size + leaving.length >= entered.parties.length) return undefined;
+    const names = new Set(leaving.map(({ kv }) => contentOf(kv)?.entered));
+    return entered.parties.find(
+      ({ ticket }) => !inside.has(this.#keys.arrivals + ticket) && !names.has(ticket),
+    );
+  }
+
+  #insideOf({ round, parties }: EnteredRound): ReadonlySet<string> {
+    const known = this.#inside.get(round);
+    if (known) return known;
+    const keys = parties.map(({ ticket }) => this.#keys.arrivals + ticket);
+    const inside = new Set(keys.filter((key) => this.#stored.has(key)));
+    this.#inside.set(round, inside);
+    return inside;
+  }
+
+  #add(stored: StoredKey): void {
+    const { kv, createRevision: writtenAt } = stored;
+    const key = this.#keys.read(stored.key);
+    this.#stored.set(stored.key, stored);
+    if (key?.kind === 'arrival') {
+      this.tickets.add(stored);
+      this.#specifying(contentOf(kv)?.parties).add(stored);
+    } else if (key?.kind === 'outcome') {
+      const { round } = key;
+      this.#outcomes.splice(this.#countOutcomesBefore(round), 0, { ...readOutcome(kv), round, writtenAt });
+    } else if (key?.kind === 'departure' || key?.kind === 'departure outcome') {
+      const departure: Departure = this.departure(key.round);
+      if (key.kind === 'departure') departure.tickets.add(stored);
+      else departure.outcome = readOutcome(kv);
+      this.#departures.set(key.round, departure);
+    }
+  }
+
+  #delete(stored: StoredKey): void {
+    const key = this.#keys.read(stored.key);
+    this.#stored.delete(stored.key);
+    if (key?.kind === 'arrival') {
+      this.tickets.delete(stored);
+      this.#specifying(contentOf(stored.kv)?.parties).delete(stored);
+    } else if (key?.kind === 'outcome') {
+      this.#outcomes.splice(this.#countOutcomesBefore(key.round), 1);
+      this.#inside.delete(key.round);
+    } else if (key?.kind === 'departure' || key?.kind === 'departure outcome') {
+      const departure: Departure = this.departure(key.round);
+      if (key.kind === 'departure') departure.tickets.delete(stored);
+      else departure.outcome = undefined;
+      if (departure.tickets.all.length === 0 && !departure.outcome) this.#departures.delete(key.round);
+    }
+  }
+
+  #specifying(parties: number | undefined): TicketList<StoredKey> {
+    const tickets = this.#byParties.get(parties) ?? new TicketList();
+    this.#byParties.set(parties, tickets);
+    return tickets;
+  }
+
+  #countOutcomesBefore(revision: bigint): number {
+    return countWhile(this.#outcomes, ({ round }) => round < revision);
   }
 }
 
-/** Caches the barrier state for all parties that receive the same wait queue state. */
-const states = new WeakMap<LineState, BarrierState>();
-
-/** @param line the state of any of the barrier's wait queues */
-export function barrierStateOf(keys: BarrierKeys, line: LineState): BarrierState {
-  const { revision, tickets, settings } = line;
-  const barrier = states.get(line) ?? new BarrierState(keys, revision, [...tickets, ...settings]);
-  states.set(line, barrier);
-  return barrier;
+interface EnteredRound {
+  readonly round: bigint;
+  readonly parties: readonly BarrierParty[];
 }
 
-/** Caches parsed keys, because one key appears in many states. */
-const keysRead = new WeakMap<KeyValue, BarrierKey | undefined>();
-
-function read(keys: BarrierKeys, kv: KeyValue): BarrierKey | undefined {
-  if (!keysRead.has(kv)) keysRead.set(kv, keys.read(toText(kv.key)));
-  return keysRead.get(kv);
-}
-
-export function idOf({ key, createRevision }: KeyValue): TicketId {
-  return { key: toText(key), createRevision };
-}
-
-export function isSame(one: KeyValue, other: TicketId): boolean {
-  return one.createRevision === other.createRevision && toText(one.key) === other.key;
+function writesBetween(before: KeyValue | undefined, now: KeyValue | undefined): number {
+  return before && before.createRevision === now?.createRevision
+    ? Number(now.version - before.version)
+    : Infinity;
 }

@@ -1,7 +1,6 @@
 import type { WaitOptions } from '../base/wait.js';
 import type { Place } from '../base/keys.js';
 import type { ClientContext } from '../hold/client-context.js';
-import { leaveLine } from '../line/remove-ticket.js';
 import { type BarrierProgress, Arrival } from './arrival.js';
 import { type BarrierOptions, checkParties } from './options.js';
 
@@ -60,8 +59,8 @@ export class CyclicBarrier {
    *   RangeError for invalid options, before any request is sent
    */
   async wait(options: WaitOptions = {}): Promise<BarrierRound> {
-    return this.#arrival.enter(options, ({ ticket, result: { round, index } }) => {
-      ticket.session.runInBackground(leaveLine(ticket));
+    return this.#arrival.enter(options, ({ line, ticket, result: { round, index } }) => {
+      ticket.session.runInBackground(line.remove(ticket));
       return { round, index };
     });
   }

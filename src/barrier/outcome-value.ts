@@ -31,16 +31,7 @@ export function encodeOutcome(outcome: WrittenOutcome): string {
   return JSON.stringify({ v: version, ...outcome });
 }
 
-/** Caches parsed outcomes, because an outcome is read again on every change while parties leave. */
-const outcomes = new WeakMap<KeyValue, Outcome>();
-
-export function readOutcome(kv: KeyValue): Outcome {
-  const outcome = outcomes.get(kv) ?? parse(kv.value);
-  outcomes.set(kv, outcome);
-  return outcome;
-}
-
-function parse(value: Uint8Array): Outcome {
+export function readOutcome({ value }: KeyValue): Outcome {
   try {
     const { v, kind, parties, by } = JSON.parse(toText(value)) as Partial<Record<string, unknown>>;
     if (v !== version) return { kind: 'unreadable' };
@@ -50,6 +41,16 @@ function parse(value: Uint8Array): Outcome {
     // Invalid JSON is treated as unreadable.
   }
   return { kind: 'unreadable' };
+}
+
+/** Caches the positions in a list of parties, because every party of the round looks up its own. */
+const indexes = new WeakMap<readonly BarrierParty[], ReadonlyMap<string, number>>();
+
+/** Returns the position of the party with this ticket name, or -1 if it is not listed. */
+export function indexIn(parties: readonly BarrierParty[], ticket: string): number {
+  const known = indexes.get(parties) ?? new Map(parties.map((party, index) => [party.ticket, index]));
+  indexes.set(parties, known);
+  return known.get(ticket) ?? -1;
 }
 
 export function partyOf(ticket: KeyValue): BarrierParty {

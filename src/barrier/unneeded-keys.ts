@@ -1,4 +1,3 @@
-import { toText } from '../base/bytes.js';
 import { type Compare, type Op, remove, txn } from '../store/model/operations.js';
 import type { BarrierKeys } from './barrier-keys.js';
 import type { BarrierState } from './barrier-state.js';
@@ -17,13 +16,13 @@ const maxRemovals = 50;
  * @param mine the key of the ticket being deleted, which is ignored
  */
 export function unneededKeys(keys: BarrierKeys, seen: BarrierState, mine: string): readonly Op[] {
-  const oldest = seen.tickets.find(({ key }) => toText(key) !== mine);
+  const oldest = seen.tickets.all.find(({ key }) => key !== mine);
   const areOthersYounger = (revision: bigint): boolean => !oldest || oldest.createRevision > revision;
   // A party that arrived before an outcome was written may not have read it yet. Without the outcome, the
   // tickets that it covers would appear to have vanished.
-  const outcomes = seen.outcomes.filter(({ writtenAt }) => areOthersYounger(writtenAt));
+  const outcomes = seen.outcomes.slice(0, maxRemovals).filter(({ writtenAt }) => areOthersYounger(writtenAt));
   const departures = [...seen.departures].filter(
-    ([round, { tickets }]) => tickets.every(({ key }) => toText(key) === mine) && areOthersYounger(round),
+    ([round, { tickets }]) => tickets.all.every(({ key }) => key === mine) && areOthersYounger(round),
   );
   const unneeded = [
     ...outcomes.map(({ round }) => keys.outcome(round)),

@@ -29,6 +29,7 @@ export interface ReadStrategy {
 /** The result can change between calls, so use one result for both a request and its response. */
 export function readStrategyOf({ spec, reads, lines, views }: TicketRequest): ReadStrategy {
   if (reads === 'short line') return shortRead;
+  if (reads === 'nothing') return noRead;
   if (spec.watches === 'predecessor' || reads === 'place') return positionRead;
   const canShare = reads === undefined && lines.every((line) => !line.delay && views.isKnown(line));
   return canShare ? sharedRead : fullRead;
@@ -66,6 +67,35 @@ const positionRead: ReadStrategy = {
   },
 
   linesIn: () => [],
+};
+
+/** Reads no range, so the transaction does not conflict with the creation of other tickets. */
+const noRead: ReadStrategy = {
+  ...positionRead,
+  readsOnCreate: () => [],
+
+  ticketFromCreate: (seen, request, keys) =>
+    new Ticket(
+      request,
+      entriesOf(request, keys, seen, 0, () => false),
+      seen.revision,
+      true,
+    ),
+
+  readsToFind: (_, keys) => keys.map((key) => get(key)),
+
+  ticketFromFind(seen, request, keys) {
+    const [mine] = kvsOf(seen.results);
+    return (
+      mine &&
+      new Ticket(
+        request,
+        entriesOf(request, keys, seen, 1, () => false),
+        mine.createRevision,
+        false,
+      )
+    );
+  },
 };
 
 /** Reads a short wait queue like `fullRead`, and leaves a longer one unread. */

@@ -133,9 +133,9 @@ async function tryToTake(
     if: [...keys.map((key) => compare.createRevision(key, '=', 0n)), ...conditions],
     then: [...then, ...entering, ...reads],
     else: isTry ? strategy.readsToFind(lines, keys) : [],
-    apart: lines,
+    apart: request.isUnordered ? [] : lines,
     done: ({ revision, responses }) => {
-      const seen = { revision, results: responses.slice(-reads.length) };
+      const seen = { revision, results: responses.slice(then.length + entering.length) };
       const mine = strategy.ticketFromCreate(seen, request, keys);
       if (mine) return mine;
       throw (

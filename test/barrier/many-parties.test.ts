@@ -1,10 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import { toBytes } from '../../src/base/bytes.js';
-import { ArrivalDecision } from '../../src/barrier/arrival-decision.js';
-import { BarrierKeys } from '../../src/barrier/barrier-keys.js';
-import { BarrierState } from '../../src/barrier/barrier-state.js';
-import type { Conclave, KeyValue } from '../../src/index.js';
-import { encodeTicket } from '../../src/line/ticket-value.js';
+import type { Conclave } from '../../src/index.js';
 import type { OpResult } from '../../src/store/model/results.js';
 import { World } from '../../src/testing/index.js';
 import { isProposal } from './parties.js';
@@ -84,46 +79,6 @@ describe('parties in a single process', () => {
     const proposals = world
       .calls(client)
       .filter(({ method, request }) => method === 'txn' && isProposal(request)).length;
-    expect(proposals).toBeGreaterThan(1);
-    expect(proposals).toBeLessThanOrEqual(20); // the other parties defer to each other for at least 100 ms
-  });
-
-  it('share decoded tickets instead of each decoding them on every change', () => {
-    const parties = 200;
-    const keys = new BarrierKeys('conclave', 'cyclic barrier', 'b');
-    const tickets = Array.from({ length: parties }, (_, i): KeyValue => {
-      const createRevision = BigInt(i + 1);
-      return {
-        key: toBytes(`${keys.arrivals}${i}`),
-        value: toBytes(encodeTicket({ name: 'h', host: 'h', pid: 1, ns: 'conclave' }, 0, { parties })),
-        createRevision,
-        modRevision: createRevision,
-        version: 1n,
-        lease: 1n,
-      };
-    });
-    const withdrawal = { ...tickets[0]!, key: new TextEncoder().encode(keys.withdrawal) };
-    const decisions = tickets.map(
-      ({ createRevision }, i) =>
-        new ArrivalDecision(
-          { keys, parties, isExclusive: false },
-          { key: `${keys.arrivals}${i}`, createRevision },
-        ),
-    );
-
-    const decode = vi.spyOn(TextDecoder.prototype, 'decode');
-    const proposers = tickets.map((_, i) => {
-      const barrier = new BarrierState(keys, BigInt(i + 1), [withdrawal, ...tickets.slice(0, i + 1)]);
-      return decisions.slice(0, i + 1).filter((decision) => {
-        expect(decision.resultIn(barrier)).toBeUndefined();
-        return decision.proposalFor(barrier) !== undefined;
-      }).length;
-    });
-
-    const decoded = decode.mock.calls.length;
-    decode.mockRestore();
-
-    expect(proposers).toEqual([...Array<number>(parties - 1).fill(0), parties]);
-    expect(decoded).toBeLessThan(20 * parties);
+    expect(proposals).toBe(1);
   });
 });
