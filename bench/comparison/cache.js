@@ -29,10 +29,10 @@ export function find(program) {
   return path;
 }
 
-/** Builds bench/peers/go. @returns {string} the path of the executable */
-export function buildGoPeer() {
-  const program = join(cache, 'go-peer');
-  run(goSource, find('go'), 'build', '-mod=readonly', '-o', program, '.');
+/** Builds a worker. @param {string} name its folder in bench/peers/go @returns {string} the executable */
+export function buildGoPeer(name) {
+  const program = join(cache, `go-${name}`);
+  run(goSource, find('go'), 'build', '-mod=readonly', '-o', program, `./${name}`);
   return program;
 }
 

@@ -15,6 +15,7 @@
 
 const figures = {
   rate: 'operations per second',
+  tookMs: 'time',
   cpuMs: 'client CPU ms per operation',
   commits: 'writes per operation',
   requests: 'requests per operation',

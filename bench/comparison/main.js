@@ -20,6 +20,7 @@ import { compare } from './rounds.js';
  *   runs and the manual
  * @property {(size: object) => import('./scenarios.js').Scenario[]} scenarios
  * @property {(size: object) => import('./extremes.js').Extreme[]} extremes
+ * @property {string} [baseline] the peer to which the report relates Conclave's times
  * @property {string} [plot] the file name of the throughput chart in the manual
  */
 

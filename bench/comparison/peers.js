@@ -12,7 +12,7 @@ export const peers = {
     isCurrent: true,
     command: () => [process.execPath, worker, 'conclave'],
   },
-  go: { title: "etcd's Go client", server: 'etcd', command: () => [buildGoPeer()] },
+  go: { title: "etcd's Go client", server: 'etcd', command: () => [buildGoPeer('locks')] },
   etcd3: { title: '`etcd3`', server: 'etcd', command: () => [process.execPath, worker, 'etcd3'] },
   redis: {
     title: '`redis-semaphore`',

@@ -5,6 +5,7 @@ import { inShort } from './median.js';
 /** The heading of each table that compares the peers, and the function that formats its cells. */
 const matrices = {
   rates: ['Operations per second', ({ rate }) => `${inShort(rate.value)} ± ${rate.spread} %`],
+  times: ['Time', ({ tookMs }) => `${inShort(tookMs.value)} ms ± ${tookMs.spread} %`],
   costs: ['Cost per operation', costs],
   latencies: ['Latency, p50 / p99', latency],
 };
@@ -19,13 +20,15 @@ const tablesOf = ({ tables = ['rates', 'costs'] }) => tables;
  * @param {{ what: string, figures: string }[]} measured.extremes
  * @returns {Record<string, string>} the parts, by marker name
  */
-export function report({ subject: { marks, peers }, field, compared, extremes }) {
+export function report({ subject: { marks, peers, baseline }, field, compared, extremes }) {
   const parts = {
     machine: [machine(field.versions), faults(peers, field, compared)].filter(Boolean).join('\n\n'),
   };
   for (const [name, format] of Object.entries(matrices)) {
     const rows = compared.filter(({ scenario }) => tablesOf(scenario).includes(name));
-    if (rows.length > 0) parts[name] = matrix(format, rows, peers, field.missing);
+    if (rows.length === 0) continue;
+    const lines = matrix(format, rows, peers, field.missing);
+    parts[name] = table(name === 'times' ? withRatios(lines, rows, baseline) : lines);
   }
   if (extremes.length > 0)
     parts.extremes = table([['Scenario', 'Result'], ...extremes.map(({ what, figures }) => [what, figures])]);
@@ -48,10 +51,18 @@ function matrix([heading, format], rows, peers, missing) {
     return name in missing && name in scenario.peers ? 'skipped' : '';
   };
   const names = Object.keys(peers).filter((name) => rows.some((row) => cell(row, name) !== ''));
-  return table([
+  return [
     [heading, ...names.map((name) => peers[name].title)],
     ...rows.map((row) => [row.scenario.title, ...names.map((name) => cell(row, name))]),
-  ]);
+  ];
+}
+
+/** Appends a column with Conclave's time divided by the baseline's time. */
+function withRatios(lines, rows, baseline) {
+  const ratio = ({ results }) =>
+    baseline in results ? inShort(results.conclave.tookMs.value / results[baseline].tookMs.value) : '';
+  const column = ['Ratio', ...rows.map(ratio)];
+  return lines.map((cells, index) => [...cells, column[index]]);
 }
 
 /** Returns a table with a row for each peer that was skipped, failed or misbehaved. */

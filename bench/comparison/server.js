@@ -105,6 +105,15 @@ export class Server {
     return this.#metric(/^grpc_server_handled_total\{.*grpc_type="unary"\} (\S+)$/gm);
   }
 
+  /**
+   * Returns the size of all responses and watch events sent to clients.
+   *
+   * @returns {Promise<number | undefined>} undefined if the server is not etcd
+   */
+  async sentBytes() {
+    return this.#metric(/^etcd_network_client_grpc_sent_bytes_total (\S+)$/gm);
+  }
+
   /** Sums all samples that match the pattern. */
   async #metric(pattern) {
     if (!this.address.startsWith('http')) return undefined;

@@ -6,8 +6,9 @@ const exitLimitMs = 10_000;
 
 /**
  * @typedef {object} Figures
- * @property {number} rate operations per second
- * @property {number} cpuMs client CPU time per operation
+ * @property {number} [rate] operations per second
+ * @property {number} [tookMs] the duration of one operation
+ * @property {number} [cpuMs] client CPU time per operation
  * @property {number} [serverCpuMs]
  * @property {number} [commits] etcd commits per operation
  * @property {number} [requests] etcd requests per operation
@@ -21,7 +22,8 @@ const exitLimitMs = 10_000;
 export class Side {
   #command;
   #limitMs;
-  #workers = [];
+  /** By index. @type {Map<number, Worker>} */
+  #workers = new Map();
   server;
   isCurrent;
 
@@ -41,8 +43,8 @@ export class Side {
 
   /** Sends a request to one worker process, which is started if necessary. @returns its response */
   ask(index, order) {
-    while (this.#workers.length <= index) this.#workers.push(new Worker(this.#command));
-    return this.#workers[index].ask(order, this.#limitMs);
+    if (!this.#workers.has(index)) this.#workers.set(index, new Worker(this.#command));
+    return this.#workers.get(index).ask(order, this.#limitMs);
   }
 
   /**
@@ -52,9 +54,17 @@ export class Side {
     return Promise.all(Array.from({ length: processes }, (_, index) => this.ask(index, order)));
   }
 
+  /** Sends SIGKILL to one worker process. The next request for its index starts a new process. */
+  kill(index) {
+    this.#workers.get(index).kill();
+    this.#workers.delete(index);
+  }
+
   /** Lets the worker processes exit. The next request starts new ones. */
   async close(limitMs = exitLimitMs) {
-    await Promise.all(this.#workers.splice(0).map((worker) => worker.close(limitMs)));
+    const workers = [...this.#workers.values()];
+    this.#workers.clear();
+    await Promise.all(workers.map((worker) => worker.close(limitMs)));
   }
 
   /** Kills the worker processes after a fault, so that the next measurement starts from a known state. */
@@ -92,9 +102,13 @@ class Worker {
     await this.#orKill(this.#ended, limitMs);
   }
 
+  kill() {
+    this.#process.kill('SIGKILL');
+  }
+
   /** Waits for a promise that settles when the process exits, if not before. */
   async #orKill(promise, limitMs) {
-    const timer = setTimeout(() => this.#process.kill('SIGKILL'), limitMs);
+    const timer = setTimeout(() => this.kill(), limitMs);
     try {
       return await promise;
     } finally {

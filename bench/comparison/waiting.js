@@ -4,11 +4,11 @@
 // of IDLE_MS. Prints one line of JSON.
 import { setImmediate as letOthersRun, setTimeout as delay } from 'node:timers/promises';
 import { connect } from 'conclave';
+import { watchForBlocks } from './blocks.js';
 
 const [address, ...numbers] = process.argv.slice(2);
 const [tasks, locks, idleMs] = numbers.map(Number);
 const atATime = 100;
-const tickMs = 5;
 /** The time allowed for all waiters to establish their watches. */
 const restMs = Math.min(3_000, idleMs);
 
@@ -50,25 +50,4 @@ function heapUsed() {
   globalThis.gc();
   globalThis.gc();
   return process.memoryUsage().heapUsed;
-}
-
-/**
- * Measures the longest event loop block. It is capped at this process's CPU time, to exclude delays caused by
- * other processes.
- */
-function watchForBlocks() {
-  let longestMs = 0;
-  let last = { at: performance.now(), cpu: process.cpuUsage() };
-  const timer = setInterval(() => {
-    const { user, system } = process.cpuUsage(last.cpu);
-    const sinceMs = performance.now() - last.at - tickMs;
-    longestMs = Math.max(longestMs, Math.min(sinceMs, (user + system) / 1_000));
-    last = { at: performance.now(), cpu: process.cpuUsage() };
-  }, tickMs);
-  return {
-    stop() {
-      clearInterval(timer);
-      return longestMs;
-    },
-  };
 }

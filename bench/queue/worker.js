@@ -2,8 +2,8 @@
 //
 // A worker process of the queue benchmark. PEER is an adapter in `peers`. The worker reads one command per
 // line from stdin, and responds to each with one line. It exits when stdin closes.
-import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
+import { serve } from '../comparison/serve.js';
 import { now, put, tally, tasks } from './tasks.js';
 
 const adapter = await import(`./peers/${process.argv[2]}.js`);
@@ -72,9 +72,6 @@ const orders = {
   unfinished: () => queue.unfinished(),
 };
 
-for await (const line of createInterface({ input: process.stdin })) {
-  const [[order, argument]] = Object.entries(JSON.parse(line));
-  console.log(JSON.stringify((await orders[order](argument)) ?? null));
-}
+await serve(orders);
 await queue?.close();
 process.exit();

@@ -31,6 +31,38 @@ it('the benchmark rejects a lock that had two concurrent holders', async () => {
   await side.close();
 });
 
+const idleServer = { address: '', cpuMs: () => 0, requests: () => 0 };
+
+it.each([
+  ['two leaders around a resignation', { use: 'resign', times: 9 }, /two leaders/],
+  ['two leaders around a crash', { use: 'crash', elections: 2, withinMs: 1_000 }, /two leaders/],
+  ['a barrier that does not wait for a late party', { use: 'barrier', parties: 3 }, /before all parties/],
+])('the benchmark rejects %s', async (_, task, message) => {
+  const { CoordinationSide } = await load<{ CoordinationSide: NewSide }>('coordination/coordination-side.js');
+  const worker = join(root, 'bench/coordination/worker.js');
+  const command = [process.execPath, worker, '../../test/project/bench/uncoordinated'];
+  const side = new CoordinationSide(command, idleServer);
+  onTestFinished(() => side.close());
+
+  await expect(side.measure(task, 2)).rejects.toThrow(message);
+});
+
+it('the benchmark times a barrier round from the first arrival, and rejects either kind of early pass', async () => {
+  const { timeRounds } = await load<{
+    timeRounds: (side: object, task: object, processes: number) => Promise<object>;
+  }>('coordination/barriers.js');
+  const first = { enteringAt: 10, enteredAt: 30, leavingAt: 40, leftAt: 60 };
+  const withSecond = (second: object): Promise<object> => {
+    const ask = (): object[] => [first, { ...first, ...second }];
+    const side = { server: idleServer, open: () => {}, newName: () => '', askAll: () => [0], ask };
+    return timeRounds(side, { parties: 2, times: 1 }, 1);
+  };
+
+  await expect(withSecond({ enteringAt: 20, leftAt: 70 })).resolves.toMatchObject({ tookMs: 60 });
+  await expect(withSecond({ enteringAt: 31, enteredAt: 32 })).rejects.toThrow('a party entered before');
+  await expect(withSecond({ leavingAt: 61, leftAt: 62 })).rejects.toThrow('a party left before');
+});
+
 /** Returns a peer whose first run is correct, and whose later runs have the fault. */
 async function careless(fault: string, options: object = {}): Promise<Side> {
   const { QueueSide } = await load<{ QueueSide: NewSide }>('queue/queue-side.js');
@@ -114,15 +146,38 @@ it('the report has a row for each peer that failed or was skipped', async () => 
   expect(machine).toContain('| Other | Failed in "Jobs": a worker exited with status 3 |');
 });
 
+it("the report relates Conclave's time to the baseline's time, unless the baseline failed", async () => {
+  const { report } = await load<{ report: (measured: object) => Record<string, string> }>(
+    'comparison/report.js',
+  );
+  const peers = { conclave: { title: 'Conclave' }, go: { title: 'Go' } };
+  const scenario = { title: 'Round', peers, tables: ['times'] };
+  const took = (value: number): object => ({ tookMs: { value, spread: 0 } });
+  const { times } = report({
+    subject: { marks: '', peers, baseline: 'go' },
+    field: { versions: [], missing: {}, sides: {} },
+    compared: [
+      { scenario, results: { conclave: took(2), go: took(8) }, faults: {} },
+      { scenario, results: { conclave: took(2) }, faults: { go: 'hung' } },
+    ],
+    extremes: [],
+  });
+
+  expect(times).toContain('| Round | 2 ms ± 0 % | 8 ms ± 0 % | 0.25 |');
+  expect(times).toContain('| Round | 2 ms ± 0 % | failed |  |');
+});
+
 it('the benchmark skips a release that the clone does not contain', async () => {
   const { unpack } = await load<{ unpack: (commit: string) => string }>('comparison/cache.js');
   expect(() => unpack('0000000')).toThrow('needs conclave-0000000.tar.gz');
 });
 
-it('the performance page has a marker for every table of the queue benchmark', () => {
+it.each([
+  ['queue', ['machine', 'rates', 'costs', 'latencies', 'extremes']],
+  ['coordination', ['machine', 'times', 'costs', 'extremes']],
+])('the performance page has a marker for every table of the %s benchmark', (suite, parts) => {
   const page = readFileSync(join(root, 'docs/reference/performance.md'), 'utf8');
-  for (const part of ['machine', 'rates', 'costs', 'latencies', 'extremes'])
-    expect(page).toContain(`<!-- measured: queue ${part} -->`);
+  for (const part of parts) expect(page).toContain(`<!-- measured: ${suite} ${part} -->`);
 });
 
 it('the benchmark writes figures between their markers, and leaves the rest of the page unchanged', async () => {

@@ -1,6 +1,6 @@
 // Benchmark worker for the locks and elections of etcd's official Go client.
 //
-//	peer ENDPOINT COUNTER
+//	locks ENDPOINT COUNTER
 //
 // It uses the same line protocol as bench/peers/worker.js.
 package main

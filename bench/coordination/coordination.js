@@ -1,0 +1,27 @@
+// `npm run bench -- coordination`: elections and barriers.
+import { fileURLToPath } from 'node:url';
+import { buildGoPeer } from '../comparison/cache.js';
+import { CoordinationSide } from './coordination-side.js';
+import { extremes } from './extremes.js';
+import { scenarios, sizes } from './scenarios.js';
+
+const worker = fileURLToPath(new URL('worker.js', import.meta.url));
+
+/** @type {import('../comparison/main.js').Subject} */
+export const coordination = {
+  marks: 'coordination ',
+  peers: {
+    conclave: {
+      title: 'Conclave',
+      server: 'etcd',
+      isCurrent: true,
+      command: () => [process.execPath, worker, 'conclave'],
+    },
+    go: { title: "etcd's Go client", server: 'etcd', command: () => [buildGoPeer('coordination')] },
+  },
+  baseline: 'go',
+  Side: CoordinationSide,
+  sizes,
+  scenarios,
+  extremes,
+};

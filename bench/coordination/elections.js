@@ -1,0 +1,93 @@
+// Measures the time to a new leader, and verifies that no leader starts before its predecessor has stopped.
+import { setTimeout as delay } from 'node:timers/promises';
+import { median } from '../comparison/median.js';
+import { now } from './clock.js';
+
+/**
+ * How long a leader stays before it resigns or crashes. etcd takes up to 100 ms to catch up a new watch,
+ * which a candidate that has waited for a while does not notice.
+ */
+const termMs = 150;
+
+/** @typedef {import('./coordination-side.js').CoordinationSide} Side */
+
+/**
+ * Lets one candidate per process lead and resign in turn.
+ *
+ * @param {Side} side
+ * @param {{ times: number }} task the number of handoffs, at least `processes - 1`
+ */
+export async function timeResignations(side, { times }, processes) {
+  const name = side.newName();
+  const indexes = [...Array(processes).keys()];
+  await Promise.all(indexes.map((index) => side.open(index)));
+  const waiting = new Map(indexes.map((index) => [index, campaign(side, index, name)]));
+  const nextLeader = async () => {
+    const leader = await Promise.race(waiting.values());
+    waiting.delete(leader.index);
+    return leader;
+  };
+
+  const samples = [];
+  let leader = await nextLeader();
+  for (let left = times; left > 0; left--) {
+    await delay(termMs);
+    const { index } = leader;
+    const resignedAt = await side.ask(index, { resign: {} });
+    leader = await nextLeader();
+    samples.push(handoffMs(resignedAt, leader.electedAt));
+    if (waiting.size < left - 1) waiting.set(index, campaign(side, index, name));
+  }
+  await side.ask(leader.index, { resign: {} });
+  return { tookMs: median(samples).value };
+}
+
+/**
+ * Kills the leaders of several concurrent elections, each of which has one standby process.
+ *
+ * @param {Side} side
+ * @param {{ elections: number, ttlMs: number, withinMs: number }} task each leader is killed at a random time
+ *   in its own part of `withinMs`, so that the crashes cover all phases of the keep-alive
+ */
+export async function timeCrashes(side, { elections, ttlMs, withinMs }) {
+  const pairs = Array.from({ length: elections }, (_, standby) => ({
+    name: side.newName(),
+    standby,
+    // A process keeps the TTL of its first session, so leaders stay clear of the other scenarios' indexes.
+    leader: -1 - standby,
+  }));
+  const elect = async ({ name, standby, leader }) => {
+    await Promise.all([side.open(leader, { ttlMs }), side.open(standby)]);
+    await campaign(side, leader, name);
+  };
+  const crash = async ({ name, standby, leader }, part) => {
+    const takeover = campaign(side, standby, name);
+    await delay(termMs + (withinMs * (part + Math.random())) / elections);
+    const killedAt = now();
+    side.kill(leader);
+    const { electedAt } = await takeover;
+    await side.ask(standby, { resign: {} });
+    return handoffMs(killedAt, electedAt);
+  };
+  await Promise.all(pairs.map(elect));
+  return { tookMs: median(await allFinished(pairs.map(crash))).value };
+}
+
+/** The promise may be awaited later, or never if the measurement fails first. */
+function campaign(side, index, name) {
+  const elected = side.ask(index, { campaign: { name } }).then((electedAt) => ({ index, electedAt }));
+  elected.catch(() => {});
+  return elected;
+}
+
+function handoffMs(stoppedAt, electedAt) {
+  if (electedAt < stoppedAt)
+    throw new Error(`an election had two leaders for ${(stoppedAt - electedAt).toFixed(1)} ms`);
+  return electedAt - stoppedAt;
+}
+
+/** Like `Promise.all`, but waits for every promise, so that no task outlives a failed measurement. */
+async function allFinished(promises) {
+  await Promise.allSettled(promises);
+  return Promise.all(promises);
+}
