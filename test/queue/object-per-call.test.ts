@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave, Queue, StandardSchema } from '../../src/index.js';
+import type { Conclave, ConclaveError, Queue, RecipeQueue, StandardSchema } from '../../src/index.js';
+import { toText } from '../../src/base/bytes.js';
 import { World } from '../../src/testing/index.js';
 
 type Call = (queue: Queue<number>) => Promise<unknown>;
@@ -92,6 +93,32 @@ describe('calls that are not awaited', () => {
     endValidation();
     await world.run(Promise.all([first, second]));
     expect(await client.queue('q').get('job')).toMatchObject({ value: 2 });
+  });
+
+  it('enqueue Go-compatible items in call order, and only an invalid item fails #recipe-order', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    const queue = (): RecipeQueue => client.queue({ path: 'items' });
+    world.delayRequest(client, { method: 'txn', ms: 100 });
+    const values = ['a', 'x'.repeat(2_000_000), 'b'];
+    const results = await world.run(Promise.allSettled(values.map((value) => queue().enqueue(value))));
+    expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
+    expect([await queue().dequeue(), await queue().dequeue()].map(toText)).toEqual(['a', 'b']);
+  });
+
+  it('fail together if etcd is unavailable for a Go-compatible queue #recipe-backlog', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    world.partition(client, { refuses: true });
+    const codes: unknown[] = [];
+    for (const value of ['a', 'b', 'c'])
+      void client
+        .queue({ path: 'items' })
+        .enqueue(value)
+        .catch(({ code }: ConclaveError) => codes.push(code));
+    await world.advance(6_000);
+    expect(codes).toEqual(['UNAVAILABLE', 'UNAVAILABLE', 'UNAVAILABLE']);
+    world.heal(client);
   });
 
   it('create and delete a schedule in call order #schedule-order', async () => {

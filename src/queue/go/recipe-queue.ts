@@ -1,7 +1,8 @@
 import { type Bytes, toBytes } from '../../base/bytes.js';
-import type { WaitOptions } from '../../base/wait.js';
+import type { Wait, WaitOptions } from '../../base/wait.js';
 import type { ClientContext } from '../../hold/client-context.js';
 import { compare, put } from '../../store/model/operations.js';
+import { enqueueInOrder } from './enqueue-in-order.js';
 import { RecipeItems } from './recipe-items.js';
 import { itemName, itemPrefix } from './recipe-keys.js';
 
@@ -14,7 +15,8 @@ import { itemName, itemPrefix } from './recipe-keys.js';
  * - `enqueue` adds its item exactly once, even if the response is lost.
  * - At most one `dequeue` gets an item, in Conclave or in Go. A lost response does not lose the item, because
  *   a receipt records whether it was removed, even after the session has ended.
- * - Items are first in, first out, in the order in which etcd received them.
+ * - Items are first in, first out, in the order in which etcd received them. Within one Conclave, that is
+ *   call order, even if the calls are not awaited.
  *
  * Not guaranteed: that an item is processed. It is lost if the process exits between removing it and using
  * it. It may also be lost if a call rejects with `OutcomeUnknownError`.
@@ -47,7 +49,8 @@ export class RecipeQueue {
   }
 
   /**
-   * Adds an item to the end of the queue. Strings are stored as UTF-8. Costs one round trip.
+   * Adds an item to the end of the queue. Strings are stored as UTF-8. Costs one round trip. Concurrent calls
+   * within one Conclave run sequentially.
    *
    * @throws UnavailableError if etcd does not respond within `dialTimeoutMs`, in which case nothing was
    *   enqueued
@@ -58,11 +61,12 @@ export class RecipeQueue {
   async enqueue(value: Bytes): Promise<void> {
     const bytes = toBytes(value);
     const { runtime } = this.#connection;
-    return this.#items.add(async ({ signal }) => {
+    const attempt = async ({ signal }: Wait): Promise<boolean> => {
       const key = this.#prefix + itemName(runtime.wallNow(), runtime.random());
       const isFree = compare.createRevision(key, '=', 0n);
       return this.#items.commitOnce({ if: [isFree], then: [put(key, bytes)] }, signal);
-    });
+    };
+    return enqueueInOrder(this.#connection, this.#prefix, () => this.#items.add(attempt));
   }
 
   /**

@@ -940,6 +940,27 @@ export const queueMutants: readonly Mutant[] = [
     test: 'queue-29',
   },
   {
+    name: 'recipe queue: an enqueue overtakes an earlier one',
+    file: 'src/queue/go/enqueue-in-order.ts',
+    find: 'batcher.add(enqueue)',
+    replace: 'enqueue()',
+    test: 'recipe-order',
+  },
+  {
+    name: 'recipe queue: an invalid item fails the items behind it',
+    file: 'src/queue/go/enqueue-in-order.ts',
+    find: 'if (isUnavailable(error)) throw',
+    replace: 'throw',
+    test: 'recipe-order',
+  },
+  {
+    name: 'recipe queue: each pending enqueue waits for its own timeout',
+    file: 'src/queue/go/enqueue-in-order.ts',
+    find: 'if (isUnavailable(error)) throw error;',
+    replace: '',
+    test: 'recipe-backlog',
+  },
+  {
     name: 'Go queue: a consumer does not cancel its watch',
     file: 'src/queue/go/recipe-items.ts',
     find: 'arrivals.close();',
