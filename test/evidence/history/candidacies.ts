@@ -1,17 +1,19 @@
-import { grouped } from '../workload/grouped.js';
 import { numberOf, parseFacts, textOf } from './facts.js';
 import { grantsOf } from './line.js';
 import { type Life, livesOf, livesRightBelow } from './lives.js';
 import { type Change, type Entry, type Operation, operationsOf } from './record.js';
 
-/** One attempt to become the leader, in one session. It has a new ticket each time it yields. */
+/** One attempt to become the leader. It has a new ticket each time it yields. */
 export interface Candidacy {
+  readonly client: string;
   /** The value that it campaigns with, which no other call uses. */
   readonly value: string;
   readonly priority: number;
-  /** The revision at which it joined the election. */
-  readonly arrival: number;
   readonly tickets: readonly Life[];
+  /** The time at which its first ticket was created. */
+  readonly joinedAt: number;
+  /** The time at which its last ticket was deleted, or Infinity. */
+  readonly leftAt: number;
   /** The time at which its `campaign` or `lead` call rejected or returned without leadership, or Infinity. */
   readonly gaveUpAt: number;
 }
@@ -20,8 +22,6 @@ export interface Candidacy {
 export interface Term {
   readonly candidacy: Candidacy;
   readonly ticket: Life;
-  /** The revision from which its ticket was the oldest. */
-  readonly firstFrom: number;
   /** The time at which `campaign` resolved or the callback started. */
   readonly electedAt: number;
   /** The time at which the callback returned. Infinity if it never did, and undefined if there is none. */
@@ -57,7 +57,7 @@ interface Recorded {
  * Reads the calls on an election: `campaign` and `lead` (with `value` and `priority`), `acquire` and `end`
  * (the start and the end of a callback), `resign` and `transfer` (with `token`), and `close` (with `value`).
  *
- * Of a ticket it reads only the lease and the value, so it does not depend on how candidates agree on their
+ * Of a ticket it reads only the value, so it does not depend on how candidates agree on their
  * order.
  */
 export function successionOf({ entries, changes, namespace }: Recorded, name: string): Succession {
@@ -72,10 +72,8 @@ export function successionOf({ entries, changes, namespace }: Recorded, name: st
     const ticket = tickets.find(({ createRevision }) => createRevision === token);
     const candidacy = candidacies.find((each) => each.tickets.at(-1) === ticket);
     if (!ticket || !candidacy) return [];
-    const older = tickets.filter(({ createRevision }) => createRevision < token);
-    const firstFrom = Math.max(token, ...older.map(({ deleteRevision }) => deleteRevision));
     const isLost = sessionEnds.has(ticket.deleteRevision);
-    return [{ candidacy, ticket, firstFrom, electedAt, isLost, ...endOf(token, candidacy, operations) }];
+    return [{ candidacy, ticket, electedAt, isLost, ...endOf(token, candidacy, operations) }];
   });
   const transfers = operations.flatMap((operation): Transfer[] => {
     const { call, id, input } = operation;
@@ -84,15 +82,13 @@ export function successionOf({ entries, changes, namespace }: Recorded, name: st
     const to = candidacies.find((each) => each.tickets.some(({ key }) => key === input['to']));
     return from && to ? [{ ...operation, from, to, settledAt: settledAt.get(id) ?? Infinity }] : [];
   });
-  return { candidacies, terms: terms.sort((a, b) => a.firstFrom - b.firstFrom), transfers };
+  terms.sort((a, b) => a.ticket.createRevision - b.ticket.createRevision);
+  return { candidacies, terms, transfers };
 }
 
-/** Returns whether a candidate had a ticket without interruption, and did not give up, between two times. */
-export function isWaiting({ tickets, gaveUpAt }: Candidacy, from: number, to: number): boolean {
-  const during = tickets.filter(({ createdAt, deletedAt }) => createdAt <= to && from < deletedAt);
-  const [first, last] = [during.at(0), during.at(-1)];
-  if (!first || !last || from < first.createdAt || Math.min(last.deletedAt, gaveUpAt) <= to) return false;
-  return during.slice(1).every(({ createRevision }, i) => createRevision === during[i]?.deleteRevision);
+/** Returns whether a candidate had joined by one time, and had neither left nor given up by another. */
+export function isWaiting({ joinedAt, leftAt, gaveUpAt }: Candidacy, from: number, to: number): boolean {
+  return joinedAt <= from && to < Math.min(leftAt, gaveUpAt);
 }
 
 function candidaciesOf(
@@ -100,18 +96,38 @@ function candidaciesOf(
   operations: readonly Operation[],
   settledAt: ReadonlyMap<string, number>,
 ): Candidacy[] {
-  const valueOf = ({ forms }: Life): string => textOf(parseFacts(forms[0]?.value ?? ''), 'value');
-  // `lead` campaigns again with the same value after it loses its session.
-  return [...grouped(all, (ticket) => `${ticket.lease} ${valueOf(ticket)}`).values()].flatMap((tickets) => {
-    const [first] = tickets;
-    const value = first && valueOf(first);
+  return chainsOf(all).flatMap(({ value, first, last, tickets }) => {
     const start = operations.find(({ call, input }) => isStart(call) && input['value'] === value);
-    if (!first || value === undefined || !start) return [];
+    if (!start) return [];
     const isElected = start.call === 'campaign' && start.outcome === 'ok';
     const gaveUpAt = isElected ? Infinity : (settledAt.get(start.id) ?? Infinity);
-    const priority = numberOf(start.input, 'priority');
-    return [{ value, priority, arrival: first.createRevision, tickets, gaveUpAt }];
+    const times = { joinedAt: first.createdAt, leftAt: last.deletedAt, gaveUpAt };
+    return [{ client: start.client, value, priority: numberOf(start.input, 'priority'), tickets, ...times }];
   });
+}
+
+interface Chain {
+  readonly value: string;
+  readonly first: Life;
+  last: Life;
+  readonly tickets: Life[];
+}
+
+/**
+ * Groups the tickets that replaced one another in a transaction. A ticket with the same value after a gap
+ * starts a new chain, because `lead` campaigns again after an error.
+ */
+function chainsOf(tickets: readonly Life[]): Chain[] {
+  const chains: Chain[] = [];
+  for (const ticket of tickets) {
+    const value = textOf(parseFacts(ticket.forms[0]?.value ?? ''), 'value');
+    const chain = chains.findLast((each) => each.value === value);
+    if (chain?.last.deleteRevision === ticket.createRevision) {
+      chain.tickets.push(ticket);
+      chain.last = ticket;
+    } else chains.push({ value, first: ticket, last: ticket, tickets: [ticket] });
+  }
+  return chains;
 }
 
 function isStart(call: string): boolean {

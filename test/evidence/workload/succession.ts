@@ -2,12 +2,12 @@ import { whenAborted } from '../../../src/base/when-aborted.js';
 import { Conclave, type Election, isConclaveError, type Leadership } from '../../../src/index.js';
 import { successionOf } from '../history/candidacies.js';
 import { judgeHolding } from '../history/invariants/holding.js';
-import { judgeErrors } from '../history/invariants/reasons.js';
+import { judgeErrors, judgeReasons } from '../history/invariants/reasons.js';
 import { judgeRemains } from '../history/invariants/remains.js';
 import { judgeResolvedTransfers, judgeSuccession } from '../history/invariants/succession.js';
 import { lineOf } from '../history/judge-lock.js';
 import { election } from '../history/lock-kinds.js';
-import { notesOf, type Violation } from '../history/record.js';
+import { type Note, notesOf, type Violation } from '../history/record.js';
 import { caseOf } from './judge-lines.js';
 import type { Library } from './library.js';
 import { told, whole } from './locking.js';
@@ -27,6 +27,7 @@ export const succession: Workload = {
   latencyMs: 30,
 
   async turn(desk) {
+    if (!(desk.conclave instanceof Conclave)) desk.note('runs a release', name);
     // The round ends only when a candidate with the lowest priority has led, so no priority starves it.
     const patient = runCandidate(desk, { priority: 0, isPatient: true });
     const others = Array.from({ length: whole(desk, 0, 2) }, async () => {
@@ -57,22 +58,28 @@ export const succession: Workload = {
   judge: (evidence) => [
     ...judgeExclusion(evidence),
     ...judgeSuccession(successionOf(evidence, name)),
-    ...notesOf(evidence.entries)
-      .filter(({ what }) => what === 'not told to stop')
-      .map(({ client, at }) => ({ rule: 'overlap', what: `${client} at ${at}: the signal did not abort` })),
+    ...notesAbout('not told to stop', evidence).map(({ client, at }) => ({
+      rule: 'overlap',
+      what: `${client} at ${at}: the signal did not abort`,
+    })),
   ],
 };
 
 /**
  * Returns the workload for clients that run these versions of the library, in turn. With several versions, it
  * checks only what a rolling deploy guarantees: one leader at a time, progress, and that a transfer that
- * resolved in the current version went to its target.
+ * resolved in the current version went to its target. The exception is a target that runs a release and
+ * yields, because it does so even after it has been confirmed.
  */
 export function successionAmong(libraries: readonly Library[]): Workload {
   if (libraries.length === 1) return { ...succession, libraries };
   const judge = (evidence: Evidence): Violation[] => {
     const all = successionOf(evidence, name);
-    const transfers = all.transfers.filter(({ input }) => input['isCurrent'] === true);
+    const released = new Set(notesAbout('runs a release', evidence).map(({ client }) => client));
+    const transfers = all.transfers.filter(({ client, to, invokedAt }) => {
+      const hasYielded = to.tickets.some(({ createdAt }) => createdAt > invokedAt);
+      return !released.has(client) && !(released.has(to.client) && hasYielded);
+    });
     return [...judgeExclusion(evidence), ...judgeResolvedTransfers({ ...all, transfers })];
   };
   return { ...succession, libraries, judge };
@@ -81,11 +88,18 @@ export function successionAmong(libraries: readonly Library[]): Workload {
 /** Checks that there is one leader at a time, that errors are documented, and that no key remains. */
 function judgeExclusion(evidence: Evidence): Violation[] {
   const read = caseOf(evidence);
+  const { namespace, operations, lives, ttlMs } = read;
+  const campaigns = operations.filter(({ call }) => call === 'campaign');
   return [
-    ...judgeHolding({ ...read, kind: election, line: lineOf(election, read.namespace, name) }),
-    ...judgeErrors(read.operations),
+    ...judgeHolding({ ...read, kind: election, line: lineOf(election, namespace, name) }),
+    ...judgeErrors(operations),
+    ...judgeReasons(campaigns, lives, { sessions: `${namespace}/session/`, ttlMs }),
     ...judgeRemains(read),
   ];
+}
+
+function notesAbout(what: string, { entries }: Evidence): Note[] {
+  return notesOf(entries).filter((note) => note.what === what);
 }
 
 interface Candidate {
@@ -205,7 +219,7 @@ async function transfer(desk: Desk, leadership: Leadership): Promise<void> {
   if (chance(desk, 0.3)) await briefly(desk);
   const wasStopped = leadership.signal.aborted;
   const wait = patienceOf(desk);
-  const input = { ...told(leadership), to: target.key, isCurrent: desk.conclave instanceof Conclave };
+  const input = { ...told(leadership), to: target.key };
   const call = desk.call('transfer', name, input, () => leadership.transferTo(target.key, wait));
   if ((await resolves(call)) && wasStopped) desk.note('transferred after a stop', name);
 }

@@ -123,15 +123,17 @@ describe('a transfer that resolved', () => {
 
   it('must have had a target that was still a candidate', () => {
     expect(abc().remove('c').transfer('a', 'c').violated).toEqual(['transfer']);
+    expect(abc('lead').transfer('a', 'c').remove('c').transfer('a', 'c').violated).toEqual([]);
   });
 });
 
 describe('a transfer that rejected', () => {
-  it('must not make its target the next leader, unless the caller lost its session', () => {
+  it('must not make its target the next leader, unless the leadership ended during the call', () => {
     const rejected = (): Script => abc().requeue('b').transfer('a', 'c', 'WAIT_TIMEOUT');
     expect(rejected().requeue('c').resign('a').elect('b').violated).toEqual([]);
     expect(rejected().resign('a').elect('c').violated).toEqual(['order']);
-    expect(rejected().expire('a').elect('c').violated).toEqual([]);
+    expect(rejected().expire('a').elect('c').violated).toEqual(['order']);
+    expect(abc().requeue('b').expire('a').transfer('a', 'c', 'HOLD_LOST').elect('c').violated).toEqual([]);
   });
 
   it('must leave its caller the leader', () => {
@@ -170,8 +172,9 @@ describe('the order of leaders', () => {
     expect(afterP(overtaken().giveUp('b')).elect('c').violated).toEqual([]);
   });
 
-  it('puts a higher priority first, unless it joined after the next candidate reached the front', () => {
-    expect(abc().join('p', { priority: 1 }).resign('a').elect('b').violated).toEqual(['order']);
-    expect(abc().resign('a').join('p', { priority: 1 }).elect('b').violated).toEqual([]);
+  it('puts a higher priority first, unless the next candidate had no time to yield', () => {
+    const joined = (): Script => abc().remove('c').join('p', { priority: 1 });
+    expect(joined().resign('a').elect('b').violated).toEqual([]);
+    expect(joined().requeue('b').requeue('p').resign('a').elect('b').violated).toEqual(['order']);
   });
 });

@@ -19,7 +19,9 @@ export function judgeResolvedTransfers({ terms, transfers }: Succession): Violat
   return transfers.flatMap((transfer) => {
     const { outcome, from, to, invokedAt } = transfer;
     if (outcome !== 'ok') return [];
-    if (to.tickets.every(({ deletedAt }) => deletedAt < invokedAt))
+    // A repeated call reports the result of the first.
+    const first = transfers.find((each) => each.from === from && each.to === to && each.outcome === 'ok');
+    if (transfer === first && to.leftAt < invokedAt)
       return [complaint(transfer, 'resolved, but the target had left before the call')];
     const next = terms[terms.indexOf(from) + 1];
     if (!next || next.candidacy === to || !isWaiting(to, next.electedAt, next.electedAt)) return [];
@@ -73,34 +75,36 @@ export function judgeOverlaps({ terms }: Succession): Violation[] {
 
 /**
  * Checks that no candidate is elected ahead of a waiting candidate with a higher priority, or with the same
- * priority and an earlier arrival, unless leadership was transferred to it.
+ * priority and an earlier arrival, unless leadership was transferred to it. A higher priority that joins
+ * later counts once the candidate has yielded, which it may not have time for.
  */
 export function judgeOrder({ candidacies, terms, transfers }: Succession): Violation[] {
   return terms.flatMap((term, i) => {
-    const { candidacy, firstFrom, electedAt } = term;
+    const { candidacy, ticket, electedAt } = term;
     if (transfers.some((transfer) => mayExplain(transfer, term, terms[i - 1]))) return [];
-    const passed = candidacies.find((other) => {
-      const ticket = other.tickets.findLast(({ createRevision }) => createRevision <= firstFrom);
-      if (!ticket || ticket.deleteRevision <= firstFrom || !outranks(other, candidacy)) return false;
-      return isWaiting(other, ticket.createdAt, electedAt);
-    });
+    const passed = candidacies.find(
+      (other) => outranks(other, candidacy) && isWaiting(other, ticket.createdAt, electedAt),
+    );
     if (!passed) return [];
     const what = `${describe(candidacy)} was elected at ${electedAt}, ahead of ${describe(passed)}`;
     return [{ rule: 'order', what }];
   });
 }
 
-/** A leader that loses its session can neither complete its transfer nor withdraw it. */
-function mayExplain({ from, to, error }: Transfer, term: Term, previous: Term | undefined): boolean {
-  return from === previous && to === term.candidacy && (error === undefined || from.isLost);
+/** The outcome of a transfer is unknown if the leadership ended during the call. */
+function mayExplain(transfer: Transfer, term: Term, previous: Term | undefined): boolean {
+  const { from, to, error, settledAt } = transfer;
+  if (from !== previous || to !== term.candidacy) return false;
+  if (error === undefined) return true;
+  return ['HOLD_LOST', 'CLOSED'].includes(error) && (from.isLost || from.keptUntil < settledAt);
 }
 
 function outranks(a: Candidacy, b: Candidacy): boolean {
-  return a.priority === b.priority ? a.arrival < b.arrival : a.priority > b.priority;
+  return a.priority === b.priority ? a.joinedAt < b.joinedAt : a.priority > b.priority;
 }
 
-function describe({ value, priority, arrival }: Candidacy): string {
-  return `${value} (priority ${priority}, joined at revision ${arrival})`;
+function describe({ value, priority, joinedAt }: Candidacy): string {
+  return `${value} (priority ${priority}, joined at ${joinedAt})`;
 }
 
 function complaint({ from, to, invokedAt }: Transfer, what: string): Violation {
