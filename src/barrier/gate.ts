@@ -1,6 +1,7 @@
-import { AlreadyExistsError } from '../base/errors.js';
+import { AlreadyExistsError, isConclaveError } from '../base/errors.js';
 import { gateKey, type Place, placeText } from '../base/keys.js';
 import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
+import { perConnection } from '../hold/per-connection.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { withWait } from '../hold/with-wait.js';
 import type { ClientContext } from '../hold/client-context.js';
@@ -15,7 +16,7 @@ import { compare, get, type Op, put, remove } from '../store/model/operations.js
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import type { KeyValue, OpResult } from '../store/model/results.js';
 import { commitIdempotent } from './commit-idempotent.js';
-import { waitsByConnection } from './shared-waits.js';
+import { SharedWaits } from './shared-waits.js';
 
 export interface CloseGateOptions {
   /**
@@ -28,7 +29,7 @@ export interface CloseGateOptions {
   readonly whileAlive?: boolean;
 }
 
-const waitsOf = waitsByConnection<LineState>();
+const gateWaits = perConnection<SharedWaits<LineState>>();
 
 /**
  * A gate shared by all processes that use the same name. Processes wait while it is closed, and all of them
@@ -105,21 +106,25 @@ export class Gate {
    *   ClosedError; AuthError; TypeError, RangeError for invalid options, before any request is sent
    */
   async wait(options: WaitOptions = {}): Promise<void> {
-    const waits = waitsOf(this.#connection);
-    await withWait(this.#connection, options, this.#line.title, async (wait) => {
-      const known = await waits.read(this.#key, () => this.#read(), wait);
-      const [closure] = known.settings;
-      if (!closure) return;
-      await waits.next(
-        {
-          id: `${closure.createRevision} ${this.#key}`,
-          known,
-          follow: (signal) => this.#untilOpened(known, closure, signal),
-          describe: () => `; closed by ${describeTicket(closure)}`,
-        },
-        wait,
-      );
-    });
+    const create = (): SharedWaits<LineState> => new SharedWaits(this.#connection, this.#key);
+    await withWait(this.#connection, options, this.#line.title, (wait) =>
+      gateWaits(this.#connection).use(this.#key, create, (waits) => this.#wait(waits, wait)),
+    );
+  }
+
+  async #wait(waits: SharedWaits<LineState>, wait: Wait): Promise<void> {
+    const known = await waits.read(() => this.#read(), wait);
+    const [closure] = known.settings;
+    if (!closure) return;
+    await waits.next(
+      {
+        id: String(closure.createRevision),
+        known,
+        follow: (signal) => this.#untilOpened(known, closure, signal),
+        describe: () => `; closed by ${describeTicket(closure)}`,
+      },
+      wait,
+    );
   }
 
   async #read(): Promise<LineState> {
@@ -156,7 +161,10 @@ export class Gate {
     });
     if (!whileAlive) return commitExactlyOnceAcrossSessions(this.#connection, closing(0n), wait.signal);
     const session = await wait.race(this.#connection.session());
-    return commitExactlyOnce(session, closing(session.leaseId), wait.signal);
+    return commitExactlyOnce(session, closing(session.leaseId), wait.signal).catch((error: unknown) => {
+      if (isConclaveError(error, 'SESSION_LOST')) this.#connection.closing.throwIfAborted();
+      throw error;
+    });
   }
 
   /**

@@ -7,6 +7,7 @@ import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { Line } from '../line/line.js';
 import { observe } from '../hold/observe.js';
+import { keepRecent, perConnection } from '../hold/per-connection.js';
 import { withWait } from '../hold/with-wait.js';
 import { commitExactlyOnceAcrossSessions } from '../hold/exactly-once.js';
 import { encodeTicket } from '../line/ticket-value.js';
@@ -15,7 +16,7 @@ import { compare, get, prefix, put, remove } from '../store/model/operations.js'
 import type { KeyValue } from '../store/model/results.js';
 import { commitIdempotent } from './commit-idempotent.js';
 import { generationOf, LatchReader, type LatchState } from './latch-reader.js';
-import { waitsByConnection } from './shared-waits.js';
+import { type SharedWait, SharedWaits } from './shared-waits.js';
 
 export interface LatchOptions {
   /**
@@ -35,7 +36,13 @@ export interface LatchProgress {
 /** The type returned by `conclave.latch()`. */
 export type Latch = CountDownLatch;
 
-const waitsOf = waitsByConnection<LatchState>();
+/** The last observed create revision of a latch, or 0n. Each arrival compares it. */
+interface Generation {
+  createRevision: bigint;
+}
+
+const generations = perConnection<Generation>(keepRecent);
+const latchWaits = perConnection<SharedWaits<LatchState>>();
 
 /**
  * A countdown latch shared by all processes that use the same name. It opens after `count` arrivals and stays
@@ -59,8 +66,6 @@ export class CountDownLatch {
   readonly #line: Line;
   readonly #countKey: string;
   readonly #reader: LatchReader;
-  /** The last observed create revision of the latch. Each arrival compares it. */
-  #generation = 0n;
 
   /**
    * @internal Performs no I/O.
@@ -79,7 +84,7 @@ export class CountDownLatch {
 
   /**
    * Records an arrival without waiting for the others. Costs one round trip, plus one for the first arrival
-   * through this object.
+   * through this Conclave.
    *
    * @param id identifies the arrival, so that it is counted only once. Pass an id from any job that may be
    *   retried. @default a new id for each call
@@ -92,8 +97,14 @@ export class CountDownLatch {
   async arrive(id?: string): Promise<boolean> {
     const what = `${this.#line.title}: arrive`;
     const name = id === undefined ? this.#connection.runtime.id().toString(16) : encodeName(id);
-    return withStoreTimeout(this.#connection, what, ({ signal }) =>
-      this.#connection.callOrder.runShared(this.#countKey, signal, () => this.#arrive(name, signal)),
+    return withStoreTimeout(this.#connection, what, (wait) =>
+      this.#connection.callOrder.runShared(this.#countKey, wait.ended, () =>
+        generations(this.#connection).use(
+          `${this.#count} ${this.#countKey}`,
+          () => ({ createRevision: 0n }),
+          (generation) => this.#arrive(generation, name, wait),
+        ),
+      ),
     );
   }
 
@@ -106,14 +117,10 @@ export class CountDownLatch {
    *   options, before any request is sent
    */
   async wait(options: WaitOptions = {}): Promise<void> {
-    await withWait(this.#connection, options, this.#line.title, async (wait) => {
-      let state = await waitsOf(this.#connection).read(this.#countKey, () => this.#reader.read(), wait);
-      while (!this.#isOpen(state)) {
-        const next = await this.#next(state, wait);
-        if (state.latch && generationOf(next) !== generationOf(state)) throw this.#resetError();
-        state = next;
-      }
-    });
+    const create = (): SharedWaits<LatchState> => new SharedWaits(this.#connection, this.#countKey);
+    await withWait(this.#connection, options, this.#line.title, (wait) =>
+      latchWaits(this.#connection).use(this.#countKey, create, (waits) => this.#wait(waits, wait)),
+    );
   }
 
   /**
@@ -177,13 +184,25 @@ export class CountDownLatch {
     await commitIdempotent(this.#connection, { if: [isThis], then: [remove(this.#line.range)] }, wait);
   }
 
-  async #arrive(name: string, signal: AbortSignal): Promise<boolean> {
-    this.#generation ||= await this.#ensureCreated(signal);
+  async #arrive(generation: Generation, name: string, wait: Wait): Promise<boolean> {
+    const { runtime } = this.#connection;
+    if (generation.createRevision === 0n) await this.#refresh(generation, 0n, wait);
     while (true) {
-      const hasCounted = await this.#arriveAt(this.#generation, this.#line.keyOf(name), signal);
+      const turning = runtime.untilLoopTurns?.(); // thousands may arrive in one event loop turn
+      if (turning) await wait.race(turning);
+      const { createRevision } = generation;
+      const hasCounted = await this.#arriveAt(createRevision, this.#line.keyOf(name), wait.signal);
       if (hasCounted !== undefined) return hasCounted;
-      this.#generation = await this.#ensureCreated(signal); // the latch was reset in the meantime
+      await this.#refresh(generation, createRevision, wait); // the latch was reset in the meantime
     }
+  }
+
+  /** Replaces a stale generation. Concurrent arrivals take turns, so that only the first sends a request. */
+  #refresh(generation: Generation, stale: bigint, wait: Wait): Promise<void> {
+    return this.#connection.callOrder.run(this.#line.prefix, wait.ended, async () => {
+      if (generation.createRevision === stale)
+        generation.createRevision = await this.#ensureCreated(wait.signal);
+    });
   }
 
   /**
@@ -228,17 +247,23 @@ export class CountDownLatch {
     return kvsOf(result.responses)[0]?.createRevision === generation ? false : undefined;
   }
 
-  /** Waits until the latch opens, is created or is reset. */
-  #next(known: LatchState, wait: Wait): Promise<LatchState> {
-    return waitsOf(this.#connection).next(
-      {
-        id: `${generationOf(known)} ${this.#count} ${this.#countKey}`,
-        known,
-        follow: (signal, onProgress) => this.#reader.follow(known, this.#count, signal, onProgress),
-        describe: ({ arrived }) => `; ${arrived} of ${this.#count} have arrived`,
-      },
-      wait,
-    );
+  async #wait(waits: SharedWaits<LatchState>, wait: Wait): Promise<void> {
+    let state = await waits.read(() => this.#reader.read(), wait);
+    while (!this.#isOpen(state)) {
+      const next = await waits.next(this.#changeAfter(state), wait);
+      if (state.latch && generationOf(next) !== generationOf(state)) throw this.#resetError();
+      state = next;
+    }
+  }
+
+  /** Describes the wait until the latch opens, is created or is reset. */
+  #changeAfter(known: LatchState): SharedWait<LatchState> {
+    return {
+      id: `${generationOf(known)} ${this.#count}`,
+      known,
+      follow: (signal, onProgress) => this.#reader.follow(known, this.#count, signal, onProgress),
+      describe: ({ arrived }) => `; ${arrived} of ${this.#count} have arrived`,
+    };
   }
 
   /** @throws ConflictError if the latch was created with a different count */

@@ -20,29 +20,32 @@ export interface SharedWait<State> {
 }
 
 /**
- * The waiters of one connection at gates or at latches. Thousands may wait for the same one, so they share
+ * The waiters of one connection at one gate or latch. There may be thousands, so they share
  * their reads, and a change costs the same however many of them there are.
  */
 export class SharedWaits<State extends AtRevision> {
   readonly #connection: ClientContext;
-  /** Reads that are about to be sent. */
-  readonly #reads = new Map<string, Promise<State>>();
+  readonly #key: string;
   readonly #followers = new Map<string, Follower<State>>();
+  /** A read that is about to be sent. */
+  #pendingRead: Promise<State> | undefined;
 
-  constructor(connection: ClientContext) {
+  /** @param key the key under which the writes are ordered; see `CallOrder` */
+  constructor(connection: ClientContext, key: string) {
     this.#connection = connection;
+    this.#key = key;
   }
 
   /**
-   * Reads the current state once the earlier exclusive calls for `key` have settled. Calls in the same event
+   * Reads the current state once the earlier exclusive calls have settled. Calls in the same event
    * loop turn share one request. Keeps trying while etcd is unavailable.
    *
    * @throws the abort reason of `wait`; AuthError
    */
-  async read(key: string, read: () => Promise<State>, { ended: signal }: Wait): Promise<State> {
+  async read(read: () => Promise<State>, { ended: signal }: Wait): Promise<State> {
     const { callOrder, runtime } = this.#connection;
-    await callOrder.afterExclusive(key, signal);
-    return retry(runtime, () => raceSignal(this.#readSoon(key, read), signal), whileUnavailable(signal));
+    await callOrder.afterExclusive(this.#key, signal);
+    return retry(runtime, () => raceSignal(this.#readSoon(read), signal), whileUnavailable(signal));
   }
 
   /**
@@ -65,19 +68,16 @@ export class SharedWaits<State extends AtRevision> {
     }
   }
 
-  #readSoon(key: string, read: () => Promise<State>): Promise<State> {
+  #readSoon(read: () => Promise<State>): Promise<State> {
     const { runtime } = this.#connection;
     if (!runtime.afterArrivals) return read();
-    const state =
-      this.#reads.get(key) ??
-      new Promise<State>((resolve) =>
-        runtime.afterArrivals?.(() => {
-          this.#reads.delete(key);
-          resolve(read());
-        }),
-      );
-    this.#reads.set(key, state);
-    return state;
+    this.#pendingRead ??= new Promise<State>((resolve) =>
+      runtime.afterArrivals?.(() => {
+        this.#pendingRead = undefined;
+        resolve(read());
+      }),
+    );
+    return this.#pendingRead;
   }
 
   #followerFor(shared: SharedWait<State>): Follower<State> {
@@ -91,16 +91,6 @@ export class SharedWaits<State extends AtRevision> {
     this.#followers.set(id, follower);
     return follower;
   }
-}
-
-/** Returns a function that provides one `SharedWaits` per connection. */
-export function waitsByConnection<State extends AtRevision>(): (of: ClientContext) => SharedWaits<State> {
-  const all = new WeakMap<ClientContext, SharedWaits<State>>();
-  return (connection) => {
-    const waits = all.get(connection) ?? new SharedWaits<State>(connection);
-    all.set(connection, waits);
-    return waits;
-  };
 }
 
 /** One call of `follow`, which runs until it settles or its last waiter leaves. */

@@ -257,41 +257,17 @@ export class LineViews {
   readonly resync: PeriodicResync;
   readonly reads: ReadBatcher;
   readonly #store: Store;
-  readonly #runtime: Runtime;
   readonly #views = new Map<string, LineView>();
   /** The wait queues that an in-flight take is listing. */
   readonly #listing = new Set<string>();
-  /** Reads that are about to be sent. */
-  readonly #pendingReads = new Map<string, Promise<LineState>>();
 
   constructor(store: Store, runtime: Runtime, options: PeriodicResyncOptions = {}) {
     this.resync = new PeriodicResync(store, runtime, options);
     this.reads = new ReadBatcher(store, runtime);
     this.#store = store;
-    this.#runtime = runtime;
   }
 
-  /**
-   * Reads the current state of a wait queue. Calls in the same event loop turn share one request, because
-   * thousands may wait for one latch.
-   */
-  readCurrent(line: Line): Promise<LineState> {
-    const runtime = this.#runtime;
-    if (!runtime.afterArrivals) return this.#read(line);
-    const id = idOf(line);
-    const pending = this.#pendingReads.get(id);
-    if (pending) return pending;
-    const state = new Promise<LineState>((resolve) =>
-      runtime.afterArrivals?.(() => {
-        this.#pendingReads.delete(id);
-        resolve(this.#read(line));
-      }),
-    );
-    this.#pendingReads.set(id, state);
-    return state;
-  }
-
-  async #read(line: Line): Promise<LineState> {
+  async readCurrent(line: Line): Promise<LineState> {
     const { header, kvs } = await this.#store.get(line.range);
     return line.stateOf(header.revision, kvs);
   }

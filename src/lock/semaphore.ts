@@ -142,7 +142,8 @@ export class Semaphore {
 
   /**
    * Changes the limit for all clients. Waiters see the change immediately. Lowering the limit does not revoke
-   * permits; instead, nothing is granted until enough permits are released.
+   * permits; instead, nothing is granted until enough permits are released. Calls on one Conclave take effect
+   * in call order.
    *
    * @throws UnavailableError, in which case the limit was not changed
    * @throws OutcomeUnknownError if the outcome could not be determined in time
@@ -150,9 +151,11 @@ export class Semaphore {
    */
   async resize(limit: number): Promise<void> {
     checkIntegerRange(limit, 'limit');
-    return withStoreTimeout(this.#connection, `${this.#line.title}: resize`, async (wait) => {
-      while (!(await this.#tryResize(limit, wait.signal)));
-    });
+    return withStoreTimeout(this.#connection, `${this.#line.title}: resize`, (wait) =>
+      this.#connection.callOrder.run(this.#limitKey, wait.ended, async () => {
+        while (!(await this.#tryResize(limit, wait.signal)));
+      }),
+    );
   }
 
   /**

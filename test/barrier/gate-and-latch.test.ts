@@ -221,6 +221,19 @@ describe('a gate', () => {
     expect(waiting.isIn).toBe(true);
   });
 
+  it('that is closed with whileAlive while its Conclave closes rejects with ClosedError #gate-closed-error', async () => {
+    await using world = await World.open();
+    const a = await opened(world);
+    world.delayRequest(a, { method: 'txn', where: writes('/gate/'), ms: 100, isSilent: true });
+    const closing = outcome(a.gate('g').close({ whileAlive: true }));
+    await world.settle();
+
+    await world.run(a.close());
+
+    expect(await world.run(closing)).toMatchObject({ code: 'CLOSED' });
+    expect(await keysBelow(world, gateKey)).toEqual([]);
+  });
+
   it('can be opened but not closed while etcd is over quota', async () => {
     await using world = await World.open();
     const a = await opened(world);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Latch, remove, toText } from '../../src/index.js';
+import { type Latch, type Op, remove, toText } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
 import { opened, watched } from '../lock/lines.js';
 import { outcome } from '../lock/observe.js';
@@ -7,6 +7,12 @@ import { keysBelow } from './parties.js';
 
 async function arrive(latch: Latch, from: number, to: number): Promise<void> {
   for (let id = from; id < to; id++) await latch.arrive(String(id));
+}
+
+function putsIn(ops: readonly Op[]): readonly string[] {
+  return ops.flatMap((op) =>
+    op.kind === 'txn' ? putsIn(op.then) : op.kind === 'put' ? [toText(op.key)] : [],
+  );
 }
 
 // guarantees.md: latch-open
@@ -98,6 +104,19 @@ describe('a latch', () => {
     expect(await world.run(waiting, { limitMs: 1_000 })).toMatchObject({ code: 'CONFLICT' });
   });
 
+  it('is looked up once for arrivals through many objects #latch-shared-generation', async () => {
+    await using world = await World.open();
+    const a = await opened(world);
+    const before = world.calls(a).length;
+
+    await world.run(Promise.all(Array.from({ length: 20 }, () => a.latch('l', { count: 20 }).arrive())));
+
+    const sent = world.calls(a).slice(before);
+    const ops = sent.flatMap(({ request }) => ('then' in request ? putsIn(request.then) : []));
+    expect(ops.filter((key) => key.endsWith('/count'))).toHaveLength(1);
+    await a.latch('l', { count: 20 }).reset();
+  });
+
   it('starts from zero after an operator deletes its count #latch-count-deleted', async () => {
     await using world = await World.open();
     const latch = (await opened(world)).latch('l', { count: 3 });
@@ -111,9 +130,10 @@ describe('a latch', () => {
   });
 });
 
+// guarantees.md: gate-latch-order
 describe('calls that are not awaited take effect in call order, even through different objects', () => {
   const puts = ({ then }: RequestTo<'txn'>): boolean =>
-    then.some((op) => op.kind === 'put' && /\/(gate|latch)\//.test(toText(op.key)));
+    putsIn(then).some((key) => /\/(gate|latch|semaphore)\//.test(key));
 
   it('at a gate #gate-call-order', async () => {
     await using world = await World.open();
@@ -125,6 +145,17 @@ describe('calls that are not awaited take effect in call order, even through dif
     );
 
     expect(await keysBelow(world, 'conclave/gate/')).toEqual([]);
+  });
+
+  it('at a semaphore #resize-call-order', async () => {
+    await using world = await World.open();
+    world.allowKeys('conclave/semaphore/');
+    const a = await opened(world);
+    world.delayRequest(a, { method: 'txn', where: puts, ms: 100, isSilent: true });
+
+    await world.run(Promise.all([a.semaphore('s').resize(2), a.semaphore('s').resize(1)]));
+
+    expect(await a.semaphore('s').inspect()).toMatchObject({ limit: 1 });
   });
 
   it('at a latch #latch-call-order', async () => {

@@ -61,7 +61,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     }
   });
 
-  it('a latch costs 1 to arrive (2 for the first arrival of an object), 1 for remaining, and the same as a gate to wait', async () => {
+  it('a latch costs 1 to arrive (2 for the first arrival of a client), 1 for remaining, and the same as a gate to wait', async () => {
     const name = randomUUID();
     const latch = one.conclave.latch(name, { count: 3 });
     expect(await requests(one, () => latch.arrive())).toEqual(['txn', 'txn']);

@@ -18,7 +18,7 @@ export const baseMutants: readonly Mutant[] = [
   {
     name: 'call order: an aborted call lets later calls overtake',
     file: 'src/base/call-order.ts',
-    find: 'earlier ? earlier.then(() => ended) : ended',
+    find: 'calls.settled?.then(() => ended) ?? ended',
     replace: 'ended',
     test: 'call-order',
   },
