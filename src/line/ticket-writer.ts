@@ -64,8 +64,8 @@ export class TicketWriter {
     if (response.succeeded) return this.#setModRevision(response.header.revision);
     const [kv] = response.responses[0].kvs;
     if (kv?.createRevision !== createRevision) throw this.#gone();
-    // Only this session writes the key, so the change came from a delayed duplicate or the `heldSince`
-    // update. Overwrite it if the value differs.
+    // The change came from a delayed duplicate, the `heldSince` update or a transfer of leadership. Overwrite
+    // it if the value differs.
     this.#setModRevision(kv.modRevision);
     if (equalBytes(kv.value, toBytes(value))) return kv.modRevision;
     return this.#writeOnce(value);

@@ -83,8 +83,7 @@ export interface TicketEntry {
 
 /**
  * A position in one or more wait queues. It consists of one key per wait queue, all created by one
- * transaction under the session's lease and written only by that session. Their create revision is both the
- * position and the fencing token.
+ * transaction under the session's lease. Their create revision is both the position and the fencing token.
  */
 export class Ticket {
   readonly request: TicketRequest;

@@ -193,19 +193,20 @@ describe('transferTo', () => {
     expect(leadership.isHeld()).toBe(false);
   });
 
-  it('rejects if the leader resigns during the transfer, because candidates stop yielding #election-48', async () => {
+  it('rejects if the leader resigns during the transfer, without waiting for its watch #election-48', async () => {
     await using world = await World.open();
-    const { leadership } = await leader(world);
+    const { client, leadership } = await leader(world);
     const away = [await candidate(world, 'b'), await candidate(world, 'c')];
     await candidate(world, 'd');
-    for (const { client } of away) world.partition(client);
+    for (const each of away) world.partition(each.client);
     const transferring = outcome(leadership.transferTo(await keyOf(world, 'd')));
     await world.settle();
+    world.lagWatches(client, 60_000);
 
     await leadership.resign();
     await world.settle();
 
-    expect(await transferring).toBeInstanceOf(HoldLostError);
+    expect(await Promise.race([transferring, Promise.resolve('pending')])).toBeInstanceOf(HoldLostError);
   });
 
   // guarantees.md: leader-crash

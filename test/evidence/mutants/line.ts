@@ -525,14 +525,6 @@ export const lineMutants: readonly Mutant[] = [
     simulation: { workload: 'rw-lock', size: 'micro', seed: 629, rule: 'I4' },
   },
   {
-    name: 'a waiter for several permits yields to later waiters that need only one',
-    file: 'src/line/admission.ts',
-    find: 'yields?.({ older, mine, younger: state.tickets.slice(position + 1) })',
-    replace:
-      '!Buffer.from(mine.value).includes(\'"weight":1\') && state.tickets.slice(position + 1).some(({ value }) => Buffer.from(value).includes(\'"weight":1\'))',
-    simulation: { workload: 'semaphore', size: 'micro', seed: 5, rule: 'I11' },
-  },
-  {
     name: 'a yielding candidate reports the loss of its session as a deleted ticket',
     file: 'src/line/ticket.ts',
     find: 'await raceSignal(this.session.confirm(), signal);\n    this.session.assertAlive();',

@@ -1,0 +1,304 @@
+import { describe, expect, it } from 'vitest';
+import type { Conclave, Election, Leadership } from '../../src/index.js';
+import { type RequestTo, World } from '../../src/testing/index.js';
+import { lineUp, outcome } from './fixture.js';
+
+const isYield = ({ then }: RequestTo<'txn'>): boolean =>
+  then.some(({ kind }) => kind === 'remove') && then.some(({ kind }) => kind === 'put');
+const isConfirmation = ({ then: [op] }: RequestTo<'txn'>): boolean => op?.kind === 'put' && op.ignoreLease;
+const yielding = { method: 'txn', where: isYield } as const;
+const confirmation = { method: 'txn', where: isConfirmation } as const;
+
+/** Matches the confirmation of a transfer, and calls `react` when it is sent. */
+function atConfirmation(react: () => void): typeof confirmation {
+  return { method: 'txn', where: (request) => isConfirmation(request) && (react(), true) };
+}
+
+/** An election in which every candidate has its own client, and resigns as soon as it leads. */
+class Scene {
+  readonly world: World;
+  readonly client: Conclave;
+  readonly election: Election;
+  /** The values of the candidates that have led, in order. */
+  readonly leaders: string[] = [];
+
+  constructor(world: World, client: Conclave) {
+    this.world = world;
+    this.client = client;
+    this.election = client.election('e');
+  }
+
+  static async open(world: World): Promise<[Scene, Leadership]> {
+    const scene = new Scene(world, await world.client());
+    return [scene, await scene.election.campaign('leader')];
+  }
+
+  async join(value: string, priority = 0, client?: Conclave): Promise<Conclave> {
+    client ??= await this.world.client();
+    const leading = client.election('e').campaign(value, { priority });
+    void outcome(leading.then((leadership) => (this.leaders.push(value), leadership.resign())));
+    await this.world.advance(50);
+    return client;
+  }
+
+  async keyOf(value: string): Promise<string> {
+    return (await this.election.candidates()).find((each) => each.value === value)?.key ?? '';
+  }
+}
+
+describe('candidates with equal priority', () => {
+  // guarantees.md: candidate-order
+  it('keep their order and yield once each, even if later ones are faster #equals-yield-once', async () => {
+    await using world = await World.open();
+    const [scene] = await Scene.open(world);
+    for (const n of [1, 2, 3, 4]) world.latency(await scene.join(`w${n}`), { requestMs: 10 - 2 * n });
+    const before = world.revision;
+
+    await scene.join('high', 1);
+
+    expect(await lineUp(scene.election)).toEqual(['leader', 'high', 'w1', 'w2', 'w3', 'w4']);
+    expect(world.revision - before).toBe(6n); // a session, a ticket and four yields
+  });
+
+  it('keep their order if one of them joined behind the higher priority #equals-keep-rank', async () => {
+    await using world = await World.open();
+    const [scene] = await Scene.open(world);
+    world.lagWatches(await scene.join('early'), 1_000);
+    await scene.join('high', 1);
+    await scene.join('late');
+    await world.advance(3_000);
+
+    expect(await lineUp(scene.election)).toEqual(['leader', 'high', 'early', 'late']);
+  });
+
+  // guarantees.md: candidate-order
+  it('lead in order if the leader resigns while they are yielding #first-out-of-turn', async () => {
+    await using world = await World.open();
+    const [scene, leadership] = await Scene.open(world);
+    await scene.join('w1');
+    const slow = await scene.join('w2');
+    world.partition(slow);
+    await scene.join('high', 1);
+    expect(await lineUp(scene.election)).toEqual(['leader', 'w2', 'high', 'w1']);
+
+    await leadership.resign();
+    world.heal(slow);
+    await world.advance(5_000);
+
+    expect(scene.leaders).toEqual(['high', 'w1', 'w2']);
+  });
+});
+
+describe('a transfer', () => {
+  // guarantees.md: atomic-transfer
+  it('goes to a target whose yield is still in flight #transfer-fences-yield', async () => {
+    await using world = await World.open();
+    const [scene, leadership] = await Scene.open(world);
+    const fault = world.delayRequest(await scene.join('target'), { ...yielding, ms: 500, isSilent: true });
+    await scene.join('high', 5);
+    expect(fault.hasFired).toBe(true);
+
+    await leadership.transferTo(await scene.keyOf('target'));
+    await world.advance(2_000);
+
+    expect(scene.leaders).toEqual(['target', 'high']);
+  });
+
+  it('goes to a target that yields just before the confirmation #confirmation-is-guarded', async () => {
+    await using world = await World.open();
+    const [scene, leadership] = await Scene.open(world);
+    world.delayRequest(await scene.join('target'), { ...yielding, ms: 200, isSilent: true });
+    await scene.join('high', 5);
+    world.delayRequest(scene.client, { ...confirmation, ms: 400, isSilent: true });
+
+    await world.run(leadership.transferTo(await scene.keyOf('target')));
+    await world.advance(2_000);
+
+    expect(scene.leaders).toEqual(['target', 'high']);
+  });
+
+  it('accepts every key that its target has had #target-stays-addressable', async () => {
+    for (const yields of [0, 1, 2]) {
+      await using world = await World.open();
+      const [scene, leadership] = await Scene.open(world);
+      await scene.join('target');
+      const keys = [await scene.keyOf('target')];
+      for (const priority of [1, 2]) {
+        await scene.join(`p${priority}`, priority);
+        keys.push(await scene.keyOf('target'));
+      }
+      expect(new Set(keys).size).toBe(3);
+
+      await leadership.transferTo(keys[yields] ?? '');
+      await world.advance(100);
+
+      expect(scene.leaders).toEqual(['target', 'p2', 'p1']);
+    }
+  });
+
+  // guarantees.md: atomic-transfer
+  it('that rejects does not change who leads next, even if the leader resigns immediately #rejected-transfer', async () => {
+    await using world = await World.open();
+    const [scene, leadership] = await Scene.open(world);
+    await scene.join('first');
+    const slow = await scene.join('second');
+    await scene.join('target');
+    world.lagWatches(slow, 1_000);
+
+    const transfer = leadership.transferTo(await scene.keyOf('target'), { timeoutMs: 100 });
+    await expect(world.run(transfer)).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
+    await leadership.resign();
+    await world.advance(10_000);
+
+    expect(scene.leaders).toEqual(['first', 'second', 'target']);
+  });
+
+  it('resolves if it is aborted while the response to its confirmation is lost #confirmation-is-resolved', async () => {
+    await using world = await World.open();
+    const [scene, leadership] = await Scene.open(world);
+    await scene.join('first');
+    await scene.join('target');
+    const stop = new AbortController();
+    const fault = world.dropReply(
+      scene.client,
+      atConfirmation(() => stop.abort()),
+    );
+
+    await world.run(leadership.transferTo(await scene.keyOf('target'), { signal: stop.signal }));
+    await world.advance(100);
+
+    expect([fault.hasFired, stop.signal.aborted]).toEqual([true, true]);
+    expect(scene.leaders).toEqual(['target', 'first']);
+  });
+
+  it('confirms nothing after the leader has lost its ticket #confirmation-needs-leader', async () => {
+    await using world = await World.open();
+    const [scene, leadership] = await Scene.open(world);
+    const target = await scene.join('target');
+    world.lagWatches(target, 2_000);
+    world.delayRequest(scene.client, { ...confirmation, ms: 400, isSilent: true });
+    const transfer = outcome(leadership.transferTo(await scene.keyOf('target')));
+    await world.advance(100);
+
+    await world.store.remove(leadership.key);
+
+    expect(await world.run(transfer)).toMatchObject({ code: 'HOLD_LOST' });
+  });
+
+  it('rejects and keeps the leadership if etcd runs out of space before the confirmation', async () => {
+    await using world = await World.open();
+    const [scene, leadership] = await Scene.open(world);
+    await scene.join('target');
+    world.delayRequest(scene.client, {
+      ...atConfirmation(() => (world.engine.noSpace = true)),
+      ms: 1,
+      isSilent: true,
+    });
+
+    const transfer = leadership.transferTo(await scene.keyOf('target'));
+
+    await expect(world.run(transfer)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+    expect(leadership.isHeld()).toBe(true);
+    world.engine.noSpace = false;
+  });
+
+  it('cannot be redirected once it has succeeded #one-successor', async () => {
+    await using world = await World.open();
+    const scene = new Scene(world, await world.client());
+    const stop = new AbortController();
+    const outcomes: unknown[] = [];
+    const work = async (leadership: Leadership): Promise<void> => {
+      await world.sleep(scene.client, 1_000);
+      const keys = [await scene.keyOf('b'), await scene.keyOf('a'), await scene.keyOf('b')];
+      outcomes.push(...(await Promise.all(keys.map((key) => outcome(leadership.transferTo(key))))));
+      stop.abort();
+    };
+    const leading = scene.election.lead(work, { signal: stop.signal });
+    await world.settle();
+    await scene.join('a');
+    await scene.join('b');
+
+    await world.run(leading);
+    await world.advance(100);
+
+    expect(outcomes).toMatchObject([undefined, { code: 'CONFLICT' }, undefined]);
+    expect(scene.leaders).toEqual(['b', 'a']);
+  });
+
+  it.for(['signal', 'close'])(
+    'succeeds in a callback that was stopped by %s #transfer-at-shutdown',
+    async (cause) => {
+      await using world = await World.open();
+      const scene = new Scene(world, await world.client());
+      const stop = new AbortController();
+      let transfer: unknown = 'not finished';
+      const work = async (leadership: Leadership): Promise<void> => {
+        while (!leadership.signal.aborted) await world.sleep(scene.client, 10);
+        transfer = await leadership.transferTo(await scene.keyOf('target'));
+      };
+      const leading = outcome(scene.election.lead(work, { signal: stop.signal }));
+      await world.settle();
+      await scene.join('first');
+      await scene.join('target');
+
+      if (cause === 'close') void scene.client.close();
+      else stop.abort();
+      await world.run(leading);
+      await world.advance(100);
+
+      expect(transfer).toBeUndefined();
+      expect(scene.leaders).toEqual(['target', 'first']);
+    },
+  );
+});
+
+describe('a value that is rejected', () => {
+  it('as too large causes no request #value-too-large', async () => {
+    await using world = await World.open();
+    const [scene, leadership] = await Scene.open(world);
+    const before = world.calls(scene.client).length;
+    const large = 'x'.repeat(2_000_000);
+
+    await expect(leadership.proclaim(large)).rejects.toThrow(/election "e": the value is 2000002 bytes/);
+    await expect(scene.client.election('other').campaign(large)).rejects.toThrow(RangeError);
+
+    expect(world.calls(scene.client)).toHaveLength(before);
+  });
+
+  it('by etcd is not written by a later transfer #rejected-value-is-forgotten', async () => {
+    await using world = await World.open();
+    const [scene, leadership] = await Scene.open(world);
+    world.partition(await scene.join('stalled'));
+    await scene.join('target');
+    world.engine.noSpace = true;
+    await expect(world.run(leadership.proclaim('rejected'))).rejects.toMatchObject({
+      code: 'RESOURCE_EXHAUSTED',
+    });
+    world.engine.noSpace = false;
+
+    await world.run(outcome(leadership.transferTo(await scene.keyOf('target'), { timeoutMs: 100 })));
+
+    expect([leadership.value, (await scene.election.leader())?.value]).toEqual(['leader', 'leader']);
+  });
+});
+
+describe('many candidates in one process', () => {
+  it('yield at most twice each if they join together in the worst order', async () => {
+    await using world = await World.open();
+    const [scene, leadership] = await Scene.open(world);
+    const client = await scene.join('p0');
+    const priorities = Array.from({ length: 30 }, (_, i) => i + 1);
+    world.lagWatches(client, 100);
+    const before = world.revision;
+    for (const priority of priorities)
+      void outcome(client.election('e').campaign(`p${priority}`, { priority }));
+    await world.advance(60_000);
+
+    expect(await lineUp(scene.election)).toEqual([
+      'leader',
+      ...[0, ...priorities].reverse().map((p) => `p${p}`),
+    ]);
+    expect(Number(world.revision - before)).toBeLessThanOrEqual(3 * priorities.length); // a ticket and two yields
+    expect(leadership.isHeld()).toBe(true);
+  });
+});
