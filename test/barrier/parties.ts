@@ -1,4 +1,4 @@
-import { type Op, prefix, toText } from '../../src/index.js';
+import { type Conclave, type Op, prefix, toText, type WaitOptions } from '../../src/index.js';
 import type { RequestTo, World } from '../../src/testing/index.js';
 
 /** Returns the keys under a prefix, with the prefix removed. */
@@ -9,6 +9,14 @@ export async function keysBelow(world: World, start: string): Promise<string[]> 
 
 export const doubleAt = (name: string): string => `conclave/double-barrier/${name}/`;
 export const cyclicAt = (name: string): string => `conclave/cyclic-barrier/${name}/`;
+
+type Arrive = (client: Conclave, parties: number, options?: WaitOptions) => Promise<unknown>;
+
+/** The call that arrives at the barrier "b", for each kind of barrier. */
+export const arrivals: readonly (readonly [kind: string, arrive: Arrive])[] = [
+  ['cyclic', (client, parties, options) => client.cyclicBarrier('b', { parties }).wait(options)],
+  ['double', (client, parties, options) => client.doubleBarrier('b', { parties }).enter(options)],
+];
 
 type Txn = RequestTo<'txn'>;
 

@@ -1,6 +1,7 @@
 import { type Evidence, type Workload } from './workload.js';
 import { judgeRounds } from './rounds.js';
 import { patience } from './patience.js';
+import { sometimesClosing } from './sometimes-closing.js';
 
 const name = 'b';
 const size = 3;
@@ -10,18 +11,25 @@ const size = 3;
 export const barrier: Workload = {
   name: 'barrier',
   clients: size,
-  sometimes: ['enter: WAIT_TIMEOUT', 'enter: BROKEN_BARRIER', 'enter: SESSION_LOST', 'barrier.proposed'],
+  sometimes: [
+    'enter: WAIT_TIMEOUT',
+    'enter: BROKEN_BARRIER',
+    'enter: SESSION_LOST',
+    'enter: CLOSED',
+    'barrier.proposed',
+  ],
 
-  async turn(desk) {
-    const { random, signal, conclave } = desk;
-    await desk.call(
-      'enter',
-      name,
-      { size },
-      () => conclave.cyclicBarrier(name, { parties: size }).wait({ signal, timeoutMs: patience(random) }),
-      ({ round, index }) => ({ generation: Number(round), index }),
-    );
-  },
+  turn: (desk) =>
+    sometimesClosing(desk, name, async (conclave, facts) => {
+      const { random, signal } = desk;
+      await desk.call(
+        'enter',
+        name,
+        { size, ...facts },
+        () => conclave.cyclicBarrier(name, { parties: size }).wait({ signal, timeoutMs: patience(random) }),
+        ({ round, index }) => ({ generation: Number(round), index }),
+      );
+    }),
 
   judge: (evidence: Evidence) => judgeRounds(evidence, { kind: 'cyclic', name, size }),
 };

@@ -1,9 +1,10 @@
-import { numberOf } from '../history/facts.js';
+import { numberOf, textOf } from '../history/facts.js';
 import { judgeErrors } from '../history/invariants/reasons.js';
 import { barrierCalls, barrierModel } from '../history/models/barrier.js';
-import { type Change, operationsOf, type Operation, type Violation } from '../history/record.js';
+import { type Change, type Entry, operationsOf, type Operation, type Violation } from '../history/record.js';
 import { judgeByModel } from '../history/wgl.js';
 import { grouped } from './grouped.js';
+import { type Close, closesIn } from './sometimes-closing.js';
 import type { Evidence } from './workload.js';
 
 /** Identifies the barrier to check. */
@@ -51,10 +52,12 @@ export function judgeRounds(evidence: Evidence, options: RoundsOptions): Violati
   );
   for (const all of transactions(changes, start)) store.hear(all, expiries);
   const operations = operationsOf(entries).filter(({ on }) => on === name);
+  const closes = closesIn(entries);
   const complaints = [
     ...store.complaints,
     ...disagreements(operations, store, lagMs),
-    ...(kind === 'double' ? earlyLeaves(operations, store) : []),
+    ...disagreementsAtClose(closedCalls(operations, entries, closes), store, options.size),
+    ...(kind === 'double' ? earlyLeaves(operations, store, closes) : []),
   ];
   return [
     ...complaints.map((what) => ({ rule: 'I6', what })),
@@ -72,6 +75,8 @@ class RoundsInStore {
    */
   readonly outcomes = new Map<number, Outcome>();
   readonly leaves = new Map<number, Outcome>();
+  /** The creations and deletions of the tickets of leaving parties, in order, by round. */
+  readonly departures = new Map<number, (Change & { readonly ticket: string })[]>();
   /** The ticket lifetimes, by ticket name. */
   readonly stays = new Map<string, Stay>();
   readonly #options: RoundsOptions;
@@ -89,10 +94,11 @@ class RoundsInStore {
     const left = all.find(({ path: [folder] }) => folder === 'left');
     if (left) this.#isLeftDeleted = left.type === 'delete';
     for (const change of all) {
-      const [folder, name = '', part] = change.path;
+      const [folder, name = '', part, ticket = ''] = change.path;
       const hasLeft = left !== undefined || (this.#isLeftDeleted && !expiries.has(change.revision));
       if (folder === 'in' && change.type === 'put' && change.version === 1) this.stays.set(name, change);
       if (folder === 'in' && change.type === 'delete') this.#leave(name, change.revision, hasLeft);
+      if (folder === 'leave' && part === 'in') this.#depart(parseInt(name, 16), { ...change, ticket });
       if (change.type === 'delete') continue;
       if (folder === 'out') this.#decide(parseInt(name, 16), change);
       if (folder === 'leave' && part === 'out') this.#decideLeave(parseInt(name, 16), change);
@@ -107,6 +113,10 @@ class RoundsInStore {
     const isLast = others.length === 0 && !isDecided;
     const how = isDecided ? 'decided' : isLast || hasLeft ? 'left' : 'died';
     this.stays.set(ticket, { ...stay, end: { revision, how } });
+  }
+
+  #depart(round: number, change: Change & { readonly ticket: string }): void {
+    this.departures.set(round, [...(this.departures.get(round) ?? []), change]);
   }
 
   #decide(round: number, change: Change): void {
@@ -190,6 +200,55 @@ function* disagreements(
   }
 }
 
+/** A call that `close` interrupted. */
+type ClosedCall = Operation & { readonly lease: string; readonly closedAt: number };
+
+/** Returns the calls that rejected with `ClosedError` while their session was alive and etcd responded in time. */
+function closedCalls(
+  operations: readonly Operation[],
+  entries: readonly Entry[],
+  closes: ReadonlyMap<string, Close>,
+): ClosedCall[] {
+  const returns = new Map(
+    entries.flatMap((entry) => (entry.kind === 'return' ? [[entry.id, entry.at]] : [])),
+  );
+  return operations.flatMap((operation) => {
+    if (operation.error !== 'CLOSED' || operation.input['lease'] === undefined) return [];
+    const lease = textOf(operation.input, 'lease');
+    const close = closes.get(lease);
+    const isCertain = close && (returns.get(operation.id) ?? Infinity) < close.certainUntil;
+    return isCertain ? [{ ...operation, lease, closedAt: close.at }] : [];
+  });
+}
+
+/** Checks that a party that was told `ClosedError` was not counted, and broke no round that was complete. */
+function* disagreementsAtClose(
+  calls: readonly ClosedCall[],
+  store: RoundsInStore,
+  size: number,
+): Generator<string> {
+  for (const { call, client, id, input, lease, closedAt } of calls) {
+    const told = `${client} (${id}) was told that it closed`;
+    const isIts = (party?: { readonly ticket: string }): boolean => leaseOf(party?.ticket ?? '') === lease;
+    if (call === 'enter') {
+      for (const [round, { parties }] of store.outcomes)
+        if (parties.some(isIts)) yield `${told}, and round ${round} tripped with it`;
+      continue;
+    }
+    const round = numberOf(input, 'generation');
+    if (store.leaves.get(round)?.kind === 'tripped') yield `${told}, and the others left round ${round}`;
+    const changes = store.departures.get(round) ?? [];
+    const [last, next] = changes.slice(size - 1);
+    const haveAllLeft = last && changes.slice(0, size).every(({ type }) => type === 'put');
+    if (haveAllLeft && (isIts(last) || last.at <= closedAt) && isIts(next))
+      yield `${told}, and all parties had left round ${round}`;
+  }
+}
+
+function leaseOf(ticket: string): string {
+  return ticket.slice(0, ticket.lastIndexOf('-'));
+}
+
 /**
  * Checks, using the clients' own records, that no party passes before all parties of its round have entered.
  */
@@ -215,12 +274,18 @@ function earlyPasses(operations: readonly Operation[], store: RoundsInStore, siz
 }
 
 /** Checks that no party finishes leaving before all parties of its round have started to leave. */
-function* earlyLeaves(operations: readonly Operation[], store: RoundsInStore): Generator<string> {
+function* earlyLeaves(
+  operations: readonly Operation[],
+  store: RoundsInStore,
+  closes: ReadonlyMap<string, Close>,
+): Generator<string> {
   const leaves = operations.filter(({ call }) => call === 'leave');
   for (const { client, input, outcome, returnedAt } of leaves) {
     if (outcome !== 'ok') continue;
     const round = numberOf(input, 'generation');
-    for (const { holder } of store.outcomes.get(round)?.parties ?? []) {
+    for (const { holder, ticket } of store.outcomes.get(round)?.parties ?? []) {
+      // `close` leaves on behalf of a party that is inside.
+      if ((closes.get(leaseOf(ticket))?.at ?? Infinity) <= returnedAt) continue;
       const isIts = (each: Operation): boolean =>
         each.client === holder && numberOf(each.input, 'generation') === round;
       if (!leaves.some((each) => isIts(each) && each.invokedAt <= returnedAt))

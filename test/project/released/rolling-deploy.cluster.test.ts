@@ -141,6 +141,53 @@ describe.each(deploys)('%s:', (namespace, { release, one, other }) => {
     await dying.close();
   });
 
+  it.each(['cyclicBarrier', 'doubleBarrier'] as const)(
+    'a %s does not count a party of the other version that gave up',
+    async (kind) => {
+      const arrive = (client: Conclave, options = patient): Promise<{ readonly index: number }> => {
+        const barrier = client[kind]('given up', { parties: 3 });
+        return 'wait' in barrier ? barrier.wait(options) : barrier.run(({ index }) => ({ index }), options);
+      };
+      const waiting = arrive(first);
+      for await (const { arrived } of first[kind]('given up', { parties: 3 }).observe())
+        if (arrived === 1) break;
+
+      await expect(arrive(second, { timeoutMs: 0 })).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
+
+      const passed = await Promise.all([waiting, arrive(second), arrive(first)]);
+      expect(passed.map(({ index }) => index).sort()).toEqual([0, 1, 2]);
+    },
+  );
+
+  it('a party that closes inside a double barrier breaks the round only if a released party is still inside', async () => {
+    const [upgraded, released] = one === current ? [first, second] : [second, first];
+    const enter = async (name: string) => {
+      const own = await upgraded.withSession();
+      const barrier = (client: Conclave) => client.doubleBarrier(name, { parties: 2 });
+      const [mine, theirs] = await Promise.all([
+        barrier(own).enter(patient),
+        barrier(released).enter(patient),
+      ]);
+      return { own, mine, theirs };
+    };
+
+    const last = await enter('closes last');
+    const leaving = last.theirs.leave(patient);
+    await vi.waitFor(
+      async () => expect((await upgraded.store.get(last.theirs.key)).kvs).toEqual([]),
+      patience,
+    );
+    await last.own.close();
+    await Promise.all([leaving, last.mine.leave()]);
+
+    const early = await enter('closes first');
+    await early.own.close();
+    await expect(early.theirs.leave(patient)).rejects.toMatchObject({
+      code: 'BROKEN_BARRIER',
+      key: early.mine.key,
+    });
+  });
+
   it('latches count the arrivals of both versions, and gates block both', async () => {
     const counted = await crowd((client, index) =>
       client.latch('l', { count: 6 }).arrive(`host/${index >> 1}`),

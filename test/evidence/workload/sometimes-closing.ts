@@ -1,0 +1,55 @@
+import { whenAborted } from '../../../src/base/when-aborted.js';
+import type { Conclave } from '../../../src/index.js';
+import { textOf } from '../history/facts.js';
+import { type Entry, type Facts, notesOf } from '../history/record.js';
+import type { Desk } from './workload.js';
+
+/** An orderly close of one session. */
+export interface Close {
+  readonly at: number;
+  /** The end of the period in which a call that the close interrupts knows its outcome. */
+  readonly certainUntil: number;
+}
+
+/** The shortest request timeout, on the fastest clock. A call that waited this long for etcd may be unsure. */
+const graceMs = 350;
+
+/**
+ * Runs one turn, sometimes in a separate session that is closed at a random moment.
+ *
+ * @param turn must add `facts` to the input of its calls
+ */
+export async function sometimesClosing(
+  desk: Desk,
+  on: string,
+  turn: (conclave: Conclave, facts: Facts) => Promise<void>,
+): Promise<void> {
+  const { random } = desk;
+  if (random.next() >= 0.25) return turn(desk.conclave, {});
+  const own = await desk.conclave.withSession();
+  const facts = { lease: own.leaseId.toString(16) };
+  whenAborted(own.signal, () => desk.note('session ends', on, facts));
+  const closing = desk.pause(random.between(0, 800)).then(() => {
+    desk.note('close', on, facts);
+    return own.close();
+  });
+  try {
+    await turn(own, facts);
+  } finally {
+    await closing;
+  }
+}
+
+/** Returns the closes that `sometimesClosing` recorded, by lease. */
+export function closesIn(entries: readonly Entry[]): ReadonlyMap<string, Close> {
+  const notes = notesOf(entries);
+  const timesOf = (wanted: string): Map<string, number> =>
+    new Map(notes.filter(({ what }) => what === wanted).map(({ facts, at }) => [textOf(facts, 'lease'), at]));
+  const ends = timesOf('session ends');
+  return new Map(
+    [...timesOf('close')].map(([lease, at]) => [
+      lease,
+      { at, certainUntil: Math.min(at + graceMs, ends.get(lease) ?? Infinity) },
+    ]),
+  );
+}
