@@ -77,6 +77,11 @@ export class ArrivalDecision implements Decision<ArrivalResult> {
           : `this client specifies ${parties} parties, but the round was started with ${expectedParties}. Use the same number in every client`;
       return { kind: 'refused', reason };
     }
+    // If an operator deleted the outcome of a round, the parties that are still inside appear to be waiting.
+    if (oldest && [...barrier.departures.keys()].some((round) => round >= oldest.createRevision)) {
+      const reason = 'the previous round is still inside the barrier. Retry after all its parties have left';
+      return { kind: 'refused', reason };
+    }
     const { tickets, first } = barrier.waitingFor(parties);
     const position = tickets.indexOf(ticket) - first;
     if (isExclusive && position >= parties)

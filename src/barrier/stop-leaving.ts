@@ -46,7 +46,8 @@ async function decideOnce(
   const by = parties[index];
   if (stored || !by) return stored;
   const haveAllLeft = counted?.kind === 'get' && counted.count >= parties.length;
-  const outcome: WrittenOutcome = haveAllLeft ? { kind: 'tripped', parties } : { kind: 'broken', by };
+  // No reader needs the names, and 1,000 parties that close together would each send 1,000 of them.
+  const outcome: WrittenOutcome = haveAllLeft ? { kind: 'tripped', parties: [] } : { kind: 'broken', by };
   const { succeeded, responses } = await store.txn(
     {
       if: [...ticket.guards(), compare.createRevision(key, '=', 0n)],

@@ -35,6 +35,13 @@ export const barrierMutants: readonly Mutant[] = [
     test: 'barrier-12',
   },
   {
+    name: 'barrier: a party joins a round whose outcome was deleted',
+    file: 'src/barrier/arrival-decision.ts',
+    find: '(round) => round >= oldest.createRevision',
+    replace: '() => false',
+    test: 'barrier-outcome-deleted',
+  },
+  {
     name: 'barrier: an extra party waits instead of being rejected',
     file: 'src/barrier/arrival-decision.ts',
     find: 'if (isExclusive && position >= parties)',
