@@ -71,6 +71,8 @@ export class Arrival {
     const { title, prefix } = this.keys;
     return withWait(this.connection, options, `${title} (${prefix})`, async (wait) => {
       const session = await sessionForWait(this.connection, wait);
+      const turning = this.connection.runtime.untilLoopTurns?.(); // 1,000 parties may arrive in one turn
+      if (turning) await wait.race(turning);
       return withBackgroundCleanup(session, async (cleanup) => {
         const { line, ticket, result } = await this.#enter(session, wait, cleanup);
         try {
@@ -132,7 +134,7 @@ export class Arrival {
       ],
     });
     const request = line.request(session, { parties: rules.parties }, wait);
-    const taking = takeTicket(request, { signal: wait.signal, retriesUnavailable: true }).finally(
+    const taking = takeTicket(request, { signal: wait.ended, retriesUnavailable: true }).finally(
       () => (isTaken = true),
     );
     try {

@@ -146,6 +146,8 @@ export class BarrierEntry implements AsyncDisposable {
   async #leaveWithAll(wait: Wait, cleanup: BackgroundCleanup): Promise<void> {
     const { keys } = this.#arrival;
     const { session } = this.#ticket;
+    const turning = session.options.runtime.untilLoopTurns?.(); // 1,000 parties may leave in one turn
+    if (turning) await turning;
     const line = this.#departures();
     // This request continues even if the wait is aborted, because a party that has moved on must not remain
     // inside.

@@ -24,10 +24,16 @@ export class TicketRemover {
       await Promise.all(this.#plain.values());
       return leaveLine(ticket);
     }
-    // Deferred, because the ticket must be registered before its transaction is built.
-    const removal = Promise.resolve(ticket).then(leaveLine);
+    const removal = this.#removePlainly(ticket);
     this.#plain.set(ticket.key, removal);
-    await removal;
+    return removal;
+  }
+
+  async #removePlainly(ticket: Ticket): Promise<void> {
+    await Promise.resolve(); // lets the caller register the ticket before its transaction is built
+    const turning = ticket.session.options.runtime.untilLoopTurns?.();
+    if (turning) await turning;
+    await leaveLine(ticket);
     this.#plain.delete(ticket.key);
   }
 }
