@@ -24,6 +24,8 @@ export interface LeavingParty {
  */
 export async function stopLeaving(party: LeavingParty, signal: AbortSignal): Promise<Outcome | undefined> {
   const { entered, ticket } = party;
+  const turning = ticket.session.options.runtime.untilLoopTurns?.(); // 1,000 parties may give up in one turn
+  if (turning) await turning;
   const outcome = await retry(ticket.session.options.runtime, () => decideOnce(party, signal), {
     signal,
     backoff: fastBackoff,

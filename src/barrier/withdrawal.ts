@@ -35,6 +35,8 @@ export function withdrawRejected({ withdrawal }: BarrierKeys, ticketKey: string)
  */
 export async function withdraw(keys: BarrierKeys, ticket: Ticket): Promise<ArrivalResult | undefined> {
   const { session } = ticket;
+  const turning = session.options.runtime.untilLoopTurns?.(); // 1,000 parties may give up in one turn
+  if (turning) await turning;
   let record: Op = put(keys.withdrawal, ticketNameIn(ticket.key));
   const result = await retry(session.options.runtime, () => withdrawOnce(keys, ticket, record), {
     signal: session.signal,

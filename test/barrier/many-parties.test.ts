@@ -1,14 +1,23 @@
-import { describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { ArrivalDecision } from '../../src/barrier/arrival-decision.js';
+import { BarrierState } from '../../src/barrier/barrier-state.js';
+import { DepartureDecision } from '../../src/barrier/departure-decision.js';
 import type { Conclave } from '../../src/index.js';
 import type { OpResult } from '../../src/store/model/results.js';
 import { World } from '../../src/testing/index.js';
-import { isProposal } from './parties.js';
+import { opened, watched } from '../lock/lines.js';
+import { outcome } from '../lock/observe.js';
+import { cyclicAt, doubleAt, isProposal, keysBelow } from './parties.js';
+
+const ttlMs = 60_000;
 
 interface Cost {
-  /** The number of key-value pairs that etcd returned. */
+  /** The number of key-value pairs that transactions returned. */
   readonly read: number;
-  /** The number of keys and values that were decoded. */
-  readonly decoded: number;
+  /** How often the result of a party was evaluated. */
+  readonly evaluated: number;
+  /** The number of keys in the snapshots that the barrier's state was compared with. */
+  readonly scanned: number;
   readonly requests: number;
 }
 
@@ -19,14 +28,17 @@ function keysIn(results: readonly OpResult[]): number {
   }, 0);
 }
 
-/** Measures the cost of one round with `count` parties in a single process. */
+function all<T>(length: number, start: (i: number) => Promise<T>): Promise<T[]> {
+  return Promise.all(Array.from({ length }, (_, i) => start(i)));
+}
+
+/** Measures the cost of `count` parties in a single process. */
 async function costOf(
   count: number,
-  meet: (client: Conclave, count: number) => Promise<unknown>,
+  meet: (client: Conclave, count: number, world: World) => Promise<unknown>,
 ): Promise<Cost> {
   await using world = await World.open();
-  const client = await world.client();
-  await client.mutex('opens the session').run(() => {});
+  const client = await opened(world, ttlMs);
   let read = 0;
   const execute = world.engine.execute.bind(world.engine);
   world.engine.execute = ((method, request) => {
@@ -34,51 +46,201 @@ async function costOf(
     if (method === 'txn') read += keysIn((answer as { responses: readonly OpResult[] }).responses);
     return answer;
   }) satisfies typeof execute;
-  const decode = vi.spyOn(TextDecoder.prototype, 'decode');
+  const arrivals = vi.spyOn(ArrivalDecision.prototype, 'resultIn').mock;
+  const departures = vi.spyOn(DepartureDecision.prototype, 'resultIn').mock;
+  const snapshots = vi.spyOn(BarrierState.prototype, 'replace').mock;
   const before = world.calls(client).length;
-  await world.run(meet(client, count));
-  const decoded = decode.mock.calls.length;
-  decode.mockRestore();
-  return { read, decoded, requests: world.calls(client).length - before };
+  await meet(client, count, world);
+  await world.settle();
+  const cost = {
+    read,
+    evaluated: arrivals.calls.length + departures.calls.length,
+    scanned: snapshots.calls.reduce((sum, [, kvs]) => sum + kvs.length, 0),
+    requests: world.calls(client).length - before,
+  };
+  vi.restoreAllMocks();
+  return cost;
 }
 
+/** Starts each party after the previous party's request and events have been processed. */
+async function sequentially<T>(world: World, count: number, start: (i: number) => Promise<T>): Promise<T[]> {
+  const started: Promise<T>[] = [];
+  for (let i = 0; i < count; i++) {
+    started.push(start(i));
+    await world.settle();
+  }
+  return world.run(Promise.all(started));
+}
+
+afterEach(() => void vi.restoreAllMocks());
+
 describe('parties in a single process', () => {
-  it.each([
+  it.each<[string, Parameters<typeof costOf>[1]]>([
     [
       'a cyclic barrier',
-      (client: Conclave, parties: number) =>
-        Promise.all(Array.from({ length: parties }, () => client.cyclicBarrier('b', { parties }).wait())),
+      (client, parties, world) =>
+        world.run(all(parties, () => client.cyclicBarrier('b', { parties }).wait())),
+    ],
+    [
+      'a cyclic barrier with a backlog',
+      (client, count, world) => world.run(all(count, () => client.cyclicBarrier('b', { parties: 2 }).wait())),
     ],
     [
       'a double barrier',
-      (client: Conclave, parties: number) =>
-        Promise.all(
-          Array.from({ length: parties }, () => client.doubleBarrier('b', { parties }).run(() => {})),
-        ),
+      (client, parties, world) =>
+        world.run(all(parties, () => client.doubleBarrier('b', { parties }).run(() => {}))),
+    ],
+    [
+      'a double barrier that they enter and leave sequentially',
+      async (client, parties, world) => {
+        const entries = await sequentially(world, parties, () =>
+          client.doubleBarrier('b', { parties }).enter(),
+        );
+        await sequentially(world, parties, (i) => entries[i]!.leave());
+      },
     ],
   ])('have a constant cost per party at %s #barrier-29', async (_, meet) => {
-    const few = await costOf(10, meet);
-    const many = await costOf(80, meet);
+    const count = 60;
 
-    expect(few.requests).toBeGreaterThan(10);
-    expect(many.requests).toBeLessThanOrEqual(8 * few.requests);
-    expect(many.read).toBeLessThanOrEqual(8 * few.read);
-    // Group commit also decodes keys, except those of the first requests, which are sent alone.
-    expect(many.decoded).toBeLessThanOrEqual(8.5 * few.decoded);
+    const { read, evaluated, scanned, requests } = await costOf(count, meet);
+
+    expect(evaluated).toBeGreaterThanOrEqual(count);
+    expect(evaluated).toBeLessThanOrEqual(8 * count);
+    expect(scanned).toBeLessThanOrEqual(8 * count);
+    expect(read).toBeLessThanOrEqual(4 * count);
+    expect(requests).toBeLessThanOrEqual(3 * count);
   });
 
-  it('do not all propose the outcome while the proposal of the last party is in flight #barrier-30', async () => {
+  it('send one proposal, even if it is slow and more parties arrive #barrier-30', async () => {
     await using world = await World.open();
-    const client = await world.client();
+    const client = await opened(world, ttlMs);
+    const other = await opened(world, ttlMs);
+    const parties = 20;
+    const waiting = all(parties, () => client.cyclicBarrier('b', { parties }).wait());
+    world.onProbe('barrier.propose', () => world.latency(client, { requestMs: 50 }), { client });
+    await world.advance(10);
+    void outcome(other.cyclicBarrier('b', { parties }).wait({ timeoutMs: 1_000 }));
+
+    await world.run(waiting);
+
+    expect(
+      world.calls(client).filter(({ method, request }) => method === 'txn' && isProposal(request)),
+    ).toHaveLength(1);
+    await world.advance(2_000);
+  });
+
+  it('learn of the outcome that they wrote even if their watch lags #barrier-lagging-watch', async () => {
+    await using world = await World.open();
+    const client = await opened(world, ttlMs);
+    const waiting = watched(
+      world,
+      all(2, () => client.cyclicBarrier('b', { parties: 3 }).wait()),
+    );
+    await world.settle();
+    world.onProbe('barrier.propose', () => world.lagWatches(client, 10_000), { client });
+
+    const last = client.cyclicBarrier('b', { parties: 3 }).wait();
+    await world.advance(500);
+
+    expect(waiting.isIn).toBe(true);
+    expect(await last).toMatchObject({ index: 2 });
+  });
+
+  it('leave a double barrier in a few requests #barrier-shared-requests', async () => {
+    await using world = await World.open();
+    const client = await opened(world, ttlMs);
     const parties = 50;
-    const all = Array.from({ length: parties }, () => client.cyclicBarrier('b', { parties }).wait());
-    world.onProbe('barrier.propose', () => world.latency(client, { requestMs: 1_000 }), { client });
+    const entries = await world.run(all(parties, () => client.doubleBarrier('b', { parties }).enter()));
+    const before = world.calls(client).length;
 
-    await world.run(Promise.all(all));
+    await world.run(Promise.all(entries.map((entry) => entry.leave())));
+    await world.settle();
 
-    const proposals = world
-      .calls(client)
-      .filter(({ method, request }) => method === 'txn' && isProposal(request)).length;
-    expect(proposals).toBe(1);
+    expect(world.calls(client).length - before).toBeLessThanOrEqual(10);
+    expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
+  });
+
+  it('leave no keys behind if the first removal is delayed #barrier-last-removal', async () => {
+    await using world = await World.open();
+    const client = await opened(world, ttlMs);
+    const waiting = all(3, () => client.cyclicBarrier('b', { parties: 4 }).wait());
+    await world.settle();
+    world.latency(client, { requestMs: 500 });
+    await world.run((await opened(world, ttlMs)).cyclicBarrier('b', { parties: 4 }).wait());
+    await world.run(waiting);
+    await world.advance(1);
+
+    world.latency(client, {});
+    await world.advance(2_000);
+
+    expect(await keysBelow(world, cyclicAt('b'))).toEqual([]);
+  });
+
+  it('do not break a round for a crash that preceded them #barrier-unwitnessed', async () => {
+    await using world = await World.open();
+    const [client, crashed, other] = [
+      await opened(world, ttlMs),
+      await opened(world, ttlMs),
+      await opened(world, ttlMs),
+    ];
+    const wait = (party: Conclave, signal?: AbortSignal): Promise<unknown> =>
+      outcome(party.cyclicBarrier('b', { parties: 3 }).wait({ signal }));
+    const stop = new AbortController();
+    const gaveUp = wait(client, stop.signal);
+    void wait(crashed);
+    await world.settle();
+    // The party has stopped waiting, but its watch stays open until the withdrawal completes.
+    world.latency(client, { requestMs: 1_000 });
+    stop.abort('enough');
+    await world.advance(10);
+    world.latency(client, {});
+    await world.expireSession(crashed);
+
+    const next = wait(client);
+    await world.run(gaveUp);
+
+    const rounds = await world.run(Promise.all([next, wait(other), wait(other)]));
+    expect(rounds).toMatchObject([{ index: 0 }, { index: 1 }, { index: 2 }]);
+  });
+
+  it('send nothing more in an event loop turn that has taken too long #barrier-turns', async () => {
+    await using world = await World.open();
+    const client = await opened(world, ttlMs);
+    const stop = { waiting: new AbortController(), leaving: new AbortController() };
+    /** Asserts that the requests that `start` causes wait for the next turn. */
+    const inLongTurn = async <T>(start: () => Promise<T>): Promise<T> => {
+      let endTurn = (): void => {};
+      const turning = new Promise<void>((resolve) => (endTurn = resolve));
+      const { runtime } = client.store;
+      const before = world.calls(client).length;
+      runtime.untilLoopTurns = () => turning;
+      const result = start();
+      await world.settle();
+      expect(world.calls(client)).toHaveLength(before);
+      runtime.untilLoopTurns = () => undefined;
+      endTurn();
+      const settled = await world.run(result);
+      await world.settle();
+      return settled;
+    };
+    const giveUp = (controller: AbortController, call: Promise<unknown>) => (): Promise<unknown> => {
+      controller.abort('enough');
+      return call;
+    };
+    const barrier = client.doubleBarrier('b', { parties: 2 });
+    const cyclic = (party: Conclave): Promise<unknown> => party.cyclicBarrier('b', { parties: 3 }).wait();
+
+    const waiting = outcome(barrier.enter({ signal: stop.waiting.signal }));
+    await world.settle();
+    await inLongTurn(giveUp(stop.waiting, waiting));
+    const [first, second] = await inLongTurn(() => all(2, () => barrier.enter()));
+    const leaving = outcome(first!.leave({ signal: stop.leaving.signal }));
+    await world.settle();
+    await inLongTurn(giveUp(stop.leaving, leaving));
+    await inLongTurn(() => outcome(second!.leave()));
+    const other = await opened(world, ttlMs);
+    const passing = all(2, () => cyclic(client));
+    await world.settle();
+    await inLongTurn(() => Promise.all([passing, cyclic(other)]));
   });
 });
