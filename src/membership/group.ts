@@ -135,6 +135,8 @@ export class Group<T = StandardSchema<string>> {
       const { signal } = wait;
       const changes = mirrorChanges(this.#connection.store, this.#layout.range, { signal });
       for await (const { revision, events, kvs } of changes) {
+        // Each change copies the member list, so a backlog must not be processed in one event loop turn.
+        await this.#connection.runtime.untilLoopTurns?.();
         const reading = events ? reader.apply(revision, events) : reader.reset(revision, kvs.values());
         const change = await wait.race(reading); // async validation may never settle
         if (isFirst || change.joined.length + change.updated.length + change.left.length > 0) yield change;

@@ -9,7 +9,7 @@ import { readRange } from '../store/read/mirror.js';
 import { noOlderTicket, type Rule } from '../line/rules.js';
 import { contentOf } from '../line/ticket-value.js';
 import { compare, put } from '../store/model/operations.js';
-import { fastBackoff, retry } from '../store/request/retry.js';
+import { fastBackoff, retry, tryAgain } from '../store/request/retry.js';
 import { assign, type Assignment } from './assignment.js';
 import { encodePlan, readPlan, shardCountOf } from './plan.js';
 import { PlanWatch } from './plan-watch.js';
@@ -129,22 +129,14 @@ async function writePlan(
       },
       { signal },
     );
-    if (!succeeded) throw planConflict;
+    // Another process has written a plan, requested a shard or become the leader. In the last case, the
+    // signal aborts shortly.
+    if (!succeeded) throw tryAgain;
     runtime.probe('shards.planned');
     return { assignment, modRevision: header.revision };
   };
-  return retry(runtime, attempt, {
-    signal,
-    backoff: fastBackoff,
-    shouldRetry: (error) => !signal.aborted && (error === planConflict || isRetryable(error)),
-  });
+  return retry(runtime, attempt, { signal, backoff: fastBackoff, shouldRetry: isRetryable });
 }
-
-/**
- * Signals that another process has written a plan, requested a shard or become the leader. In the last case,
- * the signal aborts shortly.
- */
-const planConflict = new Error('the plan has changed');
 
 function isRetryable(error: unknown): boolean {
   return isConclaveError(error, 'UNAVAILABLE', 'OUTCOME_UNKNOWN', 'RESOURCE_EXHAUSTED');

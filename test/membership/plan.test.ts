@@ -141,6 +141,18 @@ describe('an operator', () => {
     await Promise.all(workers.map((worker) => worker.stop()));
   });
 
+  it('who deposes the planner while its plan is in flight does not end its run #planner-deposed', async () => {
+    const one = await Worker.start(world);
+    await world.advance(1_000);
+    world.delayRequest(one.client, { method: 'txn', where: isPlan, ms: 200, isSilent: true });
+    const two = await Worker.start(world);
+    await world.advance(100);
+    await two.client.forceRelease('election', 'g/shards', { reason: 'maintenance' });
+    await world.advance(2_000);
+    expect([one.owned.length, two.owned.length]).toEqual([4, 4]);
+    expect(await Promise.all([one.stop(), two.stop()])).toEqual([undefined, undefined]);
+  });
+
   it.each([['group'], ['election'], ['lock'], ['group', 'election', 'lock', 'shards']])(
     'who deletes keys finds the group and its shards restored (%#)',
     async (...folders) => {

@@ -259,9 +259,16 @@ export const membershipMutants: readonly Mutant[] = [
     test: 'plan-shared',
   },
   {
+    name: 'shards: a planner that is deposed during a write fails the run',
+    file: 'src/membership/planner.ts',
+    find: 'if (!succeeded) throw tryAgain;',
+    replace: "if (!succeeded) throw signal.aborted ? new Error('conflict') : tryAgain;",
+    test: 'planner-deposed',
+  },
+  {
     name: 'shards: a rejected plan is not retried',
     file: 'src/membership/planner.ts',
-    find: 'if (!succeeded) throw planConflict;',
+    find: 'if (!succeeded) throw tryAgain;',
     replace: 'if (!succeeded) return { assignment, modRevision: header.revision + 1_000_000n };',
     test: 'membership-10',
   },
