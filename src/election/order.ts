@@ -7,6 +7,7 @@ import type { KeyValue } from '../store/model/results.js';
 
 /** Determines which of two candidates should lead first. Yielding does not change it. */
 interface Rank {
+  readonly ticket: KeyValue;
   /** See `candidateId`. */
   readonly id: string;
   /** True if the leader has confirmed a transfer to this candidate. */
@@ -27,14 +28,14 @@ export function keyAfterYield(key: string): string {
   return `${id}.${Number(key.slice(id.length + 1)) + 1}`;
 }
 
-/** Caches ranks, because every change of the wait queue compares all of them. */
+/** Caches ranks, because most changes of the wait queue compare all of them. */
 const ranks = new WeakMap<KeyValue, Rank>();
 
 export function rankOf(ticket: KeyValue): Rank {
   const cached = ranks.get(ticket);
   if (cached) return cached;
   const { isSuccessor = false, priority = 0, joined = ticket.createRevision } = contentOf(ticket) ?? {};
-  const rank = { id: candidateId(toText(ticket.key)), isSuccessor, priority, joined: BigInt(joined) };
+  const rank = { ticket, id: candidateId(toText(ticket.key)), isSuccessor, priority, joined: BigInt(joined) };
   ranks.set(ticket, rank);
   return rank;
 }
@@ -46,51 +47,54 @@ function precedes(a: Rank, b: Rank, target?: string): boolean {
   return a.priority === b.priority ? a.joined < b.joined : a.priority > b.priority;
 }
 
-/**
- * Returns the waiting ticket of a session that should yield now, if any.
- *
- * Candidates yield sequentially, best rank first, so that each yields only once. A candidate waits only for
- * its own session and for candidates ahead of it. If one of those has crashed, it would block the candidate
- * anyway.
- *
- * @param tickets the whole wait queue, starting with the leader
- */
-export function nextToYield(tickets: readonly KeyValue[], leaseId: bigint): KeyValue | undefined {
-  const transferTo = tickets[0] && contentOf(tickets[0])?.transferTo;
-  const target = transferTo && candidateId(transferTo);
-  let next: KeyValue | undefined;
-  let best: Rank | undefined;
-  for (const ticket of outranked(tickets, target)) {
-    const rank = rankOf(ticket);
-    if (best && !precedes(rank, best, target)) continue;
-    best = rank;
-    if (ticket.lease === leaseId) next = ticket;
-  }
-  return next;
+/** Which tickets of a wait queue are out of order. */
+export interface Order {
+  /** True if no ticket has to yield, and removing tickets cannot change that. */
+  readonly isSettled: boolean;
+  /**
+   * True if the oldest ticket is first only because a better-ranked candidate that was ahead of it has
+   * yielded. This happens if the leader leaves before all candidates have moved. Unless it already leads, the
+   * ticket then yields too.
+   */
+  readonly isFirstOutOfTurn: boolean;
+  /**
+   * The waiting ticket of the session that should yield now. Candidates yield sequentially, best rank first,
+   * so that each yields only once. A candidate waits only for its own session and for candidates ahead of it.
+   * If one of those has crashed, it would block the candidate anyway.
+   */
+  readonly nextToYield: KeyValue | undefined;
 }
 
-/** Returns the waiting tickets that have a better-ranked ticket behind them, oldest first. */
-function outranked(tickets: readonly KeyValue[], target: string | undefined): readonly KeyValue[] {
-  const found: KeyValue[] = [];
+/** @param tickets the whole wait queue, starting with the leader */
+export function orderOf(tickets: readonly KeyValue[], leaseId: bigint): Order {
+  const [first] = tickets;
+  if (!first) return { isSettled: true, isFirstOutOfTurn: false, nextToYield: undefined };
+  const transferTo = contentOf(first)?.transferTo;
+  const target = transferTo && candidateId(transferTo);
+  const waiting = tickets.slice(1).map(rankOf);
+  const outranked = outrankedAmong(waiting, target);
+  let nextToYield: KeyValue | undefined;
   let best: Rank | undefined;
-  for (const ticket of tickets.slice(1).reverse()) {
-    const rank = rankOf(ticket);
-    if (best && precedes(best, rank, target)) found.push(ticket);
+  for (const rank of outranked) {
+    if (best && !precedes(rank, best, target)) continue;
+    best = rank;
+    if (rank.ticket.lease === leaseId) nextToYield = rank.ticket;
+  }
+  const oldest = rankOf(first);
+  const isFirstOutOfTurn = waiting.some(
+    (rank) => rank.joined < first.createRevision && precedes(rank, oldest),
+  );
+  const isSettled = outranked.length === 0 && target === undefined && !isFirstOutOfTurn;
+  return { isSettled, isFirstOutOfTurn, nextToYield };
+}
+
+/** Returns the ranks that have a better rank behind them, in their original order. */
+function outrankedAmong(waiting: readonly Rank[], target: string | undefined): readonly Rank[] {
+  const found: Rank[] = [];
+  let best: Rank | undefined;
+  for (const rank of waiting.toReversed()) {
+    if (best && precedes(best, rank, target)) found.push(rank);
     else best = rank;
   }
   return found.reverse();
-}
-
-/**
- * Checks whether the oldest ticket is first only because a better-ranked candidate that was ahead of it has
- * yielded. This happens if the leader leaves before all candidates have moved. The ticket then yields too,
- * instead of leading out of turn.
- */
-export function isFirstOutOfTurn([first, ...others]: readonly KeyValue[]): boolean {
-  if (!first) return false;
-  const mine = rankOf(first);
-  return others.some((ticket) => {
-    const rank = rankOf(ticket);
-    return rank.joined < first.createRevision && precedes(rank, mine);
-  });
 }

@@ -1,31 +1,34 @@
+import { toText } from '../base/bytes.js';
 import { Cancellation, type Signal } from '../base/cancellation.js';
 import { raceSignal } from '../base/wait.js';
 import type { LineView } from '../line/line-view.js';
-import { type LineState, unread } from '../line/line.js';
+import { type LineState, positionOf, unread } from '../line/line.js';
 import type { Ticket } from '../line/ticket.js';
 import type { KeyValue } from '../store/model/results.js';
-import { isFirstOutOfTurn, nextToYield } from './order.js';
+import { type Order, orderOf } from './order.js';
 
 /** What a candidate does next. To yield, it needs its ticket and the oldest ticket, as it saw them. */
 export type Verdict = 'leads' | 'gone' | { readonly mine: KeyValue; readonly oldest: KeyValue };
 
 interface Waiter {
+  readonly ticket: Ticket;
   readonly mayYield: boolean;
   readonly resolve: (verdict: Verdict) => void;
   readonly reject: (error: unknown) => void;
 }
 
 /**
- * The candidates of one session in one election. They share one pass over the wait queue per change, which
- * wakes only those that have something to do.
+ * The candidates of one session in one election. They share the work per change of the wait queue, and only
+ * those that have something to do are woken.
  */
 export class WaitingCandidates {
   readonly #view: () => LineView;
   readonly #leaseId: bigint;
-  /** The waiters, by the create revision of their tickets. */
-  readonly #waiters = new Map<bigint, Waiter>();
+  /** The waiters, by the keys of their tickets. */
+  readonly #waiters = new Map<string, Waiter>();
   #watching: Cancellation | undefined;
   #state: LineState = unread;
+  #order: Order = orderOf([], 0n);
 
   constructor(view: () => LineView, leaseId: bigint) {
     this.#view = view;
@@ -43,21 +46,20 @@ export class WaitingCandidates {
    * @throws the signal's reason; AuthError
    */
   async verdictOn(ticket: Ticket, options: { mayYield: boolean; signal: Signal }): Promise<Verdict> {
-    const { createRevision, entries, session } = ticket;
-    const taken = entries[0]?.taken ?? unread;
+    const { key, entries, session } = ticket;
+    this.#advance(entries[0]?.taken ?? unread);
     const verdict = new Promise<Verdict>((resolve, reject) => {
-      this.#waiters.set(createRevision, { mayYield: options.mayYield, resolve, reject });
+      this.#waiters.set(key, { ticket, mayYield: options.mayYield, resolve, reject });
     });
     try {
-      if (taken.revision > this.#state.revision) this.#state = taken;
-      if (this.#state.revision >= createRevision) this.#decide();
-      if (this.#waiters.has(createRevision)) {
+      this.#decide([key]);
+      if (this.#waiters.has(key)) {
         session.options.runtime.probe('ticket.waiting');
         if (!this.#watching) void this.#watch();
       }
       return await raceSignal(verdict, options.signal);
     } finally {
-      this.#waiters.delete(createRevision);
+      this.#waiters.delete(key);
       if (this.#waiters.size === 0) this.#stopWatching();
     }
   }
@@ -65,9 +67,7 @@ export class WaitingCandidates {
   async #watch(): Promise<void> {
     const watching = (this.#watching = new Cancellation());
     const onState = (state: LineState): boolean => {
-      if (state.revision <= this.#state.revision) return false;
-      this.#state = state;
-      this.#decide();
+      this.#advance(state);
       return false;
     };
     try {
@@ -84,25 +84,39 @@ export class WaitingCandidates {
     this.#watching = undefined;
   }
 
-  #decide(): void {
-    const { tickets, revision } = this.#state;
-    const present = new Set(tickets.map(({ createRevision }) => createRevision));
-    for (const createRevision of this.#waiters.keys())
-      if (createRevision <= revision && !present.has(createRevision)) this.#wake(createRevision, 'gone');
-    const [oldest] = tickets;
-    if (!oldest) return;
-    const first = this.#waiters.get(oldest.createRevision);
-    if (first) {
-      const yields = first.mayYield && isFirstOutOfTurn(tickets);
-      this.#wake(oldest.createRevision, yields ? { mine: oldest, oldest } : 'leads');
-    }
-    const mine = nextToYield(tickets, this.#leaseId);
-    if (mine && this.#waiters.get(mine.createRevision)?.mayYield)
-      this.#wake(mine.createRevision, { mine, oldest });
+  #advance(state: LineState): void {
+    const { revision, tickets, changes } = state;
+    if (revision <= this.#state.revision) return;
+    const events = changes && changes.since <= this.#state.revision ? changes.events : undefined;
+    this.#state = state;
+    // Removing tickets cannot disturb the order, so a change of leader needs no pass over the wait queue.
+    const staysSettled = this.#order.isSettled && events?.every(({ type }) => type === 'delete');
+    if (!staysSettled) this.#order = orderOf(tickets, this.#leaseId);
+    this.#decide(events ? events.map(({ kv }) => toText(kv.key)) : [...this.#waiters.keys()]);
   }
 
-  #wake(createRevision: bigint, verdict: Verdict): void {
-    this.#waiters.get(createRevision)?.resolve(verdict);
-    this.#waiters.delete(createRevision);
+  /** @param changed the keys of the tickets that may have disappeared */
+  #decide(changed: readonly string[]): void {
+    const { tickets, revision } = this.#state;
+    for (const key of changed) {
+      const created = this.#waiters.get(key)?.ticket.createRevision;
+      if (created && created <= revision && positionOf(tickets, key, created) < 0) this.#wake(key, 'gone');
+    }
+    const [oldest] = tickets;
+    if (!oldest) return;
+    const { isFirstOutOfTurn, nextToYield } = this.#order;
+    for (const mine of [isFirstOutOfTurn ? oldest : undefined, nextToYield])
+      if (mine && this.#waiterOf(mine)?.mayYield) this.#wake(toText(mine.key), { mine, oldest });
+    if (this.#waiterOf(oldest)) this.#wake(toText(oldest.key), 'leads');
+  }
+
+  #waiterOf({ key, createRevision }: KeyValue): Waiter | undefined {
+    const waiter = this.#waiters.get(toText(key));
+    return waiter?.ticket.createRevision === createRevision ? waiter : undefined;
+  }
+
+  #wake(key: string, verdict: Verdict): void {
+    this.#waiters.get(key)?.resolve(verdict);
+    this.#waiters.delete(key);
   }
 }

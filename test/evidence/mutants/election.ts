@@ -53,15 +53,15 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'a candidate leads because an earlier one has just yielded',
     file: 'src/election/waiting-candidates.ts',
-    find: 'first.mayYield && isFirstOutOfTurn(tickets)',
-    replace: 'false',
+    find: 'isFirstOutOfTurn ? oldest : undefined, ',
+    replace: '',
     test: 'first-out-of-turn',
   },
   {
     name: 'the target of a rejected transfer keeps its advantage',
     file: 'src/election/order.ts',
-    find: 'rank.joined < first.createRevision && precedes(rank, mine)',
-    replace: 'rank.joined < first.createRevision && rank.priority > mine.priority',
+    find: 'rank.joined < first.createRevision && precedes(rank, oldest)',
+    replace: 'rank.joined < first.createRevision && rank.priority > oldest.priority',
     test: 'rejected-transfer',
   },
   {
