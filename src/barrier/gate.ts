@@ -161,7 +161,8 @@ export class Gate {
     });
     if (!whileAlive) return commitExactlyOnceAcrossSessions(this.#connection, closing(0n), wait.signal);
     const session = await wait.race(this.#connection.session());
-    return commitExactlyOnce(session, closing(session.leaseId), wait.signal).catch((error: unknown) => {
+    const committing = commitExactlyOnce(session, closing(session.leaseId), wait.signal);
+    return this.#connection.track(committing).catch((error: unknown) => {
       if (isConclaveError(error, 'SESSION_LOST')) this.#connection.closing.throwIfAborted();
       throw error;
     });
