@@ -1,5 +1,5 @@
 import { toText } from '../base/bytes.js';
-import { NotFoundError, ResourceExhaustedError } from '../base/errors.js';
+import { isConclaveError, NotFoundError, ResourceExhaustedError } from '../base/errors.js';
 import type { Wait } from '../base/wait.js';
 import { untilLine } from '../hold/observe.js';
 import type { Line, LineState } from '../line/line.js';
@@ -89,14 +89,20 @@ async function confirm(leader: Ticket, target: KeyValue): Promise<boolean> {
     then: [put(key, withFields(target, { isSuccessor: true }), { ignoreLease: true })],
     else: [get(key)],
   } as const;
+  let mayBeInFlight = false;
   const attempt = async (): Promise<boolean> => {
     try {
       const response = await store.txn(marking, { timeoutMs, signal });
       return response.succeeded || isMarked(response.responses[0].kvs);
     } catch (error) {
-      if (!isSpaceExceeded(error)) throw error;
+      if (!isSpaceExceeded(error)) {
+        mayBeInFlight ||= isConclaveError(error, 'OUTCOME_UNKNOWN');
+        throw error;
+      }
       // etcd may apply the write that exceeds the quota, and still report an error.
       if (isMarked((await store.get(key, { timeoutMs, signal })).kvs)) return true;
+      // An earlier attempt could still be applied once there is space again.
+      if (mayBeInFlight) throw error;
       throw new ResourceExhaustedError('etcd is over its space quota: cannot confirm the transfer', {
         cause: error,
       });

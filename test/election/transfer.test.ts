@@ -436,6 +436,27 @@ describe('a transfer request', () => {
     c.stop.abort();
   });
 
+  // guarantees.md: atomic-transfer
+  it('does not fail over quota while its confirmation may still arrive #confirmation-outlasts-quota', async () => {
+    await using world = await World.open();
+    const { client, leadership } = await leader(world);
+    await candidate(world, 'b');
+    await candidate(world, 'c');
+    const key = await keyOf(world, 'c');
+    const fault = world.delayRequest(client, { method: 'txn', nth: 2, ms: 20_000, isSilent: true });
+    const transfer = outcome(leadership.transferTo(key));
+    await world.advance(100);
+    world.engine.noSpace = true;
+    await world.advance(15_000);
+
+    world.engine.noSpace = false;
+    await world.advance(15_000);
+
+    expect(fault.hasFired).toBe(true);
+    expect(await transfer).not.toBeInstanceOf(Error);
+    expect(await lineOf(world)).toEqual(['c', 'b']);
+  });
+
   it('does not restore the leader if it arrives after the resignation', async () => {
     await using world = await World.open();
     const { client, leadership } = await leader(world);

@@ -56,6 +56,7 @@ export const electionMutants: readonly Mutant[] = [
     find: 'isFirstOutOfTurn ? oldest : undefined, ',
     replace: '',
     test: 'first-out-of-turn',
+    simulation: { workload: 'succession', size: 'micro', seed: 26, rule: 'order' },
   },
   {
     name: 'the target of a rejected transfer keeps its advantage',
@@ -70,6 +71,21 @@ export const electionMutants: readonly Mutant[] = [
     find: "[compare.modRevision(key, '=', seen.mine.modRevision)]",
     replace: 'ticket.guards()',
     test: 'transfer-fences-yield',
+    simulation: { workload: 'succession', size: 'micro', seed: 25, rule: 'transfer' },
+  },
+  {
+    name: 'a yield whose response was lost does not find its new ticket',
+    file: 'src/election/yield-ticket.ts',
+    find: 'Ticket.fromReads(reads, request, [nextKey]) ?? ',
+    replace: '',
+    simulation: { workload: 'succession', size: 'micro', seed: 15, rule: 'I10' },
+  },
+  {
+    name: 'a yield that failed leaves its ticket in the wait queue',
+    file: 'src/election/yield-ticket.ts',
+    find: 'session.runInBackground(removeBoth(ticket, nextKey));',
+    replace: '',
+    simulation: { workload: 'succession', size: 'micro', seed: 20, rule: 'liveness' },
   },
   {
     name: 'no candidate yields to the transfer target',
@@ -105,6 +121,20 @@ export const electionMutants: readonly Mutant[] = [
     find: 'if (await confirming) return;',
     replace: 'if (await wait.race(confirming)) return;',
     test: 'confirmation-is-resolved',
+  },
+  {
+    name: 'a transfer rejects over quota while its confirmation is in flight',
+    file: 'src/election/transfer.ts',
+    find: 'if (mayBeInFlight) throw error;',
+    replace: '',
+    test: 'confirmation-outlasts-quota',
+  },
+  {
+    name: 'a confirmation is written to a ticket that has yielded',
+    file: 'src/election/transfer.ts',
+    find: ", compare.modRevision(key, '=', modRevision)]",
+    replace: ']',
+    simulation: { workload: 'succession', size: 'micro', seed: 2, rule: 'transfer' },
   },
   {
     name: 'a second transfer replaces the successor',
@@ -189,6 +219,7 @@ export const electionMutants: readonly Mutant[] = [
     find: 'if (this.#defersRelease && !this.ended.aborted) {',
     replace: 'if (false) {',
     test: 'resign-in-lead',
+    simulation: { workload: 'succession', size: 'micro', seed: 1, rule: 'overlap' },
   },
   {
     name: 'a transfer releases the leadership while its callback is running',
@@ -231,7 +262,7 @@ export const electionMutants: readonly Mutant[] = [
     find: 'isNext: target === tickets[1]',
     replace: 'isNext: true',
     test: 'election-49',
-    simulation: { workload: 'election', size: 'full', seed: 11, rule: 'I7' },
+    simulation: { workload: 'election', size: 'full', seed: 3, rule: 'I7' },
   },
   {
     name: 'a transfer does not check that its target is a candidate',
