@@ -64,8 +64,8 @@ export class BarrierEntry implements AsyncDisposable {
       note: undefined,
     });
     // The round tripped just before `close`, which may have stopped the session's dependents already.
-    const { closing } = arrival.connection;
-    if (closing.aborted) ticket.session.trackStop(this.#stop(closing.reason));
+    const closeReason: unknown = arrival.connection.closing.reason;
+    if (closeReason instanceof Error) ticket.session.trackStop(this.#stop(closeReason));
   }
 
   /**

@@ -13,7 +13,7 @@ const codeOf = (result: unknown): string => (result as { code?: string } | undef
 async function removeIn(world: World, barrier: string, part: string): Promise<void> {
   const [rest] = await keysBelow(world, barrier + part);
   expect(rest).toBeDefined();
-  await world.store.remove(part === '' ? prefix(barrier) : barrier + part + rest);
+  await world.store.remove(part === '' ? prefix(barrier) : barrier + part + rest!);
 }
 
 // guarantees.md: barrier-deleted

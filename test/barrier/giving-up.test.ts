@@ -79,14 +79,16 @@ async function interruptAt({ play, how, lagMs }: Scene, points: Points, nth: num
       told.push('passed');
       if (delayMs > 0) await world.sleep(who, 3 * delayMs);
     };
-    await play({ client: who, told, work, signal }).catch((error: { code: string }) => told.push(error.code));
+    await play({ client: who, told, work, signal }).catch((error: unknown) =>
+      told.push((error as { code: string }).code),
+    );
   };
-  let wasInterrupted = false;
+  const interruption = { hasHappened: false };
   const calling = watched(world, call(client, mine, -lagMs, stop.signal));
   void call(other, theirs, lagMs);
   points(world, client, nth, () => {
     if (calling.isIn) return;
-    wasInterrupted = true;
+    interruption.hasHappened = true;
     if (how === 'close') void client.close();
     else stop.abort({ code: 'CLOSED' });
   });
@@ -94,7 +96,7 @@ async function interruptAt({ play, how, lagMs }: Scene, points: Points, nth: num
   const told = `${mine.join()} | ${theirs.join()}`;
   await world.run(Promise.all([client.close(), other.close()]));
   expect(await keysBelow(world, 'conclave/')).toEqual([]);
-  return wasInterrupted ? told : undefined;
+  return interruption.hasHappened ? told : undefined;
 }
 
 describe.each(['close', 'abort'] as const)('%s at any point', (how) => {

@@ -42,6 +42,13 @@ export const barrierMutants: readonly Mutant[] = [
     test: 'barrier-outcome-deleted',
   },
   {
+    name: 'barrier: a deleted withdrawal key is not re-created',
+    file: 'src/barrier/arrival-decision.ts',
+    find: 'if (!barrier.withdrawal) return',
+    replace: 'if (!barrier.withdrawal && parties < 0) return',
+    test: 'barrier-quota-crash',
+  },
+  {
     name: 'barrier: an extra party waits instead of being rejected',
     file: 'src/barrier/arrival-decision.ts',
     find: 'if (isExclusive && position >= parties)',
@@ -152,7 +159,7 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: close does not stop a party that enters while it is in progress',
     file: 'src/barrier/barrier-entry.ts',
-    find: 'if (closing.aborted) ticket.session.trackStop(this.#stop(closing.reason));',
+    find: 'if (closeReason instanceof Error) ticket.session.trackStop(this.#stop(closeReason));',
     replace: '',
     test: 'barrier-15',
   },
