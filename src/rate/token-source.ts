@@ -12,9 +12,9 @@ export class TokenSource {
   readonly #connection: ClientContext;
   readonly #title: string;
   readonly #max: number;
-  readonly #attempts = new Batcher<number, boolean>(
-    async (batch) => void (await this.#serve(batch, Infinity)),
-  );
+  readonly #attempts = new Batcher<number, boolean>(async (batch) => {
+    await this.#serve(batch, Infinity);
+  });
 
   constructor(connection: ClientContext, rate: Rate, line: { prefix: string; title: string }) {
     this.supply = new TokenSupply(connection, rate, line);

@@ -8,7 +8,7 @@ it('runs the calls for one key in order, even if one fails and another aborts #c
   const [never, aborting] = [new Cancellation(), new Cancellation()];
   const started: string[] = [];
   const start = (name: string) => async (): Promise<void> => void started.push(name);
-  let fail = (_: Error): void => {};
+  let fail: (error: Error) => void = () => {};
   const first = order.run('key', never, () => new Promise((_, reject) => (fail = reject)));
   const second = order.run('key', aborting, start('second'));
   const third = order.run('key', never, start('third'));

@@ -8,7 +8,7 @@ const stateOf = (registry: Registry<object>, name: string): Promise<object> =>
 describe('a registry', () => {
   it('shares the state of a name until its last user ends, even with an error #registry-users', async () => {
     const registry = new Registry<object>();
-    let fail = (_: Error): void => {};
+    let fail: (error: Error) => void = () => {};
     const long = registry.use('a', create, () => new Promise((_, reject) => (fail = reject)));
     expect(await stateOf(registry, 'a')).toBe(await stateOf(registry, 'a'));
     expect(registry.size).toBe(1);

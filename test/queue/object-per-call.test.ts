@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Conclave, ConclaveError, Queue, RecipeQueue, StandardSchema } from '../../src/index.js';
+import type { Conclave, Queue, RecipeQueue, StandardSchema } from '../../src/index.js';
 import { toText } from '../../src/base/bytes.js';
 import { World } from '../../src/testing/index.js';
 
@@ -41,7 +41,9 @@ describe('concurrent calls on separate Queue objects', () => {
   }
 
   async function expectSameCost(call: Call): Promise<void> {
-    expect(await cost(call, (client) => client.queue<number>('q'))).toBe(await cost(call, (_, kept) => kept));
+    const requests = await cost(call, (client) => client.queue<number>('q'));
+    expect(requests).toBe(await cost(call, (_, kept) => kept));
+    expect(requests).toBeLessThan(calls);
   }
 
   it('share the requests that enqueue jobs and fill their group #shared-promotion', () =>
@@ -110,14 +112,14 @@ describe('calls that are not awaited', () => {
     await using world = await World.open();
     const client = await stage(world);
     world.partition(client, { refuses: true });
-    const codes: unknown[] = [];
+    const errors: unknown[] = [];
     for (const value of ['a', 'b', 'c'])
       void client
         .queue({ path: 'items' })
         .enqueue(value)
-        .catch(({ code }: ConclaveError) => codes.push(code));
+        .catch((error: unknown) => errors.push(error));
     await world.advance(6_000);
-    expect(codes).toEqual(['UNAVAILABLE', 'UNAVAILABLE', 'UNAVAILABLE']);
+    expect(errors).toMatchObject(Array.from({ length: 3 }, () => ({ code: 'UNAVAILABLE' })));
     world.heal(client);
   });
 
