@@ -125,7 +125,10 @@ async function runCandidate(
   const stop = new AbortController();
   const forget = whenAborted(desk.signal, () => stop.abort(stopped));
   const quit = async (): Promise<void> => {
-    if (!own) return stop.abort(stopped);
+    if (!own) {
+      stop.abort(stopped);
+      return;
+    }
     const drainTimeoutMs = chance(desk, 0.1) ? 0 : 60_000;
     await desk.call('close', name, { value }, () => own.close({ drainTimeoutMs }));
   };
