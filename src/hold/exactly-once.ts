@@ -8,7 +8,7 @@ import { fastBackoff, retry } from '../store/request/retry.js';
 import type { ClientContext } from './client-context.js';
 import { commitAndSettle, type SettledCommit } from '../session/commit-and-settle.js';
 import { readFinalValue } from '../session/read-final-value.js';
-import type { Receipt, Witness } from '../session/receipts.js';
+import { type Receipt, staleSlot, type Witness } from '../session/receipts.js';
 import type { Session } from '../session/session.js';
 
 export interface ExactlyOnceParts extends Pick<SettledCommit<unknown>, 'withTurn' | 'unordered'> {
@@ -59,7 +59,7 @@ export async function commitExactlyOnce(
   request: ExactlyOnceRequest,
   signal: AbortSignal,
 ): Promise<ExactlyOnceResult> {
-  return session.receipts.with((receipt) => {
+  return session.receipts.with<ExactlyOnceResult>((receipt) => {
     const currentParts = (): ExactlyOnceParts => {
       if (typeof request !== 'function') return request;
       // The transaction succeeds only if the session's epoch and the receipt's revision are unchanged, so
@@ -111,10 +111,10 @@ async function attempt(
   parts: ExactlyOnceParts,
   receipt: Receipt,
   signal: AbortSignal,
-): Promise<ExactlyOnceResult> {
+): Promise<ExactlyOnceResult | typeof staleSlot> {
   const { runtime } = session.options;
   signal.throwIfAborted();
-  return commitAndSettle<ExactlyOnceResult>(session, {
+  return commitAndSettle<ExactlyOnceResult | typeof staleSlot>(session, {
     probes: ['once.send', 'once.done'],
     if: [compare.modRevision(receipt.key, '=', receipt.modRevision), ...parts.if],
     then: [put(receipt.key, receipt.value, { lease: session.leaseId }), ...parts.then],
@@ -124,13 +124,16 @@ async function attempt(
     unordered: parts.unordered,
     done: ({ revision, responses }) => ({ isDone: true, revision, responses: responses.slice(1) }),
     doneBefore: ({ responses }) => resultFromReceipt(receipt, kvsOf(responses.slice(0, 1))[0]),
-    refused: ({ revision, responses }) => ({ isDone: false, revision, responses: responses.slice(1) }),
+    refused: ({ revision, responses }) =>
+      isUnchanged(receipt, kvsOf(responses.slice(0, 1))[0])
+        ? { isDone: false, revision, responses: responses.slice(1) }
+        : staleSlot,
     settle: async (error) => {
       if (isSpaceExceeded(error)) return settleOverQuota(session, receipt, error);
       // A caller that aborts still wants to know the outcome, so allow a grace period.
       const grace = { signal, graceMs: session.requestTimeoutMs };
       const kv = await withGrace(runtime, grace, (graceSignal) =>
-        settle(session, receipt.key, graceSignal),
+        settle(session, receipt, graceSignal),
       ).catch((why: unknown) => {
         throw stillUnknown(error, why);
       });
@@ -186,11 +189,26 @@ function resultFromReceipt({ value }: Receipt, kv: KeyValue | undefined): Exactl
   return { isDone: true, revision: kv.modRevision, responses: undefined };
 }
 
-/** Reads the receipt at a point where no earlier request can still be applied. */
-async function settle(session: Session, key: string, signal: AbortSignal): Promise<KeyValue | undefined> {
+function isUnchanged({ modRevision }: Receipt, kv: KeyValue | undefined): boolean {
+  return (kv?.modRevision ?? 0n) === modRevision;
+}
+
+/**
+ * Reads the receipt at a point where no earlier request can still be applied.
+ *
+ * @throws if the receipt was deleted, which may have happened after the transaction was applied
+ */
+async function settle(
+  session: Session,
+  receipt: Receipt,
+  signal: AbortSignal,
+): Promise<KeyValue | undefined> {
+  const { key } = receipt;
   try {
     const { results } = await raceSignal(session.epoch.fenceThenRead([get(key)]), signal);
-    return results[0]?.kvs[0];
+    const kv = results[0]?.kvs[0];
+    if (!kv && !isUnchanged(receipt, kv)) throw new Error(`its receipt ${key} was deleted`);
+    return kv;
   } catch (error) {
     if (!session.signal.aborted) throw error;
   }

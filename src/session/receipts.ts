@@ -1,5 +1,8 @@
 import { isConclaveError } from '../base/errors.js';
 
+/** Reports that a transaction was not applied because another client deleted or changed its receipt's key. */
+export const staleSlot: unique symbol = Symbol('stale slot');
+
 /**
  * Records whether a transaction was applied, even if its response was lost and other clients have overwritten
  * its writes.
@@ -23,19 +26,24 @@ export class Receipts {
   /**
    * Runs an operation with a receipt. A slot is reused once the outcome of its operation is known, so the
    * number of keys equals the peak number of concurrent operations.
+   *
+   * @param use returns `staleSlot` to abandon the slot and run again with another
    */
-  async with<R extends Settled>(use: (receipt: Receipt) => Promise<R>): Promise<R> {
+  async with<R extends Settled>(use: (receipt: Receipt) => Promise<R | typeof staleSlot>): Promise<R> {
     const slot = this.#idle.pop() ?? { key: `${this.#prefix}${++this.#slots}`, modRevision: 0n };
     try {
       const result = await use({ ...slot, value: String(++this.#operations) });
-      this.#idle.push(result.isDone ? { ...slot, modRevision: result.revision } : slot);
-      return result;
+      if (result !== staleSlot) {
+        this.#idle.push(result.isDone ? { ...slot, modRevision: result.revision } : slot);
+        return result;
+      }
     } catch (error) {
       // If the outcome is unknown, a duplicate request may still arrive and would overwrite the next receipt
       // in this slot.
       if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) this.#idle.push(slot);
       throw error;
     }
+    return this.with(use);
   }
 }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { compare, get, put } from '../../src/index.js';
+import { compare, get, prefix, put } from '../../src/index.js';
 import { ClientContext } from '../../src/hold/client-context.js';
 import { commitExactlyOnceAcrossSessions, type ExactlyOnceParts } from '../../src/hold/exactly-once.js';
 import type { Session } from '../../src/session/session.js';
@@ -77,6 +77,32 @@ describe('an exactly-once transaction', () => {
 
     expect(result).toMatchObject({ isDone: true, revision: await revisionOf(world, 'mark') });
     expect(result.responses).toMatchObject([{ kind: 'put' }, { kind: 'get', count: 1 }]);
+  });
+
+  it('is applied although an operator deleted the previous receipt #receipt-deleted', async () => {
+    await using world = await World.open();
+    await using at = await stage(world);
+    await commitExactlyOnceAcrossSessions(at.connection, { if: [], then: [put('other', 'x')] }, never);
+    await world.store.remove(prefix('conclave/did/'));
+
+    const result = await world.run(commitExactlyOnceAcrossSessions(at.connection, mark, never));
+
+    expect(result.isDone).toBe(true);
+    await expectOnce(world);
+  });
+
+  it('is not repeated if its response is lost and its receipt is deleted #receipt-deleted-in-flight', async () => {
+    await using world = await World.open();
+    await using at = await stage(world);
+    await commitExactlyOnceAcrossSessions(at.connection, { if: [], then: [put('other', 'x')] }, never);
+    world.dropReply(at.peer, { method: 'txn', where: isWork, isSilent: true });
+    const doing = outcome(commitExactlyOnceAcrossSessions(at.connection, mark, never));
+    await world.settle();
+
+    await world.store.remove(prefix('conclave/did/'));
+
+    expect(await world.run(doing)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    await expectOnce(world);
   });
 
   it('is not applied if its comparisons fail, and returns the responses of the else branch', async () => {

@@ -135,6 +135,20 @@ export const sessionMutants: readonly Mutant[] = [
     test: 'hold-1',
   },
   {
+    name: 'exactly once: a deleted receipt counts as a failed condition',
+    file: 'src/hold/exactly-once.ts',
+    find: 'isUnchanged(receipt, kvsOf(responses.slice(0, 1))[0])',
+    replace: 'isUnchanged(receipt, undefined) || receipt.modRevision > 0n',
+    test: 'receipt-deleted',
+  },
+  {
+    name: 'exactly once: a deleted receipt proves that the transaction was not applied',
+    file: 'src/hold/exactly-once.ts',
+    find: '!kv && !isUnchanged(receipt, kv)',
+    replace: 'kv === null',
+    test: 'receipt-deleted-in-flight',
+  },
+  {
     name: 'exactly once: a receipt slot is reused after an unknown outcome',
     file: 'src/session/receipts.ts',
     find: "if (!isConclaveError(error, 'OUTCOME_UNKNOWN')) this",

@@ -1,0 +1,78 @@
+import { whenAborted } from '../../src/base/when-aborted.js';
+import type { Hold } from '../../src/hold/hold.js';
+import type { Row, Turn } from './row.js';
+import type { Client, Scene } from './scene.js';
+
+/** One run of a row's `use`. */
+export interface Participant {
+  readonly controller: AbortController;
+  /** Resolves when `use` settles, and never rejects. */
+  readonly settled: Promise<void>;
+  isPending: boolean;
+  hasWorked: boolean;
+  /** The hold under which the participant is working. */
+  hold?: Hold | undefined;
+  error?: unknown;
+}
+
+/** The participants of one scene. Their work lasts until `finishWork`. */
+export class Cast {
+  readonly #scene: Scene;
+  readonly #row: Row;
+  readonly #parties: number;
+  readonly #finished = new AbortController();
+  #started = 0;
+
+  constructor(scene: Scene, row: Row, parties: number) {
+    this.#scene = scene;
+    this.#row = row;
+    this.#parties = parties;
+  }
+
+  /** Starts a participant with a new object, by default on a new client. */
+  start({ conclave }: Client = this.#scene.client()): Participant {
+    return this.run((turn) => this.#row.use(this.#row.create(conclave, this.#parties), turn));
+  }
+
+  run(use: (turn: Turn) => Promise<unknown>): Participant {
+    const controller = new AbortController();
+    const work = async (hold?: Hold): Promise<void> => {
+      Object.assign(participant, { hasWorked: true, hold });
+      await aborted(AbortSignal.any([this.#finished.signal, ...(hold ? [hold.signal] : [])]));
+      participant.hold = undefined;
+    };
+    const turn = { id: this.#started++, signal: controller.signal, work };
+    const settled = Promise.resolve(turn)
+      .then(use)
+      .then(
+        () => void Object.assign(participant, { isPending: false }),
+        (error: unknown) => void Object.assign(participant, { isPending: false, error }),
+      );
+    const participant: Participant = { controller, settled, isPending: true, hasWorked: false };
+    return participant;
+  }
+
+  finishWork(): void {
+    this.#finished.abort();
+  }
+
+  /** Waits for the participants, and throws the first error among them. */
+  async succeed(what: string, participants: readonly Participant[]): Promise<void> {
+    await this.#scene.until(what, Promise.all(participants.map(({ settled }) => settled)));
+    const cause = participants.find(({ error }) => error !== undefined)?.error;
+    if (cause instanceof Error) throw new Error(`${what} failed with ${String(cause)}`, { cause });
+  }
+
+  /** Checks that the primitive still works for a full set of new participants on this client. */
+  async proceed(client: Client): Promise<void> {
+    this.finishWork();
+    await this.succeed(
+      'the next use',
+      Array.from({ length: this.#parties }, () => this.start(client)),
+    );
+  }
+}
+
+export function aborted(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => void whenAborted(signal, resolve));
+}
