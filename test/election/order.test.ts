@@ -82,6 +82,7 @@ describe('candidates with equal priority', () => {
     expect(await lineUp(scene.election)).toEqual(['leader', 'w2', 'high', 'w1']);
 
     await leadership.resign();
+    world.compact(); // it misses the states in which it was still waiting
     world.heal(slow);
     await world.advance(5_000);
 
@@ -141,13 +142,17 @@ describe('a transfer', () => {
     await using world = await World.open();
     const [scene, leadership] = await Scene.open(world);
     await scene.join('first');
-    const slow = await scene.join('second');
-    await scene.join('target');
-    world.lagWatches(slow, 1_000);
+    world.lagWatches(await scene.join('second'), 1_000);
+    const target = await scene.join('target');
+    world.partition(target);
 
     const transfer = leadership.transferTo(await scene.keyOf('target'), { timeoutMs: 100 });
     await expect(world.run(transfer)).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
     await leadership.resign();
+    await world.advance(1_500);
+    expect(await lineUp(scene.election)).toEqual(['target', 'first', 'second']);
+    world.compact();
+    world.heal(target);
     await world.advance(10_000);
 
     expect(scene.leaders).toEqual(['first', 'second', 'target']);
@@ -231,10 +236,11 @@ describe('a transfer', () => {
       await using world = await World.open();
       const scene = new Scene(world, await world.client());
       const stop = new AbortController();
-      let transfer: unknown = 'not finished';
+      let isTransferred = false;
       const work = async (leadership: Leadership): Promise<void> => {
         while (!leadership.signal.aborted) await world.sleep(scene.client, 10);
-        transfer = await leadership.transferTo(await scene.keyOf('target'));
+        await leadership.transferTo(await scene.keyOf('target'));
+        isTransferred = true;
       };
       const leading = outcome(scene.election.lead(work, { signal: stop.signal }));
       await world.settle();
@@ -246,7 +252,7 @@ describe('a transfer', () => {
       await world.run(leading);
       await world.advance(100);
 
-      expect(transfer).toBeUndefined();
+      expect(isTransferred).toBe(true);
       expect(scene.leaders).toEqual(['target', 'first']);
     },
   );
