@@ -112,7 +112,7 @@ export const barrierMutants: readonly Mutant[] = [
     find: 'this.connection.closed.throwIfAborted();',
     replace: 'this.connection.closing.throwIfAborted();',
     test: 'barrier-sweep',
-    simulation: { workload: 'barrier', size: 'micro', seed: 1, rule: 'I6' },
+    simulation: { workload: 'barrier', size: 'micro', seed: 35, rule: 'I6' },
   },
   {
     name: 'barrier: a callback starts after close has returned',
@@ -183,7 +183,7 @@ export const barrierMutants: readonly Mutant[] = [
     find: 'await this.#giveUp(taking, wait);',
     replace: 'undefined;',
     test: 'barrier-last-closes',
-    simulation: { workload: 'double-barrier', size: 'micro', seed: 1, rule: 'I6' },
+    simulation: { workload: 'double-barrier', size: 'micro', seed: 20, rule: 'I6' },
   },
   {
     name: 'barrier: a party that stops waiting to leave breaks a complete round',
