@@ -77,7 +77,7 @@ describe('candidates with equal priority', () => {
     const [scene, leadership] = await Scene.open(world);
     await scene.join('w1');
     const slow = await scene.join('w2');
-    world.partition(slow);
+    world.partition(slow, { refuses: true });
     await scene.join('high', 1);
     expect(await lineUp(scene.election)).toEqual(['leader', 'w2', 'high', 'w1']);
 
@@ -144,7 +144,7 @@ describe('a transfer', () => {
     await scene.join('first');
     world.lagWatches(await scene.join('second'), 1_000);
     const target = await scene.join('target');
-    world.partition(target);
+    world.partition(target, { refuses: true });
 
     const transfer = leadership.transferTo(await scene.keyOf('target'), { timeoutMs: 100 });
     await expect(world.run(transfer)).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
