@@ -27,7 +27,7 @@ async function costOf(count: number, crowd: Crowd): Promise<{ keys: number; stat
     return response;
   }) satisfies typeof execute;
   const until = Reflect.get(LineView.prototype, 'until');
-  using _ = vi.spyOn(LineView.prototype, 'until').mockImplementation(function (
+  const spy = vi.spyOn(LineView.prototype, 'until').mockImplementation(function (
     this: LineView,
     base,
     predicate,
@@ -36,6 +36,7 @@ async function costOf(count: number, crowd: Crowd): Promise<{ keys: number; stat
     return until.call(this, base, (state) => ++cost.states > 0 && predicate(state), signal);
   });
   await world.run(crowd(client, count, world));
+  spy.mockRestore();
   return cost;
 }
 
