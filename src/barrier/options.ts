@@ -6,7 +6,7 @@ export interface BarrierOptions {
   readonly parties: number;
 }
 
-/** The number of parties is limited because every waiting party is notified of every arrival. */
+/** The number of parties is limited because every waiting process is notified of every arrival. */
 const maxParties = 1_000;
 
 /** @throws TypeError, RangeError */

@@ -225,7 +225,7 @@ describe('a round', () => {
     await expectClean(world, [b, c]);
   });
 
-  it('ignores a view that is older than a response #barrier-7', async () => {
+  it('ignores a view that is older than a response', async () => {
     await using world = await World.open();
     const [a, b, c] = await three(world);
     const stop = new AbortController();

@@ -46,7 +46,7 @@ describe.each(fates)('a request %s', (_, strike) => {
     await expectClean(world, all);
   });
 
-  it('lets all parties leave if it is the proposal, and does not affect a later round', async () => {
+  it('lets all parties leave if it is the proposal, and does not affect a later round #barrier-late-proposal', async () => {
     await using world = await World.open();
     const all = await inside(world, 3);
     const [a, b, c] = all as [(typeof all)[0], (typeof all)[0], (typeof all)[0]];

@@ -146,6 +146,32 @@ describe('parties in a single process', () => {
     expect(await last).toMatchObject({ index: 2 });
   });
 
+  it('ignore watch events that a response has overtaken #barrier-7', async () => {
+    await using world = await World.open();
+    const client = await opened(world, ttlMs);
+    const other = await opened(world, ttlMs);
+    const wait = (party: Conclave, signal?: AbortSignal): Promise<unknown> =>
+      outcome(party.cyclicBarrier('b', { parties: 3 }).wait({ signal }));
+    const stop = new AbortController();
+    const first = wait(client);
+    await world.settle();
+    world.onProbe('barrier.propose', () => world.latency(other, { requestMs: 1_000 }), { client: other });
+    const gaveUp = all(2, () => wait(other, stop.signal));
+    await world.advance(10);
+    world.latency(other, {});
+    world.lagWatches(client, 500);
+    stop.abort('enough');
+    await world.advance(50);
+
+    // The client's proposal fails and lists this ticket. The events from before the ticket arrive later.
+    const second = wait(client);
+    await world.advance(2_000);
+
+    expect(await gaveUp).toEqual(['enough', 'enough']);
+    const rounds = await world.run(Promise.all([first, second, wait(other)]));
+    expect(rounds).toMatchObject([{ index: 0 }, { index: 1 }, { index: 2 }]);
+  });
+
   it('leave a double barrier in a few requests #barrier-shared-requests', async () => {
     await using world = await World.open();
     const client = await opened(world, ttlMs);

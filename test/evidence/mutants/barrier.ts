@@ -353,7 +353,7 @@ export const barrierMutants: readonly Mutant[] = [
     file: 'src/barrier/proposer.ts',
     find: 'if: [senderExists, ...proposal.if]',
     replace: 'if: [...proposal.if]',
-    test: 'barrier-1',
+    test: 'barrier-late-proposal',
     simulation: { workload: 'barrier', size: 'micro', seed: 36, rule: 'I6' },
   },
   {
