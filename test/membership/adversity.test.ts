@@ -266,7 +266,7 @@ describe('shards', () => {
     await fewer.stop();
   });
 
-  it('are not acquired from a plan for a different shard count #membership-11', async () => {
+  it('are not acquired from a plan for a different shard count', async () => {
     const member = await one.group('g').join('', { id: 'a' });
     const more = new Worker(one, { shards: 12, member });
     await world.advance(1_000);

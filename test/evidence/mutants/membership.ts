@@ -144,12 +144,14 @@ export const membershipMutants: readonly Mutant[] = [
     file: 'src/membership/plan.ts',
     find: 'return stored?.owners.length === shards ? stored : undefined;',
     replace: 'return stored;',
-    also: {
-      file: 'src/membership/plan-watch.ts',
-      find: ' && shardCountOf(plan) === shards',
-      replace: '',
-    },
-    test: 'membership-11',
+    test: 'recount-waits',
+  },
+  {
+    name: 'shards: a plan for a different shard count confirms the count',
+    file: 'src/membership/plan-watch.ts',
+    find: ' && shardCountOf(plan) === shards',
+    replace: '',
+    test: 'recount-stale-plan',
   },
   {
     name: 'shards: a worker is rejected because of another worker with a wrong shard count',
@@ -261,8 +263,8 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'shards: a planner that is deposed during a write fails the run',
     file: 'src/membership/planner.ts',
-    find: 'if (!succeeded) throw tryAgain;',
-    replace: "if (!succeeded) throw signal.aborted ? new Error('conflict') : tryAgain;",
+    find: 'shouldRetry: isRetryable',
+    replace: 'shouldRetry: (error) => !signal.aborted && isRetryable(error)',
     test: 'planner-deposed',
   },
   {
