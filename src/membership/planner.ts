@@ -4,8 +4,7 @@ import { withOwnSignal } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { type TicketSpec, ticketSpec } from '../line/ticket-spec.js';
 import type { Hold } from '../hold/hold.js';
-import type { LineState } from '../line/line.js';
-import { readRange } from '../store/read/mirror.js';
+import { type LineState, unread } from '../line/line.js';
 import { noOlderTicket, type Rule } from '../line/rules.js';
 import { contentOf } from '../line/ticket-value.js';
 import { compare, put } from '../store/model/operations.js';
@@ -53,24 +52,22 @@ export function candidateSpec(layout: ShardsLayout, id: string): TicketSpec {
  * Assigns shards to members for as long as this process is the leader. Plans again when the members change,
  * and when another client deletes or overwrites the plan.
  */
-export async function plan(
-  connection: ClientContext,
-  layout: ShardsLayout,
-  { signal, guard }: PlannerHold,
-): Promise<void> {
+export async function plan(connection: ClientContext, layout: ShardsLayout, hold: Hold): Promise<void> {
   const { candidates, shards } = layout;
-  const { revision, kvs } = await readRange(connection.store, candidates.range, { signal });
-  let state = candidates.stateOf(revision, kvs);
+  const { signal } = hold;
+  // The shared view saves each successive planner in a process from listing all candidates again. A state in
+  // which this planner is the oldest candidate is newer than any that an earlier planner saw while it led.
+  let state = unread;
+  const isOldest = (now: LineState): boolean => {
+    state = now;
+    return now.tickets[0]?.createRevision === hold.fencingToken;
+  };
+  await connection.views.view(candidates).until(state, isOldest, signal);
   const plans = new PlanWatch(connection, layout);
   let last: Assignment = [];
   while (true) {
     const members = membersIn(state, shards);
-    const { assignment, modRevision } = await writePlan(
-      connection,
-      layout,
-      { members, last },
-      { signal, guard },
-    );
+    const { assignment, modRevision } = await writePlan(connection, layout, { members, last }, hold);
     last = assignment;
     await sleep(connection.runtime, minIntervalMs, { signal });
     const hasChanged = (now: LineState): boolean => {
@@ -86,8 +83,6 @@ export async function plan(
     );
   }
 }
-
-type PlannerHold = Pick<Hold, 'signal' | 'guard'>;
 
 interface PlanInputs {
   readonly members: readonly string[];
@@ -109,8 +104,9 @@ async function writePlan(
   { store, runtime }: ClientContext,
   layout: ShardsLayout,
   { members, last }: PlanInputs,
-  { signal, guard }: PlannerHold,
+  hold: Hold,
 ): Promise<StoredPlan> {
+  const { signal } = hold;
   const { planKey, shards } = layout;
   const attempt = async (): Promise<StoredPlan> => {
     const [stored] = (await store.get(planKey, { signal })).kvs;
@@ -124,7 +120,7 @@ async function writePlan(
     const released = isFirst ? [await untilOtherCountsRelease(store, layout, { planned, signal })] : [];
     const { succeeded, header } = await store.txn(
       {
-        if: [...guard(), compare.modRevision(planKey, '=', modRevision), ...released],
+        if: [...hold.guard(), compare.modRevision(planKey, '=', modRevision), ...released],
         then: [put(planKey, text)],
       },
       { signal },

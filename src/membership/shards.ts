@@ -212,7 +212,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
         title,
         acquire: (acquireSignal) =>
           acquirer.acquire(spec, { signal: acquireSignal }, (grant) => new Hold(grant)),
-        work: (hold) => plan(connection, this.#layout, { signal: hold.signal, guard: () => hold.guard() }),
+        work: (hold) => plan(connection, this.#layout, hold),
         isFinal: (error) => error instanceof ShardCountMismatchError,
       },
       { signal },

@@ -194,7 +194,7 @@ describe('rows that the queue rejects', () => {
       { id: 52, value: 52, options: { id: 'a', replace: true } as never },
     ];
     shop.insert(53);
-    await shop.relay((client) => ({ queue: client.queue('mails', { schema: z.number() }) as never }));
+    await shop.relay((client) => ({ queue: client.queue('mails', { schema: z.number() }) }));
     expect(await shop.sentAfter(2_000)).toEqual([53]);
     shop.rows[0] = { id: 1, value: 1 };
     expect(await shop.sentAfter(500)).toEqual([1]);

@@ -186,7 +186,7 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'shards: a stale plan overwrites a newer one',
     file: 'src/membership/planner.ts',
-    find: "if: [...guard(), compare.modRevision(planKey, '=', modRevision), ...released],",
+    find: "if: [...hold.guard(), compare.modRevision(planKey, '=', modRevision), ...released],",
     replace: 'if: [],',
     test: 'membership-9',
   },
