@@ -39,7 +39,8 @@ export type Config<T = unknown> = LiveValue<OutputOf<T>, InputOf<T>>;
  * - By default, `set` never overwrites a change that this object has not seen. `set` and `update` write at
  *   most once, even if responses are lost.
  * - The writes of one Conclave to one key are applied in call order, even if they are not awaited or use
- *   different objects. Only a write that rejected with `OutcomeUnknownError` may be applied later.
+ *   different objects. A write that rejected with `OutcomeUnknownError` may be applied later, and the writes
+ *   inside an `update` callback are ordered only among themselves.
  *
  * Not guaranteed: that all processes switch to a new value at the same time. Each process learns of a change
  * through its own watch.

@@ -1,3 +1,4 @@
+import { CallOrder } from '../base/call-order.js';
 import { ConflictError } from '../base/errors.js';
 import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
 import { CallbackContext } from '../hold/callback-context.js';
@@ -41,8 +42,11 @@ interface Commit {
   readonly found: KeyValue | undefined;
 }
 
-/** The keys whose `update` callbacks enclose the running code. */
-const updating = new CallbackContext<{ readonly connection: ClientContext; readonly key: string }>();
+/**
+ * Orders the writes that an `update` callback makes. They must not wait for any write outside the callback,
+ * because that write may be queued behind this update, or behind another update that waits for this one.
+ */
+const nestedOrders = new CallbackContext<CallOrder>();
 
 /**
  * Writes configuration values. Each write is applied at most once and, by default, never overwrites a change
@@ -112,7 +116,7 @@ export class ConfigWriter {
       const { signal } = wait;
       const attempt = async (): Promise<bigint> => {
         const kv = await this.#read(key, signal);
-        const text = await this.#asCallback(key, () => wait.race(next(kv)));
+        const text = await withOwnCallOrder(() => wait.race(next(kv)));
         const guard = [compare.modRevision(key, '=', kv?.modRevision ?? 0n)];
         const { isDone, revision } = await this.#withTimeout('update', (request) => {
           request.abortOn(signal);
@@ -128,31 +132,14 @@ export class ConfigWriter {
     });
   }
 
-  /**
-   * Runs `write` after the earlier writes to the key. A write from inside an `update` callback for the same
-   * key runs immediately, because that update may be waiting for it.
-   */
+  /** Runs `write` after the earlier writes to the key. */
   #inCallOrder<T>(key: string, wait: Wait, write: () => Promise<T>): Promise<T> {
-    const connection = this.#connection;
-    if (updating.around().some((outer) => outer.connection === connection && outer.key === key))
-      return write();
+    const callOrder = nestedOrders.around().at(-1) ?? this.#connection.callOrder;
     wait.waitReason = '; an earlier write to this key has not finished';
-    return connection.callOrder.run(key, wait.ended, () => {
+    return callOrder.run(key, wait.ended, () => {
       wait.waitReason = '';
       return write();
     });
-  }
-
-  async #asCallback<T>(key: string, callback: () => Promise<T>): Promise<T> {
-    let current: { connection: ClientContext; key: string } | undefined = {
-      connection: this.#connection,
-      key,
-    };
-    try {
-      return await updating.run(() => current, callback);
-    } finally {
-      current = undefined;
-    }
   }
 
   #withTimeout<T>(verb: string, work: (wait: Wait) => Promise<T>): Promise<T> {
@@ -227,5 +214,14 @@ export class ConfigWriter {
     if (ifRevision !== undefined) return `expected revision ${ifRevision}`;
     if (this.#watcher.lastState) return 'the key has changed since this object last saw it';
     return 'this object has not read the key yet. Call ready() first, or pass ifRevision or force';
+  }
+}
+
+async function withOwnCallOrder<T>(callback: () => Promise<T>): Promise<T> {
+  let callOrder: CallOrder | undefined = new CallOrder();
+  try {
+    return await nestedOrders.run(() => callOrder, callback);
+  } finally {
+    callOrder = undefined;
   }
 }

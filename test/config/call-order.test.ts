@@ -108,4 +108,27 @@ describe('writes to one key', () => {
     await world.run(updating);
     expect(await stored()).toBe('"1u"');
   });
+
+  it('do not deadlock if two update callbacks each update the key of the other', async () => {
+    const append = (name: string, inside?: string): Promise<unknown> => {
+      let isFirstAttempt = true;
+      return client.config<string>(name, { fallback: '' }).update(async (value) => {
+        if (inside && isFirstAttempt) await append(inside);
+        isFirstAttempt = false;
+        return `${value}u`;
+      });
+    };
+    await world.run(Promise.all([append('a', 'b'), append('b', 'a')]));
+    expect([await stored('a'), await stored('b')]).toEqual(['"uu"', '"uu"']);
+  });
+
+  it('keep their order inside an update callback', async () => {
+    const updating = client.config<string>('other', { fallback: '' }).update(async (value) => {
+      world.dropRequest(client, { method: 'txn' });
+      await Promise.all([writes.set(), writes.update()]);
+      return value;
+    });
+    await world.run(updating);
+    expect(await stored()).toBe('"1u"');
+  });
 });

@@ -108,19 +108,32 @@ describe('calls that are not awaited', () => {
     expect([await queue().dequeue(), await queue().dequeue()].map(toText)).toEqual(['a', 'b']);
   });
 
-  it('fail together if etcd is unavailable for a Go-compatible queue #recipe-backlog', async () => {
+  it.each<[string, (client: Conclave) => Promise<unknown>]>([
+    ['enqueue on a Go-compatible queue', (client) => client.queue({ path: 'items' }).enqueue('a')],
+    ['change', (client) => client.queue('q').change('job', { value: 1 })],
+    ['schedule', (client) => client.queue('q').schedule('s', { everyMs: 60_000 }, 1)],
+    ['unschedule', (client) => client.queue('q').unschedule('s')],
+    ['scheduleAll', (client) => client.queue('q').scheduleAll('app', [])],
+  ])('fail together if etcd is unavailable: %s #write-backlog', async (_, call) => {
     await using world = await World.open();
     const client = await stage(world);
     world.partition(client, { refuses: true });
     const errors: unknown[] = [];
-    for (const value of ['a', 'b', 'c'])
-      void client
-        .queue({ path: 'items' })
-        .enqueue(value)
-        .catch((error: unknown) => errors.push(error));
+    for (let i = 0; i < 3; i++) call(client).catch((error: unknown) => errors.push(error));
     await world.advance(6_000);
     expect(errors).toMatchObject(Array.from({ length: 3 }, () => ({ code: 'UNAVAILABLE' })));
     world.heal(client);
+  });
+
+  it('reject at close, even if a validation never settles #change-at-close', async () => {
+    await using world = await World.open();
+    const client = await stage(world);
+    const stuck = client.queue('q', { schema: schemaOf(() => new Promise(() => {})) });
+    const errors: unknown[] = [];
+    for (const queue of [stuck, client.queue('q')])
+      queue.change('job', { value: 1 }).catch((error: unknown) => errors.push(error));
+    await world.run(client.close());
+    expect(errors).toMatchObject([{ code: 'CLOSED' }, { code: 'CLOSED' }]);
   });
 
   it('create and delete a schedule in call order #schedule-order', async () => {

@@ -1,8 +1,8 @@
 import { type Bytes, toBytes } from '../../base/bytes.js';
 import type { Wait, WaitOptions } from '../../base/wait.js';
 import type { ClientContext } from '../../hold/client-context.js';
+import { writeInOrder } from '../../hold/write-in-order.js';
 import { compare, put } from '../../store/model/operations.js';
-import { enqueueInOrder } from './enqueue-in-order.js';
 import { RecipeItems } from './recipe-items.js';
 import { itemName, itemPrefix } from './recipe-keys.js';
 
@@ -66,7 +66,8 @@ export class RecipeQueue {
       const isFree = compare.createRevision(key, '=', 0n);
       return this.#items.commitOnce({ if: [isFree], then: [put(key, bytes)] }, signal);
     };
-    return enqueueInOrder(this.#connection, this.#prefix, () => this.#items.add(attempt));
+    // Items are ordered by revision, so they cannot share a transaction.
+    return writeInOrder(this.#connection, this.#prefix, () => this.#items.add(attempt));
   }
 
   /**

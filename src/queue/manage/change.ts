@@ -1,12 +1,12 @@
 import { checkOptions } from '../../base/wait.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
+import { writeValidatedInOrder } from '../../hold/write-in-order.js';
 import type { QueueContext } from '../model/context.js';
 import { locate } from '../model/locate.js';
 import { isWaiting } from '../model/location.js';
 import { type CheckedQueueOptions, checkEnqueueOptions, type EnqueueOptions } from '../model/options.js';
 import { maxValueBytes, snapshotValue } from '../model/prepare-job.js';
 import { rewriteWaiting } from '../model/rewrite.js';
-import { writeInOrder } from '../model/write-in-order.js';
 
 /** The properties of a waiting job that `Queue.change` can update. Omitted properties are kept. */
 export interface JobChange<Input = unknown> extends Pick<EnqueueOptions, 'runAt' | 'delayMs'> {
@@ -38,7 +38,7 @@ export async function changeJob(
   const validating = Promise.resolve(
     value === undefined ? undefined : snapshotValue(options, value, maxValueBytes, `${what}: value`),
   );
-  return writeInOrder(connection, { key, validating }, (snapshot) => {
+  return writeValidatedInOrder(connection, { key, validating }, (snapshot) => {
     const update = {
       ...(snapshot && { value: snapshot.value }),
       ...(priority !== undefined && { priority }),

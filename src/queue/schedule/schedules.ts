@@ -2,11 +2,11 @@ import { encodeName } from '../../base/keys.js';
 import { checkOptions } from '../../base/wait.js';
 import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import { commitExactlyOnceAcrossSessions, removeExactlyOnce } from '../../hold/exactly-once.js';
+import { writeInOrder, writeValidatedInOrder } from '../../hold/write-in-order.js';
 import { compare, prefix, put } from '../../store/model/operations.js';
 import { calendarOf, checkTiming, type Timing } from './calendar.js';
 import { snapshotValue } from '../model/prepare-job.js';
 import { type Backoff, encode } from '../model/records.js';
-import { writeInOrder } from '../model/write-in-order.js';
 import { type CheckedQueueOptions, checkEnqueueOptions } from '../model/options.js';
 import {
   type CatchUp,
@@ -81,14 +81,16 @@ export class Schedules {
     const { connection, layout } = this.#context;
     const key = layout.schedule(name);
     const validating = this.#definition(name, timing, value, options);
-    return writeInOrder(connection, { key, validating }, (definition) => this.#put(name, definition));
+    return writeValidatedInOrder(connection, { key, validating }, (definition) =>
+      this.#put(name, definition),
+    );
   }
 
   /** Replaces a set of schedules. Validates all definitions before any I/O. */
   async putSet(set: string, schedules: readonly NewSchedule<unknown>[]): Promise<readonly Schedule[]> {
     const { connection, layout } = this.#context;
     const validating = this.#definitions(set, schedules);
-    return writeInOrder(connection, { key: layout.schedules, validating }, async (definitions) => {
+    return writeValidatedInOrder(connection, { key: layout.schedules, validating }, async (definitions) => {
       const stored: Schedule[] = [];
       for (const [name, definition] of definitions) stored.push(await this.#put(name, definition));
       for (const schedule of await this.list())
@@ -147,7 +149,7 @@ export class Schedules {
   async remove(name: string): Promise<boolean> {
     const { connection, layout } = this.#context;
     const key = layout.schedule(name); // validates the name before any I/O
-    return connection.callOrder.run(key, connection.closing, () =>
+    return writeInOrder(connection, key, () =>
       this.#withStoreTimeout('unschedule', async (signal) => {
         const { kvs } = await connection.store.get(key, { signal });
         return kvs[0] ? removeExactlyOnce(connection, kvs[0], signal) : false;

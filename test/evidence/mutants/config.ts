@@ -84,8 +84,8 @@ export const configMutants: readonly Mutant[] = [
   {
     name: 'config: writes to one key are not ordered',
     file: 'src/config/writer.ts',
-    find: 'return connection.callOrder.run(key,',
-    replace: 'return connection.callOrder.run(key + String(connection.runtime.id()),',
+    find: 'return callOrder.run(key,',
+    replace: 'return callOrder.run(key + String(this.#connection.runtime.id()),',
     test: 'config-order',
   },
   {
@@ -98,8 +98,8 @@ export const configMutants: readonly Mutant[] = [
   {
     name: 'config: a write inside an update callback waits for that update',
     file: 'src/config/writer.ts',
-    find: 'outer.connection === connection && outer.key === key',
-    replace: 'outer.key !== key',
+    find: 'nestedOrders.around().at(-1) ?? ',
+    replace: '',
     test: 'config-nested',
   },
   {

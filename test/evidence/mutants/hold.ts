@@ -240,8 +240,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'exactly once: a failed comparison is not reported',
     file: 'src/hold/exactly-once.ts',
-    find: 'refused: ({ revision, responses }) => ({ isDone: false, revision, responses: responses.slice(1) }),',
-    replace: 'refused: () => undefined,',
+    find: '? { isDone: false, revision, responses: responses.slice(1) }',
+    replace: '? undefined',
     test: 'lock-121',
   },
   {
