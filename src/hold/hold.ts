@@ -14,6 +14,13 @@ import type { TicketMessages } from '../session/ticket-messages.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { type ContextGrant, heldInContext } from './callback-context.js';
 
+interface CallbackOptions {
+  /** Signals the callback to stop when it aborts. */
+  readonly ending?: AbortSignal;
+  /** Makes `release` only signal the callback to stop. The hold is released when the callback returns. */
+  readonly defersRelease?: boolean;
+}
+
 /**
  * A handle to an acquired lock, semaphore permit, leadership or job. It carries the fencing token, aborts
  * `signal` if ownership is lost, and is released with `release()` or `await using`.
@@ -194,11 +201,11 @@ export class Hold implements AsyncDisposable {
    * Runs `work` under the hold, then releases it. Always waits for `work` to finish.
    *
    * @internal
-   * @param ending signals the callback to stop when it aborts. With this parameter, `release` does the same.
    * @throws the error thrown by `work`; HoldLostError if `work` succeeded but the hold was lost before it
    *   finished
    */
-  async runAndRelease<T>(work: (hold: this) => T | Promise<T>, ending?: AbortSignal): Promise<T> {
+  async runAndRelease<T>(work: (hold: this) => T | Promise<T>, options: CallbackOptions = {}): Promise<T> {
+    const { ending, defersRelease = false } = options;
     const forget = ending && whenAborted(ending, () => this.requestStop(ending.reason));
     // The hold was lost or signaled to stop before the callback started.
     if (this.#stopped.aborted) {
@@ -206,7 +213,7 @@ export class Hold implements AsyncDisposable {
       await this[Symbol.asyncDispose]();
       throw this.signal.reason;
     }
-    this.#defersRelease = ending !== undefined;
+    this.#defersRelease = defersRelease;
     const body = heldInContext.run(
       () => this.#latest().#granted(),
       () => toPromise(() => within(this.#activity, () => work(this))),

@@ -119,7 +119,7 @@ async function runWhileHeld<H extends Hold>(
   let outcome: HoldOutcome = 'done';
   const callback = (): unknown => inOwnContext(() => work(hold));
   const finished = connection
-    .runCallback(() => hold.runAndRelease(callback, signal))
+    .runCallback(() => hold.runAndRelease(callback, { ending: signal, defersRelease: true }))
     .catch((error: unknown) => {
       outcome = isCausedByStop(error, hold) ? 'lost' : { error };
     });

@@ -322,16 +322,19 @@ export class Delivery<T = unknown> extends Hold {
     });
     const { runtime } = this.grant.ticket.session.options;
     let trouble: Trouble | undefined;
-    await this.runAndRelease(async () => {
-      const running = this.#run(handler, ending);
-      const grace = { signal: this.#unwanted, graceMs };
-      try {
-        trouble = await raceWithGrace(runtime, running, grace);
-      } catch {
-        this.#decision.decide('cancel', { kind: 'cancelled' }); // the handler keeps running without its job
-      }
-      onHandled();
-    }, ending);
+    await this.runAndRelease(
+      async () => {
+        const running = this.#run(handler, ending);
+        const grace = { signal: this.#unwanted, graceMs };
+        try {
+          trouble = await raceWithGrace(runtime, running, grace);
+        } catch {
+          this.#decision.decide('cancel', { kind: 'cancelled' }); // the handler keeps running without its job
+        }
+        onHandled();
+      },
+      { ending },
+    );
     return this.#timeoutError ? { error: this.#timeoutError, hasFailed: true } : trouble;
   }
 

@@ -224,7 +224,7 @@ export const electionMutants: readonly Mutant[] = [
   {
     name: 'a transfer releases the leadership while its callback is running',
     file: 'src/hold/hold.ts',
-    find: 'this.#defersRelease = ending !== undefined;',
+    find: 'this.#defersRelease = defersRelease;',
     replace: '',
     test: 'election-53',
   },

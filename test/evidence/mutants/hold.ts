@@ -618,8 +618,8 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'close does not wait for a callback that has lost its leadership',
     file: 'src/hold/whenever-held.ts',
-    find: 'connection\n    .runCallback(() => hold.runAndRelease(callback, signal))',
-    replace: 'hold.runAndRelease(callback, signal)',
+    find: 'connection\n    .runCallback(() => hold.runAndRelease(callback, { ending: signal, defersRelease: true }))',
+    replace: 'hold.runAndRelease(callback, { ending: signal, defersRelease: true })',
     test: 'election-22',
   },
   {
