@@ -52,7 +52,7 @@ export class LatchReader {
   }
 
   /**
-   * Waits until the latch has `count` arrivals or its generation changes, whichever comes first after `known`.
+   * Waits for the first state after `known` in which the latch has `count` arrivals or another generation.
    *
    * The view reports an opening without delay, but may skip revisions. Arrivals only accumulate, so a skip
    * can hide an opening only together with a reset, and the last revision before that reset reveals it.

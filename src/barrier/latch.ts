@@ -54,8 +54,8 @@ const latchWaits = perConnection<SharedWaits<LatchState>>();
  * - Once open, the latch is open for all processes until `reset`. An arrival at one latch never counts toward
  *   the next latch with the same name. An `arrive` that is in flight during a `reset` may count toward either
  *   the old latch or the new one, unless both were called on one Conclave, which applies them in call order.
- * - A waiter passes if the latch was open at any etcd revision since its call, even if it has been reset,
- *   unless etcd compacted that revision before the waiter could see it.
+ * - A waiter passes if the latch was open at any etcd revision since `wait` read it, even if it has been
+ *   reset, unless etcd compacted that revision before the waiter could see it.
  *
  * Arrivals are not attached to a lease, so a worker can exit after it arrives. The latch stays in etcd until
  * `reset`.

@@ -13,7 +13,7 @@ const registries = new WeakMap<Session, Registry<WaitingCandidates>>();
 /** Returns how the candidates of an election wait for leadership. */
 export function candidateAdmission(line: Line, { mayYield }: { readonly mayYield: boolean }): Admission {
   return async (ticket, wait) => {
-    if (ticket.entries[0]?.isFirst) return 'admitted';
+    // Being first is not enough, because the ticket may be first out of turn.
     const { session, request } = ticket;
     const registry = registries.get(session) ?? new Registry<WaitingCandidates>();
     registries.set(session, registry);

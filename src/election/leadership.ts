@@ -6,6 +6,7 @@ import type { Grant } from '../hold/grant.js';
 import { Hold } from '../hold/hold.js';
 import type { Line } from '../line/line.js';
 import { TicketWriter } from '../line/ticket-writer.js';
+import { retry } from '../store/request/retry.js';
 import { type Candidacy, checkValue, namedFormat } from './candidacy.js';
 import { candidateId } from './order.js';
 import { appointSuccessor } from './transfer.js';
@@ -35,7 +36,7 @@ export class Leadership extends Hold {
     this.#rewriter = new TicketWriter(grant.ticket);
   }
 
-  /** The value that this process most recently passed to `campaign` or `proclaim`, unless that call failed. */
+  /** The value most recently passed to `campaign` or `proclaim`, unless that call failed. */
   get value(): string {
     return this.#pendingValues.at(-1) ?? this.#value;
   }
@@ -75,9 +76,12 @@ export class Leadership extends Hold {
    * callback and then resolves; the leader resigns when the callback returns. A callback that was already
    * asked to stop can still transfer leadership. Concurrent calls run in call order.
    *
-   * If the call resolves, the target is the next leader, unless it leaves the election or has crashed. If the
-   * call rejects, this process remains the leader and the candidates return to their previous order. The
-   * exception is `HoldLostError` or `ClosedError`, after which the target may or may not be next.
+   * If the call resolves, the target is the next leader, unless it leaves the election or runs an older
+   * release. If the target has just crashed, there is no working leader for up to its session TTL.
+   *
+   * If the call rejects, this process remains the leader and the candidates return to their previous order.
+   * The exceptions are `HoldLostError`, `ClosedError` and `AuthError`, after which the target may or may not
+   * be next.
    *
    * If a candidate ahead of the target does not yield, because it crashed or is another kind of client, the
    * transfer waits until that candidate's lease expires. `timeoutMs` and `signal` do not interrupt the final
@@ -121,7 +125,7 @@ export class Leadership extends Hold {
       throw new ConflictError(
         `${ticket.title}: cannot transfer to ${key}, because leadership was already transferred to ${this.#successor}`,
       );
-    const request = (target: string | undefined): Promise<void> => {
+    const request = (target: string): Promise<void> => {
       this.#transferTo = target;
       return this.#write();
     };
@@ -133,9 +137,17 @@ export class Leadership extends Hold {
       await appointSuccessor({ ticket, line: this.#line, request, gone }, key, wait);
       this.#successor = candidateId(key);
     } catch (error) {
-      if (this.#transferTo !== undefined) ticket.session.runInBackground(request(undefined).catch(() => {}));
+      if (this.#transferTo !== undefined) ticket.session.runInBackground(this.#withdraw());
       throw this.ended.aborted ? this.ended.reason : error;
     }
+  }
+
+  /** Withdraws the transfer request. Retries until the leadership ends, even over quota. Never rejects. */
+  async #withdraw(): Promise<void> {
+    this.#transferTo = undefined;
+    const { runtime } = this.grant.ticket.session.options;
+    const untilEnded = { signal: this.ended, shouldRetry: () => true };
+    await retry(runtime, () => this.#write(), untilEnded).catch(() => {});
   }
 
   /** Rewrites the ticket, in call order. @param value @default the value does not change */

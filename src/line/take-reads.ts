@@ -112,9 +112,9 @@ const shortRead: ReadStrategy = {
 };
 
 /**
- * Like `shortRead`, for a ticket that can get a long wait queue from the client's view. If every ticket listed
- * it, 1,000 tickets of one process would read 500,000 keys. It also reads the ticket itself, because the wait
- * queue may have rejected it.
+ * Like `shortRead`, for a ticket that can get a long wait queue from the client's view. If every ticket
+ * listed it, 1,000 tickets of one process would read 500,000 keys. It also reads the ticket itself, because
+ * the wait queue may have rejected it.
  */
 const sharedRead: ReadStrategy = {
   ...shortRead,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Conclave, Election, Leadership } from '../../src/index.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
-import { lineUp, outcome } from './fixture.js';
+import { isTake, lineUp, outcome } from './fixture.js';
 
 const isYield = ({ then }: RequestTo<'txn'>): boolean =>
   then.some(({ kind }) => kind === 'remove') && then.some(({ kind }) => kind === 'put');
@@ -85,6 +85,22 @@ describe('candidates with equal priority', () => {
     world.compact(); // it misses the states in which it was still waiting
     world.heal(slow);
     await world.advance(5_000);
+
+    expect(scene.leaders).toEqual(['high', 'w1', 'w2']);
+  });
+
+  // guarantees.md: candidate-order
+  it('lead in order if one of them is first by the time it finds its ticket #found-out-of-turn', async () => {
+    await using world = await World.open();
+    const [scene, leadership] = await Scene.open(world);
+    const client = await scene.join('w1');
+    world.dropReply(client, { method: 'txn', where: isTake, isSilent: true });
+    await scene.join('w2', 0, client);
+    await scene.join('high', 1);
+    expect(await lineUp(scene.election)).toEqual(['leader', 'w2', 'high', 'w1']);
+
+    await leadership.resign();
+    await world.advance(10_000);
 
     expect(scene.leaders).toEqual(['high', 'w1', 'w2']);
   });

@@ -374,6 +374,24 @@ describe('transferTo', () => {
     expect(await wishOf(world)).toBeUndefined();
   });
 
+  // guarantees.md: election-quota
+  it('withdraws the transfer request once etcd is back under quota #withdrawal-outlasts-quota', async () => {
+    await using world = await World.open();
+    const { leadership } = await leader(world);
+    world.partition((await candidate(world, 'b')).client);
+    await candidate(world, 'c');
+    const transferring = outcome(leadership.transferTo(await keyOf(world, 'c'), { timeoutMs: 1_000 }));
+    await world.advance(500);
+    world.engine.noSpace = true;
+    await world.advance(1_000);
+    expect(await transferring).toBeInstanceOf(WaitTimeoutError);
+
+    world.engine.noSpace = false;
+    await world.advance(2_000);
+
+    expect(await wishOf(world)).toBeUndefined();
+  });
+
   it('starts the second of two transfers after the first has failed #election-52', async () => {
     await using world = await World.open();
     const { leadership } = await leader(world);

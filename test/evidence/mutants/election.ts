@@ -59,6 +59,13 @@ export const electionMutants: readonly Mutant[] = [
     simulation: { workload: 'succession', size: 'micro', seed: 26, rule: 'order' },
   },
   {
+    name: 'a candidate whose response was lost leads because it finds its ticket first',
+    file: 'src/election/admission.ts',
+    find: 'const { session, request } = ticket;',
+    replace: "if (ticket.entries[0]?.isFirst) return 'admitted';\n    const { session, request } = ticket;",
+    test: 'found-out-of-turn',
+  },
+  {
     name: 'the target of a rejected transfer keeps its advantage',
     file: 'src/election/order.ts',
     find: 'rank.joined < first.createRevision && precedes(rank, oldest)',
@@ -234,6 +241,13 @@ export const electionMutants: readonly Mutant[] = [
     find: 'if (this.#transferTo !== undefined) ticket',
     replace: 'if (false) ticket',
     test: 'election-46',
+  },
+  {
+    name: 'a transfer request that could not be withdrawn over quota remains',
+    file: 'src/election/leadership.ts',
+    find: 'shouldRetry: () => true',
+    replace: 'shouldRetry: () => false',
+    test: 'withdrawal-outlasts-quota',
   },
   {
     name: 'concurrent transfers overlap',

@@ -19,6 +19,7 @@ const uses: Readonly<Record<string, (client: Conclave, count: number) => unknown
     client.multiLock(names(count), { lockDelayMs: 1_000 }).tryAcquire(),
   'barrier-parties': (client, count) => client.cyclicBarrier('b', { parties: count }),
   'group-shards': (client, count) => client.group('g').shards(count).inspect(),
+  'candidate-bytes': (client, count) => client.election('e').campaign(json(count)),
   'member-bytes': (client, count) => client.group('g').join(json(count)),
   'job-bytes': (client, count) => client.queue('q').enqueue(json(count)),
   'schedule-bytes': (client, count) => client.queue('s').schedule('n', hourly, json(count)),
