@@ -8,7 +8,7 @@ import { leaveLine } from '../line/remove-ticket.js';
 import { type NotTaken, takeTicketIf } from '../line/take.js';
 import { Ticket } from '../line/ticket.js';
 import type { Dependent } from '../session/session-monitor.js';
-import { compare, prefix, remove, txn } from '../store/model/operations.js';
+import { compare, type Compare, type Op, prefix, remove, txn } from '../store/model/operations.js';
 import type { Arrival, TrippedArrival } from './arrival.js';
 import type { TrippedRound } from './arrival-decision.js';
 import { type BackgroundCleanup, withBackgroundCleanup } from './background-cleanup.js';
@@ -203,16 +203,23 @@ export class BarrierEntry implements AsyncDisposable {
     const { connection, keys } = this.#arrival;
     const { round } = this;
     const isBarrierEmpty = compare.createRevision(prefix(keys.arrivals), '=', 0n);
+    const areAllYounger = compare.createRevision(prefix(keys.arrivals), '>', round); // fails if there are none
     return new BarrierLine(connection, keys, {
       ticketPrefix: keys.departures(round),
       isUnordered: true,
       decision: new DepartureDecision(keys, this.#entered),
-      opsToLeave: (ticketKey, line, barrier) => {
-        // Once no party of the round is inside, this outcome is never read again.
-        const haveAllLeft = barrier?.tickets.countUpTo(round) === 0;
-        const isUnneeded = [...line.isOnly(ticketKey), ...(haveAllLeft ? [] : [isBarrierEmpty])];
-        const outcome = txn({ if: isUnneeded, then: [remove(keys.departureOutcome(round))] });
-        return [outcome, removeAllIf(keys, [isBarrierEmpty])];
+      opsToLeave: (ticketKey, line) => {
+        // Once no party of the round is inside or leaving, this outcome is never read again.
+        const removeOutcomeIf = (noneIsInside: Compare): Op =>
+          txn({
+            if: [noneIsInside, ...line.isOnly(ticketKey)],
+            then: [remove(keys.departureOutcome(round))],
+          });
+        return [
+          removeOutcomeIf(isBarrierEmpty),
+          removeOutcomeIf(areAllYounger),
+          removeAllIf(keys, [isBarrierEmpty]),
+        ];
       },
     });
   }

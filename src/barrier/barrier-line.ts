@@ -9,7 +9,6 @@ import type { TicketFields } from '../line/ticket-value.js';
 import type { Session } from '../session/session.js';
 import type { Op } from '../store/model/operations.js';
 import type { BarrierKeys } from './barrier-keys.js';
-import type { BarrierState } from './barrier-state.js';
 import type { Decision } from './decision.js';
 import { LocalParties } from './local-parties.js';
 import { TicketRemover } from './ticket-remover.js';
@@ -21,12 +20,8 @@ export interface BarrierLineSpec<Result> extends Pick<LineSpec, 'opsToEnter'> {
   readonly decision: Decision<Result>;
   /** See `TicketRequest`. @default false */
   readonly isUnordered?: boolean;
-  /**
-   * Returns the operations to commit together with the deletion of a ticket.
-   *
-   * @param barrier the last observed state, if it is not older than the ticket
-   */
-  readonly opsToLeave: (ticketKey: string, line: Line, barrier: BarrierState | undefined) => readonly Op[];
+  /** Returns the operations to commit together with the deletion of a ticket. */
+  readonly opsToLeave: (ticketKey: string, line: Line) => readonly Op[];
 }
 
 interface Group {
@@ -125,7 +120,7 @@ export class BarrierLine<Result> {
     const barrier = seen && this.#ticket && seen.revision >= this.#ticket.createRevision ? seen : undefined;
     return [
       ...(barrier ? unneededKeys(this.#keys, barrier, ticketKey) : []),
-      ...this.#spec.opsToLeave(ticketKey, this.#line, barrier),
+      ...this.#spec.opsToLeave(ticketKey, this.#line),
     ];
   }
 }

@@ -137,6 +137,7 @@ describe.each(fates)('a withdrawal %s', (_, strike) => {
     const next = b.wait();
     await world.advance(30_000);
     expect(await keysBelow(world, cyclicAt('b'))).toEqual([expect.stringMatching(/^in/), 'left']);
+    expect((await world.store.get(`${cyclicAt('b')}left`)).kvs).toMatchObject([{ version: 1n }]);
     await world.run(Promise.all([next, a.wait(), c.wait()]));
     await expectClean(world, [a, b, c]);
   });

@@ -155,6 +155,21 @@ describe('a party that stops waiting to leave', () => {
     await world.run(Promise.all([a.close(), mine.leave(), leaving]));
   });
 
+  it('deletes the outcome even if a party of the next round has arrived #barrier-leave-cleanup', async () => {
+    await using world = await World.open();
+    const { a, b, mine, theirs } = await inside(world);
+    const next = theirs
+      .leave()
+      .then(() => outcome(b.doubleBarrier('b', { parties: 2 }).enter({ timeoutMs: 1_000 })));
+    await world.settle();
+    world.latency(a, { requestMs: 100 });
+
+    await world.run(mine.leave({ signal: AbortSignal.abort() }));
+
+    expect(await world.run(next)).toMatchObject({ code: 'WAIT_TIMEOUT' });
+    expect(await keysBelow(world, doubleAt('b'))).toEqual([]);
+  });
+
   it('accepts an outcome that is written while its own is in flight #barrier-leave-once', async () => {
     await using world = await World.open();
     const { a, mine, theirs } = await inside(world);

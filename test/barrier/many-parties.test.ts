@@ -155,10 +155,9 @@ describe('parties in a single process', () => {
     const stop = new AbortController();
     const first = wait(client);
     await world.settle();
-    world.onProbe('barrier.propose', () => world.latency(other, { requestMs: 1_000 }), { client: other });
+    world.delayRequest(other, { method: 'txn', where: isProposal, ms: 1_000, isSilent: true });
     const gaveUp = all(2, () => wait(other, stop.signal));
     await world.advance(10);
-    world.latency(other, {});
     world.lagWatches(client, 500);
     stop.abort('enough');
     await world.advance(50);

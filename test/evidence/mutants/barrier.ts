@@ -224,10 +224,17 @@ export const barrierMutants: readonly Mutant[] = [
   {
     name: 'barrier: the departure outcome is deleted before all parties have left',
     file: 'src/barrier/barrier-entry.ts',
-    find: 'const haveAllLeft = barrier?.tickets.countUpTo(round) === 0;',
-    replace: 'const haveAllLeft = barrier !== undefined;',
+    find: "prefix(keys.arrivals), '>', round)",
+    replace: "prefix(keys.arrivals), '>', 0n)",
     test: 'barrier-13',
     simulation: { workload: 'double-barrier', size: 'micro', seed: 1, rule: 'I6' },
+  },
+  {
+    name: 'barrier: the departure outcome remains if a party of the next round has arrived',
+    file: 'src/barrier/barrier-entry.ts',
+    find: 'removeOutcomeIf(areAllYounger),',
+    replace: '',
+    test: 'barrier-leave-cleanup',
   },
   {
     name: 'barrier: every party in a process reads the whole wait queue',
