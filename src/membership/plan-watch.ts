@@ -58,7 +58,7 @@ export class PlanWatch {
    *
    * @throws the reason of `hold.signal`; ClosedError; AuthError
    */
-  async confirmCount({ fencingToken, signal }: Hold): Promise<void> {
+  async confirmCount({ fencingToken, signal }: Pick<Hold, 'fencingToken' | 'signal'>): Promise<void> {
     const { runtime, views } = this.#connection;
     const { planKey, shards } = this.#layout;
     const read = async (): Promise<bigint> => {

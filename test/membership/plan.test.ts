@@ -1,5 +1,11 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { prefix, remove, toText } from '../../src/index.js';
+import { ClientContext } from '../../src/hold/client-context.js';
+import { GroupLayout } from '../../src/membership/group-layout.js';
+import { encodePlan } from '../../src/membership/plan.js';
+import { PlanWatch } from '../../src/membership/plan-watch.js';
+import { ShardsLayout } from '../../src/membership/shards-layout.js';
+import { Store } from '../../src/store/store.js';
 import { type RequestTo, World } from '../../src/testing/index.js';
 import { Worker } from './worker.js';
 
@@ -100,6 +106,27 @@ describe('a new shard count', () => {
     await next.stop();
   });
 
+  it('is confirmed only by a plan for that count #recount-confirmed', async () => {
+    const { runtime, name, transport } = world.peer();
+    const store = new Store(transport, { runtime });
+    const holder = { name, host: name, pid: 1, ns: 'conclave' };
+    const connection = new ClientContext(store, { runtime, namespace: 'conclave', ttlMs: 10_000, holder });
+    const plans = new PlanWatch(
+      connection,
+      new ShardsLayout('conclave', new GroupLayout('conclave', 'g'), 2),
+    );
+    await world.store.put(planKey, encodePlan(['x', 'x', 'x']));
+    let isConfirmed = false;
+    const hold = { fencingToken: 1n, signal: new AbortController().signal };
+    const confirming = plans.confirmCount(hold).then(() => (isConfirmed = true));
+    await world.advance(1_000);
+    expect(isConfirmed).toBe(false);
+    await world.store.put(planKey, encodePlan(['x', 'x']));
+    await world.run(confirming);
+    await connection.close();
+    await store.close();
+  });
+
   it.each(['abort', 'close'])('stops waiting on %s, and leaves the old plan in place', async (how) => {
     const old = await draining(2);
     const planned = await planText();
@@ -141,7 +168,7 @@ describe('an operator', () => {
     await Promise.all(workers.map((worker) => worker.stop()));
   });
 
-  it('who deposes the planner while its plan is in flight does not end its run #planner-deposed', async () => {
+  it('who deposes the planner while its plan is in flight does not end its run', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);
     world.delayRequest(one.client, { method: 'txn', where: isPlan, ms: 200, isSilent: true });

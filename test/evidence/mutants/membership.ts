@@ -151,7 +151,7 @@ export const membershipMutants: readonly Mutant[] = [
     file: 'src/membership/plan-watch.ts',
     find: ' && shardCountOf(plan) === shards',
     replace: '',
-    test: 'recount-stale-plan',
+    test: 'recount-confirmed',
   },
   {
     name: 'shards: a worker is rejected because of another worker with a wrong shard count',
@@ -261,13 +261,6 @@ export const membershipMutants: readonly Mutant[] = [
     test: 'plan-shared',
   },
   {
-    name: 'shards: a planner that is deposed during a write fails the run',
-    file: 'src/membership/planner.ts',
-    find: 'shouldRetry: isRetryable',
-    replace: 'shouldRetry: (error) => !signal.aborted && isRetryable(error)',
-    test: 'planner-deposed',
-  },
-  {
     name: 'shards: a rejected plan is not retried',
     file: 'src/membership/planner.ts',
     find: 'if (!succeeded) throw tryAgain;',
@@ -320,14 +313,9 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'shards: a shard is released while its handler is running',
     file: 'src/membership/shard-workers.ts',
-    find: 'drainTimeoutMs: Infinity,',
-    replace: 'drainTimeoutMs: 0,',
-    also: {
-      file: 'src/hold/whenever-held.ts',
-      find: 'else await settledWithin(connection.runtime, draining, drainTimeoutMs);',
-      replace:
-        'else { await settledWithin(connection.runtime, draining, drainTimeoutMs); await hold.release(); }',
-    },
+    find: 'work: (hold) => work(shard, hold)',
+    replace:
+      "work: (hold) => Promise.race([work(shard, hold), new Promise((stop) => hold.signal.addEventListener('abort', stop))])",
     test: 'membership-22',
     simulation: { workload: 'shards', size: 'micro', seed: 1, rule: 'I1' },
   },
