@@ -25,7 +25,7 @@ export const barrierMutants: readonly Mutant[] = [
       find: 'if (!last || (isExclusive && barrier.insideCount() > 0)) return undefined;',
       replace: 'if (!last) return undefined;',
     },
-    simulation: { workload: 'double-barrier', size: 'micro', seed: 85, rule: 'I6' },
+    simulation: { workload: 'double-barrier', size: 'micro', seed: 64, rule: 'I6' },
   },
   {
     name: 'barrier: parties that disagree on the party count wait for each other',
@@ -61,7 +61,7 @@ export const barrierMutants: readonly Mutant[] = [
     find: 'vanished.length <= withdrawals',
     replace: 'vanished.length === 0',
     test: 'barrier-8',
-    simulation: { workload: 'barrier', size: 'micro', seed: 3, rule: 'I6' },
+    simulation: { workload: 'barrier', size: 'micro', seed: 1, rule: 'I6' },
   },
   {
     name: 'barrier: a crash is not detected after another party withdraws',
@@ -75,7 +75,7 @@ export const barrierMutants: readonly Mutant[] = [
     file: 'src/barrier/arrival-decision.ts',
     find: 'if (dead) {',
     replace: 'if (dead && !tickets.find(dead)) tickets.add(dead);\n    if (dead && parties < 0) {',
-    simulation: { workload: 'barrier', size: 'micro', seed: 173, rule: 'I6' },
+    simulation: { workload: 'barrier', size: 'micro', seed: 5, rule: 'I6' },
   },
   {
     name: 'barrier: a round trips with one party too few',
@@ -96,7 +96,7 @@ export const barrierMutants: readonly Mutant[] = [
     file: 'src/barrier/arrival-decision.ts',
     find: "compare.modRevision(keys.outcomes(), '<', revision + 1n),",
     replace: '',
-    simulation: { workload: 'barrier', size: 'micro', seed: 36, rule: 'I6' },
+    simulation: { workload: 'barrier', size: 'micro', seed: 34, rule: 'I6' },
   },
   {
     name: 'barrier: a round trips even though a party has withdrawn',
@@ -104,7 +104,7 @@ export const barrierMutants: readonly Mutant[] = [
     find: "compare.modRevision(keys.withdrawal, '=', withdrawal?.modRevision ?? 0n),",
     replace: '',
     test: 'barrier-6',
-    simulation: { workload: 'barrier', size: 'micro', seed: 119, rule: 'I6' },
+    simulation: { workload: 'barrier', size: 'micro', seed: 108, rule: 'I6' },
   },
   {
     name: 'barrier: a party that closes after the trip is rejected while the others pass',
@@ -227,7 +227,7 @@ export const barrierMutants: readonly Mutant[] = [
     find: "prefix(keys.arrivals), '>', round)",
     replace: "prefix(keys.arrivals), '>', 0n)",
     test: 'barrier-13',
-    simulation: { workload: 'double-barrier', size: 'micro', seed: 1, rule: 'I6' },
+    simulation: { workload: 'double-barrier', size: 'micro', seed: 3, rule: 'I6' },
   },
   {
     name: 'barrier: the departure outcome remains if a party of the next round has arrived',
@@ -361,7 +361,7 @@ export const barrierMutants: readonly Mutant[] = [
     find: 'if: [senderExists, ...proposal.if]',
     replace: 'if: [...proposal.if]',
     test: 'barrier-late-proposal',
-    simulation: { workload: 'barrier', size: 'micro', seed: 36, rule: 'I6' },
+    simulation: { workload: 'double-barrier', size: 'micro', seed: 108, rule: 'I6' },
   },
   {
     name: 'barrier: parties leave a double barrier before all are ready to leave',
@@ -382,7 +382,7 @@ export const barrierMutants: readonly Mutant[] = [
     file: 'src/barrier/departure-decision.ts',
     find: "if: [compare.createRevision(key, '=', 0n)],",
     replace: 'if: [],',
-    simulation: { workload: 'double-barrier', size: 'micro', seed: 14, rule: 'I6' },
+    simulation: { workload: 'double-barrier', size: 'micro', seed: 8, rule: 'I6' },
   },
   {
     name: 'gate: a neighboring key blocks the gate',
@@ -606,6 +606,6 @@ export const barrierMutants: readonly Mutant[] = [
     file: 'src/base/keys.ts',
     find: '|left$)/,',
     replace: ')/,',
-    simulation: { workload: 'barrier', size: 'micro', seed: 10, rule: 'error' },
+    simulation: { workload: 'barrier', size: 'micro', seed: 21, rule: 'error' },
   },
 ];
