@@ -47,6 +47,9 @@ export function toJsonText(value: unknown): string {
   return text;
 }
 
+/** etcd's default request limit of 1.5 MiB, minus room for the rest of the transaction. */
+const maxTextBytes = 1_570_000;
+
 /**
  * Checks the size of a string that is stored inside a JSON document, such as the value in a ticket.
  *
@@ -54,9 +57,9 @@ export function toJsonText(value: unknown): string {
  */
 export function checkTextSize(text: string, what: string): void {
   const bytes = Buffer.byteLength(JSON.stringify(text));
-  if (bytes <= maxJsonBytes) return;
+  if (bytes <= maxTextBytes) return;
   throw new RangeError(
-    `${what} is ${bytes} bytes of JSON, which exceeds the limit of ${maxJsonBytes}. Store large data elsewhere and pass a reference to it`,
+    `${what} is ${bytes} bytes of JSON, which exceeds the limit of ${maxTextBytes}. Store large data elsewhere and pass a reference to it`,
   );
 }
 

@@ -77,7 +77,7 @@ export class Group<T = StandardSchema<string>> {
    * until that member is gone. After a crash and restart, that happens when the old lease expires.
    *
    * @throws InvalidValueError if the schema rejects the value; TypeError, RangeError for invalid arguments,
-   *   such as a value of more than 900,000 bytes. In these cases no request is sent
+   *   such as a value of more than 1,570,000 bytes. In these cases no request is sent
    * @throws WaitTimeoutError, which identifies the member that has the id; the signal's reason;
    *   SessionLostError; ClosedError; AuthError; ResourceExhaustedError if etcd is over quota
    */

@@ -37,7 +37,7 @@ function lowerRequestLimit(): void {
 it('a value above the size limit is rejected before any request #member-size', async () => {
   const sent = world.calls(client).length;
   // Escaping doubles the size of these.
-  const quotes = '"'.repeat(450_000);
+  const quotes = '"'.repeat(800_000);
   const validate = (value: unknown): { value: unknown } => ({ value });
   const typed = client.group('typed', { schema: { '~standard': { version: 1, vendor: 'test', validate } } });
   for (const call of [member.update(quotes), client.group('g').join(quotes), typed.join(quotes)].map(outcome))
