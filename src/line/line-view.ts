@@ -1,4 +1,5 @@
 import type { Signal } from '../base/cancellation.js';
+import { ConcurrencyLimit } from '../base/concurrency-limit.js';
 import { CompactedError, type ConclaveError, FutureRevisionError, UnavailableError } from '../base/errors.js';
 import { ReadBatcher } from '../store/read/read-batcher.js';
 import { isUnavailable, retry } from '../store/request/retry.js';
@@ -250,12 +251,20 @@ export class LineView implements Resyncable {
 }
 
 /**
+ * Each ordered ticket needs its own request. Without a limit, the responses for 1,000 tickets arrive together
+ * and block the event loop.
+ */
+const maxTakesInFlight = 32;
+
+/**
  * The watches of one client: on single tickets, and on whole wait queues for as long as they have a local
  * waiter.
  */
 export class LineViews {
   readonly resync: PeriodicResync;
   readonly reads: ReadBatcher;
+  /** Limits the in-flight takes, by the prefix of their wait queue. */
+  readonly takes: ConcurrencyLimit = new ConcurrencyLimit(maxTakesInFlight);
   readonly #store: Store;
   readonly #views = new Map<string, LineView>();
   /** The wait queues that an in-flight take is listing. */

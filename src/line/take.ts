@@ -52,10 +52,15 @@ export type NotTaken = ReturnType<typeof statesOf>;
  * @returns the state of the wait queues if the conditions fail. No ticket was created in that case, and no
  *   duplicate request can create one later.
  */
-export async function takeTicketIf(
-  request: TicketRequest,
-  options: ConditionalTake,
-): Promise<Ticket | NotTaken> {
+export function takeTicketIf(request: TicketRequest, options: ConditionalTake): Promise<Ticket | NotTaken> {
+  const { lines, spec, isUnordered, views } = request;
+  const [line] = lines;
+  // Unordered tickets share transactions, and the waiters for an exclusive lock queue within the process.
+  if (!line || isUnordered || spec.watches === 'predecessor') return takeWithRetries(request, options);
+  return views.takes.run(line.prefix, options.signal, () => takeWithRetries(request, options));
+}
+
+async function takeWithRetries(request: TicketRequest, options: ConditionalTake): Promise<Ticket | NotTaken> {
   const { session, lines } = request;
   const line = namePoolOf(lines);
   const name = session.nextTicketName(request.title, line);

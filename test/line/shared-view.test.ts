@@ -85,6 +85,29 @@ describe('the cost per participant in one process is constant', () => {
   });
 });
 
+describe('100 tickets for one wait queue', () => {
+  it('are created 32 at a time, in call order, except those whose calls abort #line-takes-in-flight', async () => {
+    await using world = await World.open();
+    const client = await opened(world);
+    const read = (signal?: AbortSignal) => client.rwLock('r').read.acquire({ signal });
+    const stop = new AbortController();
+    world.latency(client, { responseMs: 100 });
+    const holds = times(50, read);
+    const aborted = outcome(read(stop.signal));
+    holds.push(...times(49, read));
+
+    await world.advance(50);
+    stop.abort('enough');
+    expect(await aborted).toBe('enough');
+    const observer = await world.client();
+    expect((await observer.store.get(prefix('conclave/rwlock/r/'))).count).toBe(32);
+
+    const tokens = (await world.run(Promise.all(holds))).map(({ fencingToken }) => Number(fencingToken));
+    expect(tokens).toEqual(tokens.toSorted((a, b) => a - b));
+    await world.run(holdTogether(holds));
+  });
+});
+
 describe('a ticket that leaves a long wait queue to the view', () => {
   it('is rejected if the semaphore has another limit #line-shared-rejection', async () => {
     await using world = await World.open();

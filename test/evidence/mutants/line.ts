@@ -45,6 +45,13 @@ export const lineMutants: readonly Mutant[] = [
     test: 'line-shared-rejection',
   },
   {
+    name: 'all takes for a wait queue are in flight together',
+    file: 'src/line/line-view.ts',
+    find: 'const maxTakesInFlight = 32;',
+    replace: 'const maxTakesInFlight = 1_000;',
+    test: 'line-takes-in-flight',
+  },
+  {
     name: 'tryAcquire leaves a long wait queue unread',
     file: 'src/line/take.ts',
     find: "{ ...request, reads: 'line' }",
