@@ -1,8 +1,7 @@
-import { setMaxListeners } from 'node:events';
+import { Cancellation } from '../base/cancellation.js';
 import { ConflictError } from '../base/errors.js';
 import { ticketNameIn } from '../base/keys.js';
 import type { Link } from '../base/linked-list.js';
-import { PublicAbortController } from '../base/outside-callbacks.js';
 import { raceSignal, Wait, type WaitOptions, withGrace } from '../base/wait.js';
 import { leaveLine } from '../line/remove-ticket.js';
 import { type NotTaken, takeTicketIf } from '../line/take.js';
@@ -35,12 +34,14 @@ export class BarrierEntry implements AsyncDisposable {
    * `ClosedError` when the Conclave is closing, and is already aborted if the round tripped just before that.
    * Leaving does not abort it.
    */
-  readonly signal: AbortSignal;
+  get signal(): AbortSignal {
+    return this.#stopped.signal;
+  }
 
   readonly #arrival: Arrival;
   readonly #ticket: Ticket;
   readonly #entered: TrippedRound;
-  readonly #controller = new PublicAbortController();
+  readonly #stopped = new Cancellation();
   readonly #dependent: Link<Dependent>;
   #leaving: Promise<void> | undefined;
   #body: Promise<unknown> | undefined;
@@ -53,14 +54,12 @@ export class BarrierEntry implements AsyncDisposable {
     this.key = ticket.key;
     this.round = result.round;
     this.index = result.index;
-    this.signal = this.#controller.signal;
-    setMaxListeners(0, this.signal); // every cancelable operation adds a listener, so many listeners are not a leak
     this.#dependent = ticket.session.remember({
       key: ticket.key,
       createRevision: ticket.createRevision,
       stop: (reason) => this.#stop(reason),
-      sessionLost: (error) => this.#controller.abort(error),
-      keyGone: () => this.#controller.abort(ticket.messages.goneError(ticket.key)),
+      sessionLost: (error) => this.#stopped.abort(error),
+      keyGone: () => this.#stopped.abort(ticket.messages.goneError(ticket.key)),
       note: undefined,
     });
     // The round tripped just before `close`, which may have stopped the session's dependents already.
@@ -233,7 +232,7 @@ export class BarrierEntry implements AsyncDisposable {
   }
 
   async #stop(reason: Error): Promise<void> {
-    this.#controller.abort(reason);
+    this.#stopped.abort(reason);
     await Promise.resolve(); // `during` is called just after the constructor
     // If there is a callback, wait for it. It leaves the barrier when it finishes.
     if (this.#body) await this.#body.catch(() => {});
