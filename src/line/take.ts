@@ -55,7 +55,7 @@ export type NotTaken = ReturnType<typeof statesOf>;
 export function takeTicketIf(request: TicketRequest, options: ConditionalTake): Promise<Ticket | NotTaken> {
   const { lines, spec, isUnordered, views } = request;
   const [line] = lines;
-  // Unordered tickets share transactions, and the waiters for an exclusive lock queue within the process.
+  // Unordered tickets share transactions, and the waiters for a mutex already queue within the process.
   if (!line || isUnordered || spec.watches === 'predecessor') return takeWithRetries(request, options);
   return views.takes.run(line.prefix, options.signal, () => takeWithRetries(request, options));
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import { type Conclave, type Hold, toText } from '../../src/index.js';
+import { type Conclave, toText } from '../../src/index.js';
 import { Line, type LineState, unread } from '../../src/line/line.js';
 import { LineView, LineViews } from '../../src/line/line-view.js';
 import { prefix, put, remove } from '../../src/store/model/operations.js';
@@ -89,22 +89,22 @@ describe('100 tickets for one wait queue', () => {
   it('are created 32 at a time, in call order, except those whose calls abort #line-takes-in-flight', async () => {
     await using world = await World.open();
     const client = await opened(world);
-    const read = (signal?: AbortSignal): Promise<Hold> => client.rwLock('r').read.acquire({ signal });
+    const observer = await world.client();
+    const barrier = client.cyclicBarrier('b', { parties: 99 });
     const stop = new AbortController();
     world.latency(client, { replyMs: 100 });
-    const holds = times(50, read);
-    const aborted = outcome(read(stop.signal));
-    holds.push(...times(49, read));
+    const earlier = times(50, () => barrier.wait());
+    const aborted = outcome(barrier.wait({ signal: stop.signal }));
+    const later = times(49, () => barrier.wait());
 
-    await world.advance(50);
+    await world.advance(90);
     stop.abort('enough');
     expect(await aborted).toBe('enough');
-    const observer = await world.client();
-    expect((await observer.store.get(prefix('conclave/rw/r/'))).count).toBe(32);
+    const { kvs } = await observer.store.get(prefix('conclave/'));
+    expect(kvs.filter(({ key, lease }) => lease !== 0n && toText(key).includes('/b/'))).toHaveLength(32);
 
-    const tokens = (await world.run(Promise.all(holds))).map(({ fencingToken }) => Number(fencingToken));
-    expect(tokens).toEqual(tokens.toSorted((a, b) => a - b));
-    await world.run(holdTogether(holds));
+    const rounds = await world.run(Promise.all([...earlier, ...later]));
+    expect(rounds.map(({ index }) => index)).toEqual([...Array(99).keys()]);
   });
 });
 
