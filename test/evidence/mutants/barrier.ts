@@ -431,7 +431,7 @@ export const barrierMutants: readonly Mutant[] = [
     file: 'src/barrier/latch.ts',
     find: 'return arrived >= this.#count;',
     replace: 'return arrived >= this.#count - 1;',
-    simulation: { workload: 'latch', size: 'micro', seed: 3, rule: 'I6' },
+    simulation: { workload: 'latch', size: 'micro', seed: 5, rule: 'I6' },
   },
   {
     name: 'latch: a waiter mistakes the next latch for its own after a reset',

@@ -12,7 +12,8 @@ export const lineMutants: readonly Mutant[] = [
     name: 'the gap between a read and the start of the watch is not filled',
     file: 'src/line/line-view.ts',
     find: 'if (this.#revision < revision) void this.#fillGap(watch, revision);\n          else this.#applyBuffered();',
-    replace: 'if (this.#revision < revision) this.#revision = revision;\n          this.#applyBuffered();',
+    replace:
+      'if (this.#revision < revision) this.#replica.apply(revision, []);\n          this.#applyBuffered();',
     test: 'lock-11',
     simulation: { workload: 'rw-lock', size: 'micro', seed: 28, rule: 'liveness' },
   },

@@ -280,7 +280,7 @@ export const membershipMutants: readonly Mutant[] = [
     find: 'if (offered && writtenOn(grant) === value.encode(offered)) value.confirm(offered);',
     replace: 'if (value.latest) value.confirm(value.latest);',
     test: 'membership-1',
-    simulation: { workload: 'group', size: 'micro', seed: 43, rule: 'liveness' },
+    simulation: { workload: 'group', size: 'micro', seed: 43, rule: 'I3' },
   },
   {
     name: 'group: an update is written although the new ticket already carries it',
