@@ -1,5 +1,4 @@
 import type { Signal } from '../base/cancellation.js';
-import { ConcurrencyLimit } from '../base/concurrency-limit.js';
 import { CompactedError, type ConclaveError, FutureRevisionError, UnavailableError } from '../base/errors.js';
 import { ReadBatcher } from '../store/read/read-batcher.js';
 import { isUnavailable, retry } from '../store/request/retry.js';
@@ -11,6 +10,7 @@ import { get } from '../store/model/operations.js';
 import type { StoreEvent } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { Watch } from '../store/watch/watch.js';
+import { ConcurrencyLimit } from './concurrency-limit.js';
 import { type Line, type LineState, maxShortLineKeys, unread } from './line.js';
 import { LineReplica } from './line-replica.js';
 import { type ResyncRead, PeriodicResync, type PeriodicResyncOptions, type Resyncable } from './resync.js';

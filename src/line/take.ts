@@ -55,8 +55,9 @@ export type NotTaken = ReturnType<typeof statesOf>;
 export function takeTicketIf(request: TicketRequest, options: ConditionalTake): Promise<Ticket | NotTaken> {
   const { lines, spec, isUnordered, views } = request;
   const [line] = lines;
-  // Unordered tickets share transactions, and the waiters for a mutex already queue within the process.
-  if (!line || isUnordered || spec.watches === 'predecessor') return takeWithRetries(request, options);
+  // `tryAcquire` must not wait, unordered tickets share transactions, and a mutex queues within the process.
+  const isLimited = options.retriesUnavailable && !isUnordered && spec.watches !== 'predecessor';
+  if (!line || !isLimited) return takeWithRetries(request, options);
   return views.takes.run(line.prefix, options.signal, () => takeWithRetries(request, options));
 }
 

@@ -1,7 +1,7 @@
 import { Semaphore } from 'async-mutex';
-import type { Signal } from './cancellation.js';
-import { Registry } from './registry.js';
-import { raceSignal } from './wait.js';
+import type { Signal } from '../base/cancellation.js';
+import { Registry } from '../base/registry.js';
+import { raceSignal } from '../base/wait.js';
 
 /** Limits how many calls run concurrently for each key. The other calls start in call order. */
 export class ConcurrencyLimit {
