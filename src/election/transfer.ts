@@ -1,14 +1,13 @@
 import { toText } from '../base/bytes.js';
 import { isConclaveError, NotFoundError, ResourceExhaustedError } from '../base/errors.js';
-import type { Wait } from '../base/wait.js';
-import { untilLine } from '../hold/observe.js';
+import { raceSignal, type Wait } from '../base/wait.js';
 import type { Line, LineState } from '../line/line.js';
 import { contentOf, withFields } from '../line/ticket-value.js';
 import type { Ticket } from '../line/ticket.js';
 import { compare, get, put } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
-import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
+import { fastBackoff, isUnavailableOrUnknown, retry, whileUnavailable } from '../store/request/retry.js';
 import { candidateId, rankOf } from './order.js';
 
 /** The leader, as a transfer needs it. */
@@ -58,8 +57,9 @@ interface Progress {
 async function untilStep(
   { ticket, line }: Transferor,
   { id, requested }: { readonly id: string; readonly requested: string | undefined },
-  wait: Wait,
+  { signal }: Wait,
 ): Promise<Progress> {
+  const { views } = ticket.request;
   let progress: Progress = { leads: false, target: undefined, isNext: false };
   const canProceed = ({ tickets }: LineState): boolean => {
     const leads = tickets[0]?.createRevision === ticket.createRevision;
@@ -67,7 +67,9 @@ async function untilStep(
     progress = { leads, target, isNext: target === tickets[1] };
     return !leads || !target || progress.isNext || toText(target.key) !== requested;
   };
-  await untilLine({ store: ticket.session.store, views: ticket.request.views }, line, wait, canProceed);
+  const read = (): Promise<LineState> => raceSignal(views.readCurrent(line), signal);
+  const now = await retry(ticket.session.options.runtime, read, whileUnavailable(signal));
+  if (!canProceed(now)) await views.view(line).until(now, canProceed, signal);
   return progress;
 }
 

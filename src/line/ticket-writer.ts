@@ -1,4 +1,3 @@
-import { Mutex } from 'async-mutex';
 import { type Bytes, equalBytes, toBytes } from '../base/bytes.js';
 import { HoldLostError, isConclaveError, ResourceExhaustedError } from '../base/errors.js';
 import { compare, get, put } from '../store/model/operations.js';
@@ -9,13 +8,12 @@ import type { Ticket } from './ticket.js';
 /**
  * Updates the value of an existing ticket without changing its position or fencing token.
  *
- * Writes are sent sequentially. Each one succeeds only if the ticket's mod revision is unchanged, so a
- * delayed duplicate has no effect after a later write. Every write specifies the lease, because a put without
- * a lease would make the ticket permanent.
+ * The caller must await each write before the next. A write succeeds only if the ticket's mod revision is
+ * unchanged, so a delayed duplicate has no effect after a later write. Every write specifies the lease,
+ * because a put without a lease would make the ticket permanent.
  */
 export class TicketWriter {
   readonly #ticket: Ticket;
-  readonly #mutex = new Mutex();
   #modRevision: bigint;
 
   constructor(ticket: Ticket) {
@@ -31,21 +29,19 @@ export class TicketWriter {
    * @throws ResourceExhaustedError if etcd is over quota. The value may or may not have been written.
    */
   async write(value: Bytes): Promise<bigint> {
-    return this.#mutex.runExclusive(async () => {
-      const { session } = this.#ticket;
-      const writing = retry(session.options.runtime, () => this.#writeOnce(value), {
-        signal: session.signal,
-        backoff: fastBackoff,
-        shouldRetry: (error) => {
-          if (isSpaceExceeded(error)) throw new ResourceExhaustedError(overQuotaMessage, { cause: error });
-          if (!isUnavailableOrUnknown(error)) return false;
-          session.assertAlive();
-          return true;
-        },
-      });
-      return writing.catch((error: unknown) => {
-        throw isConclaveError(error, 'SESSION_LOST') ? this.#gone(error) : error;
-      });
+    const { session } = this.#ticket;
+    const writing = retry(session.options.runtime, () => this.#writeOnce(value), {
+      signal: session.signal,
+      backoff: fastBackoff,
+      shouldRetry: (error) => {
+        if (isSpaceExceeded(error)) throw new ResourceExhaustedError(overQuotaMessage, { cause: error });
+        if (!isUnavailableOrUnknown(error)) return false;
+        session.assertAlive();
+        return true;
+      },
+    });
+    return writing.catch((error: unknown) => {
+      throw isConclaveError(error, 'SESSION_LOST') ? this.#gone(error) : error;
     });
   }
 

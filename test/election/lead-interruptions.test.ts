@@ -23,14 +23,17 @@ it('lead does not report a callback that rethrows the reason it was stopped with
   expect(errors).toEqual([]);
 });
 
-it('a transfer under lead outlasts an outage that is longer than the request timeout #transfer-outage', async () => {
+it.each([
+  ['its confirmation', ['next']],
+  ['its wait for the target', ['other', 'next']],
+])('a transfer under lead outlasts a long outage during %s #transfer-outage', async (_, waiting) => {
   await using world = await World.open();
   const client = await world.client({ sessionTtlMs: 60_000 });
   const stop = new AbortController();
   const errors: unknown[] = [];
   const work = async (leadership: Leadership): Promise<void> => {
     await world.sleep(client, 1_000);
-    const [, next] = await client.election('e').candidates();
+    const next = (await client.election('e').candidates()).at(-1);
     const probe = world.onProbe('ticket.rewritten', () => {
       probe.cancel();
       world.partition(client, { refuses: true });
@@ -41,13 +44,15 @@ it('a transfer under lead outlasts an outage that is longer than the request tim
     .election('e')
     .lead(work, { signal: stop.signal, onError: (error) => errors.push(error) });
   await world.settle();
-  const successor = (await world.client()).election('e').campaign('next');
+  const standby = (await world.client()).election('e');
+  const successor = Promise.any(waiting.map((value) => standby.campaign(value, { signal: stop.signal })));
 
   await world.advance(20_000);
   world.heal(client);
   const leadership = await world.run(successor);
 
   expect(errors).toEqual([]);
+  expect(leadership.value).toBe('next');
   stop.abort();
   await world.run(leading);
   await leadership.resign();

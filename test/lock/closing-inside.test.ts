@@ -162,11 +162,14 @@ describe('close inside a callback', () => {
     const client = await world.client();
     const other = await world.client();
     await other.mutex('o').acquire();
+    world.latency(other, { requestMs: 100 });
 
-    await client.mutex('m').run(async () => {
+    const leases = client.mutex('m').run(async () => {
       await other.close();
-      expect((await world.store.lease.list()).leases).toHaveLength(1);
+      return (await world.store.lease.list()).leases;
     });
+
+    expect(await world.run(leases)).toHaveLength(1);
   });
 
   it('abandons a hung callback after drainTimeoutMs', async () => {

@@ -1,3 +1,4 @@
+import { setImmediate as letOthersRun } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import type { Place, RwLock, RwLockState } from '../../src/index.js';
 import type { Backend } from '../store/contract.js';
@@ -49,6 +50,7 @@ export function rwLockContract(start: () => Promise<Backend>): void {
       await mine.release();
       await theirs?.release();
       await untilStanding(2);
+      await letOthersRun(); // a view notifies its waiters at the end of the event loop turn
       expect(order.seen).toEqual([]);
       await alsoMine.release();
 

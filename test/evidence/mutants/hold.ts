@@ -491,8 +491,8 @@ export const holdMutants: readonly Mutant[] = [
   },
   {
     name: 'transferTo with a timeout of 0 waits forever',
-    file: 'src/hold/observe.ts',
-    find: 'if (wait.immediate) throw wait.timeout();',
+    file: 'src/election/transfer.ts',
+    find: 'if (wait.immediate && !isNext) throw wait.timeout();',
     replace: '',
     test: 'election-47',
   },
@@ -702,7 +702,7 @@ export const holdMutants: readonly Mutant[] = [
   },
   {
     name: 'a transfer fails when etcd is unavailable',
-    file: 'src/hold/observe.ts',
+    file: 'src/election/transfer.ts',
     find: 'whileUnavailable(signal)',
     replace: '{ signal }',
     test: 'transfer-outage',

@@ -432,8 +432,8 @@ export const lineMutants: readonly Mutant[] = [
   },
   {
     name: 'ticket rewrites are sent concurrently',
-    file: 'src/line/ticket-writer.ts',
-    find: 'return this.#mutex.runExclusive(async () => {',
+    file: 'src/election/leadership.ts',
+    find: 'return this.#writes.runExclusive(async () => {',
     replace: 'return Promise.resolve().then(async () => {',
     test: 'election-38',
   },

@@ -40,6 +40,11 @@ export const sessionMutants: readonly Mutant[] = [
     file: 'src/session/commit-and-settle.ts',
     find: 'session.assertAlive(); // if the cluster',
     replace: '// if the cluster',
+    also: {
+      file: 'src/hold/exactly-once.ts',
+      find: 'isUnchanged(receipt, kvsOf(responses.slice(0, 1))[0])',
+      replace: 'true',
+    },
     test: 'store-42',
   },
   {
