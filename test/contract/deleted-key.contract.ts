@@ -42,9 +42,11 @@ async function deleteKey(scene: Scene, row: Row, { present, index }: Deletion): 
   await expectLossesReported(scene, participants, key);
 
   if (present === 1) participants.push(cast.start());
+  await scene.settle(); // otherwise a substitute could take the place of the second participant
   cast.finishWork();
-  // As in an application, a participant that received an error is restarted while others depend on it.
   const substitutes = row.input?.test(key) ? [cast.start()] : [];
+  substitutes[0]?.controller.abort(); // it replaces the deleted input, and must not consume any
+  // As in an application, a participant that received an error is restarted while others depend on it.
   const replaceIfFailed = async (participant: Participant): Promise<void> => {
     await participant.settled;
     if (participant.error === undefined) return;

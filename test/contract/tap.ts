@@ -179,8 +179,11 @@ export class Tap implements Transport {
   }
 
   async #step(signal: UnaryOptions['signal']): Promise<void> {
-    if (this.onStep) {
-      this.onStep();
+    const { onStep } = this;
+    if (onStep) {
+      // An application cannot interrupt the synchronous code that sends a request.
+      await this.during(Promise.resolve());
+      onStep();
       await this.during(nextTurn()); // lets the client react while the message is in flight
     }
     if (signal.aborted) throw new TransportError('cancelled', 'the call was canceled');
