@@ -1,5 +1,5 @@
 import { describe, expect } from 'vitest';
-import { ClosedError } from '../../src/base/errors.js';
+import { ClosedError, HoldLostError } from '../../src/base/errors.js';
 import { Cast } from './cast.js';
 import { itEach, type Row } from './row.js';
 import { rows } from './rows.js';
@@ -54,7 +54,10 @@ async function interrupt(
   await scene.until('the interrupted call', Promise.all([subject.settled, closing]));
   client.tap.onStep = undefined;
   if (subject.error !== undefined && how === 'abort') expect(subject.error).toBe(reason);
-  if (subject.error !== undefined && how === 'close') expect(subject.error).toBeInstanceOf(ClosedError);
+  // `close` releases a hold that has no callback, and calls on a released hold reject with HoldLostError.
+  const usedReleasedHold = subject.hasWorked && subject.error instanceof HoldLostError;
+  if (subject.error !== undefined && how === 'close' && !usedReleasedHold)
+    expect(subject.error).toBeInstanceOf(ClosedError);
 
   await scene.settle(() => !first.isPending);
   if (row.isAllOrNone && !subject.hasWorked) expect(first.hasWorked, 'the other party passed').toBe(false);
