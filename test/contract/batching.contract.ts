@@ -4,6 +4,12 @@ import { rows } from './rows.js';
 import type { Backend } from './scene.js';
 import { trafficOf } from './traffic.js';
 
+/**
+ * A job queue shares state only among concurrent calls, so a new object for each sequential use costs a third
+ * more. A counter that shared nothing would cost twice as much.
+ */
+const maxRatio = 1.5;
+
 export function batchingContract(backend: Backend): void {
   describe.each([
     { calls: 'concurrent', parties: 30, rounds: 1 },
@@ -15,7 +21,7 @@ export function batchingContract(backend: Backend): void {
         const kept = await trafficOf(backend, row, { parties, rounds, object: 'kept' });
         const fresh = await trafficOf(backend, row, { parties, rounds, object: 'new' });
         expect(fresh.requests, `requests, against ${kept.requests}`).toBeLessThanOrEqual(
-          1.25 * kept.requests + 5,
+          maxRatio * kept.requests + 5,
         );
       },
     );
