@@ -249,6 +249,34 @@ export abstract class Faults {
     return this.#arm(client, options, { kind: 'repeat-request', ms: options.ms });
   }
 
+  // Authentication faults
+
+  /**
+   * Revokes the client's permission for the keys that start with `start`. A request that names such a key in
+   * any branch is rejected with `AuthError`, and so is a new watch. Open watches and renewals continue.
+   */
+  deny(client: Party, start: string): void {
+    this.disturb('deny', client).access.deny(start);
+  }
+
+  /** Undoes `deny` for one prefix or for all prefixes. */
+  allow(client: Party, start?: string): void {
+    this.disturb('allow', client).access.allow(start);
+  }
+
+  /**
+   * Changes the client's password in etcd. Its requests, new watches and new streams are rejected with
+   * `AuthError` until `updatePassword`. Open watches and renewals continue.
+   */
+  rotatePassword(client: Party): void {
+    this.disturb('rotate password', client).access.isPasswordStale = true;
+  }
+
+  /** Gives the client its new password, which undoes `rotatePassword`. */
+  updatePassword(client: Party): void {
+    this.disturb('update password', client).access.isPasswordStale = false;
+  }
+
   // Cluster faults
 
   /** Makes a member hang, as with SIGSTOP. It accepts requests but does not respond. Undo it with `wake`. */
@@ -370,6 +398,8 @@ export abstract class Faults {
     for (const endpoint of this.#lags.keys()) this.lagMember(endpoint, 0);
     for (const peer of this.peers.filter(({ isDisturbed }) => isDisturbed)) {
       peer.transport.faults.clear();
+      peer.access.allow();
+      peer.access.isPasswordStale = false;
       this.heal(peer);
       this.latency(peer, {});
       this.lagWatches(peer, 0);

@@ -1,5 +1,5 @@
 import type { Probe } from '../base/probes.js';
-import type { Transport } from '../store/transport.js';
+import type { AccessControl } from './access-control.js';
 import type { CatchUp } from './catch-up.js';
 import { FaultyTransport } from './faulty-transport.js';
 import type { RevisionHistory } from './revision-history.js';
@@ -40,19 +40,22 @@ export class Peer {
   isDisturbed = false;
   /** @internal */
   readonly thread: PeerThread | undefined;
+  /** @internal */
+  readonly access: AccessControl;
   readonly #mainRoutes: readonly Route[];
 
   /** @hidden */
   constructor(
-    inner: Transport,
+    access: AccessControl,
     { name, namespace, revisions, catchUp, onProbe, onTraffic, hasThread, ...options }: PeerOptions,
   ) {
     this.name = name;
     this.namespace = namespace;
+    this.access = access;
     const newRuntime = (): PeerRuntime =>
       new PeerRuntime({ ...options, onProbe: (probe) => onProbe(this, probe) });
     this.runtime = newRuntime();
-    this.transport = new FaultyTransport(inner, {
+    this.transport = new FaultyTransport(access, {
       clock: options.clock,
       revisions,
       catchUp,

@@ -5,6 +5,7 @@ import { Engine } from '../memory/engine.js';
 import { MemoryTransport } from '../memory/transport.js';
 import { Store } from '../store/store.js';
 import type { Transport, WatchRequest } from '../store/transport.js';
+import { AccessControl } from './access-control.js';
 import { CatchUp } from './catch-up.js';
 import type { Fault } from './call-faults.js';
 import { DeadlockError } from './deadlock.js';
@@ -106,7 +107,7 @@ const graceMs = 10_000;
  * - The same seed and the same calls produce the same run, byte for byte, on the same Node version.
  * - Disposal fails with `LeakError` if a client left anything behind.
  *
- * Disks and authentication are not simulated.
+ * Disks, users and roles are not simulated, but `deny` and `rotatePassword` cause their rejections.
  */
 export class World extends Faults implements AsyncDisposable {
   /** A store client that lets the test inspect the data. Faults do not affect it. */
@@ -186,7 +187,7 @@ export class World extends Faults implements AsyncDisposable {
     const number = this.peers.length + 1;
     const { name = `client-${number}`, namespace = 'conclave', ...options } = settings;
     const index = number + 1; // the engine and the world's own store use the first two indexes
-    const peer = new Peer(this.#inner, {
+    const peer = new Peer(new AccessControl(this.#inner, this.engine), {
       ...options,
       name,
       namespace,
