@@ -1,14 +1,16 @@
-// `npm run bench` compares Conclave's locks with other libraries, `npm run bench -- coordination` its
-// elections and barriers, and `npm run bench -- queue` its job queues. `npm run bench -- transport` measures
-// the cost of a request.
+// `npm run bench` compares Conclave's locks with other libraries, `npm run bench -- production` does so on a
+// cluster with TLS and a role, `npm run bench -- coordination` compares its elections and barriers, and
+// `npm run bench -- queue` its job queues. `npm run bench -- transport` measures the cost of a request.
 import { existsSync } from 'node:fs';
 import { main as compare } from './comparison/main.js';
 
-const names = ['coordination', 'queue', 'transport'];
+const names = ['production', 'coordination', 'queue', 'transport'];
 const args = process.argv.slice(2);
 const [name = ''] = args;
 if (name === '' || name.startsWith('--')) {
   await compare(args, (await import('./comparison/locks.js')).locks);
+} else if (name === 'production') {
+  await compare(args.slice(1), (await import('./production/production.js')).production);
 } else if (name === 'coordination') {
   await compare(args.slice(1), (await import('./coordination/coordination.js')).coordination);
 } else if (name === 'queue') {

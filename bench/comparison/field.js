@@ -1,10 +1,10 @@
 // The peers that can run on this machine, and their servers.
-import { servers } from './servers.js';
+import { servers as singleServers } from './servers.js';
 
 /**
  * @typedef {object} Peer
  * @property {string} title
- * @property {keyof typeof servers} [server]
+ * @property {keyof typeof singleServers} [server]
  * @property {() => string[]} [command] the command that starts a worker; its `Side` appends any further
  *   arguments
  * @property {boolean} [isCurrent] whether this is the current Conclave, whose faults fail the run
@@ -22,13 +22,13 @@ export class Field {
   missing = {};
 
   /** @param {import('./main.js').Subject} subject @param {string[]} wanted names of peers */
-  static async open({ peers, Side }, wanted) {
+  static async open({ peers, Side, servers = singleServers }, wanted) {
     const field = new Field();
     const libraryOf = (name) => peers[name].variantOf ?? name;
     for (const library of new Set(wanted.map(libraryOf))) {
       const names = wanted.filter((name) => libraryOf(name) === library);
       try {
-        const side = await field.#sideOf(peers[library], Side);
+        const side = await field.#sideOf(peers[library], Side, servers);
         for (const name of names) field.sides[name] = side;
       } catch (error) {
         for (const name of names) field.missing[name] = error.message;
@@ -46,7 +46,7 @@ export class Field {
     return Object.entries(this.#servers).map(([name, { version }]) => `${name} ${version}`);
   }
 
-  async #sideOf({ server, command, isCurrent }, Side) {
+  async #sideOf({ server, command, isCurrent }, Side, servers) {
     this.#servers[server] ??= await servers[server]();
     const onDisk = async () => (this.#serversOnDisk[server] ??= await servers[server]({ isOnDisk: true }));
     return new Side(command(), this.#servers[server], { isCurrent, onDisk });

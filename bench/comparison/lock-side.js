@@ -9,7 +9,7 @@ export class LockSide extends Side {
 
   constructor(command, server, options) {
     const counter = join(server.folder, 'counter');
-    super([...command, server.address, counter], server, options);
+    super([...command, server.address, counter, JSON.stringify(server.login ?? {})], server, options);
     this.#counter = counter;
   }
 
@@ -21,10 +21,12 @@ export class LockSide extends Side {
   async measure(task, processes = 1) {
     writeFileSync(this.#counter, new Uint8Array(8));
     const commitsBefore = await this.server.commits();
+    const requestsBefore = await this.server.requests();
     const serverBefore = this.server.cpuMs();
     const results = await this.askAll(processes, task);
     const serverCpuMs = this.server.cpuMs() - serverBefore;
     const commits = (await this.server.commits()) - commitsBefore;
+    const requests = (await this.server.requests()) - requestsBefore;
 
     const sum = (key) => results.reduce((all, result) => all + result[key], 0);
     const count = sum('count');
@@ -34,6 +36,8 @@ export class LockSide extends Side {
       cpuMs: sum('cpuMs') / count,
       serverCpuMs: serverCpuMs / count,
       commits: commits / count,
+      requests: requests / count,
+      latencies: results.flatMap(({ latencies }) => latencies),
     };
   }
 

@@ -15,6 +15,8 @@ import { compare } from './rounds.js';
  * @typedef {object} Subject
  * @property {string} marks the prefix of the suite's markers in the manual
  * @property {Record<string, import('./field.js').Peer>} peers
+ * @property {typeof import('./servers.js').servers} [servers] starts the servers, if they are not the usual
+ *   single processes
  * @property {new (command: string[], server: import('./server.js').Server) => import('./side.js').Side} Side
  * @property {Record<'tiny' | 'short' | 'full', { rounds: number }>} sizes workload sizes for tests, quick
  *   runs and the manual

@@ -1,6 +1,6 @@
 // The lock implementations to compare, and the server that each one uses.
 import { fileURLToPath } from 'node:url';
-import { buildGoPeer, install } from './cache.js';
+import { buildGoPeer, install, unpack } from './cache.js';
 
 const worker = fileURLToPath(new URL('../peers/worker.js', import.meta.url));
 
@@ -11,6 +11,14 @@ export const peers = {
     server: 'etcd',
     isCurrent: true,
     command: () => [process.execPath, worker, 'conclave'],
+  },
+  eed2243: {
+    title: 'Conclave eed2243',
+    server: 'etcd',
+    command() {
+      unpack('eed2243');
+      return [process.execPath, worker, 'eed2243'];
+    },
   },
   go: { title: "etcd's Go client", server: 'etcd', command: () => [buildGoPeer('locks')] },
   etcd3: { title: '`etcd3`', server: 'etcd', command: () => [process.execPath, worker, 'etcd3'] },

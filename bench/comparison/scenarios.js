@@ -34,13 +34,13 @@ const minute = 60_000;
  *   default
  */
 export function scenarios({ forMs, tasks, processes }) {
-  const everybody = { conclave: {}, go: {}, etcd3: {}, redis: {}, writes: { use: 'putAndRemove' } };
-  const whoeverWaits = { conclave: {}, go: {}, redis: {} };
+  const all = { conclave: {}, eed2243: {}, go: {}, etcd3: {}, redis: {}, writes: { use: 'putAndRemove' } };
+  const thatCanWait = { conclave: {}, eed2243: {}, go: {}, redis: {} };
   const free = (inFlight, goals) => ({
     name: `free-${inFlight}`,
     title: inFlight === 1 ? 'Uncontended locks, sequential' : `Uncontended locks, concurrency ${inFlight}`,
     task: { use: 'lock', sessions: 1, tasks: inFlight, forMs },
-    peers: everybody,
+    peers: all,
     goals,
   });
   const permits = 10;
@@ -51,28 +51,46 @@ export function scenarios({ forMs, tasks, processes }) {
       { over: 'go', atLeast: 0.5 },
       { over: 'etcd3', atLeast: 2 },
     ]),
-    free(64, [{ over: 'go', atLeast: 1 }]),
-    free(256, [{ over: 'go', atLeast: 1.4 }]),
+    free(64, [
+      { over: 'go', atLeast: 1 },
+      { over: 'eed2243', atLeast: 1 },
+    ]),
+    free(256, [
+      { over: 'go', atLeast: 1.4 },
+      { over: 'eed2243', atLeast: 1 },
+    ]),
     {
       name: 'one-process',
       title: 'One lock, 8 sessions in one process',
       task: { use: 'lock', name: 'wanted by a process', sessions: 8, tasks: 1, forMs },
-      peers: whoeverWaits,
+      peers: thatCanWait,
       goals: [{ over: 'go', atLeast: 2 }],
     },
     {
       name: 'processes',
-      title: `One lock, ${processes} processes with 4 sessions each`,
-      task: { use: 'lock', name: 'wanted by processes', sessions: 4, tasks: 1, forMs },
+      title: `One lock, ${processes} processes`,
+      task: { use: 'lock', name: 'wanted by processes', sessions: 1, tasks: 1, forMs },
       processes,
-      peers: whoeverWaits,
+      peers: thatCanWait,
+      goals: [
+        { over: 'go', atLeast: 1 },
+        { over: 'eed2243', atLeast: 1.4 },
+        { figure: 'requests', atMost: 3 },
+      ],
+    },
+    {
+      name: 'sessions',
+      title: `One lock, ${processes} processes with 4 sessions each`,
+      task: { use: 'lock', name: 'wanted by sessions', sessions: 4, tasks: 1, forMs },
+      processes,
+      peers: thatCanWait,
       goals: [{ over: 'go', atLeast: 1 }],
     },
     {
       name: 'tasks',
       title: `One lock, ${tasks.toLocaleString('en')} tasks in one session`,
       task: { use: 'lock', name: 'wanted by tasks', sessions: 1, tasks, times: 1, forMs: minute },
-      peers: { ...whoeverWaits, writes: { use: 'put', tasks: 1, times: tasks } },
+      peers: { ...thatCanWait, writes: { use: 'put', tasks: 1, times: tasks } },
       goals: [
         { over: 'writes', atLeast: 0.7 },
         { figure: 'commits', atMost: 1.01 },
@@ -98,7 +116,7 @@ export function scenarios({ forMs, tasks, processes }) {
       name: 'election',
       title: 'Uncontested election, campaign and resign',
       task: { use: 'election', sessions: 1, tasks: 1, forMs },
-      peers: { conclave: {}, go: {} },
+      peers: { conclave: {}, eed2243: {}, go: {} },
     },
   ];
 }

@@ -25,6 +25,8 @@ const untilClosed = (signal) =>
  * @typedef {object} Program
  * @property {string} scheme the URL scheme of the server's address
  * @property {(folder: string, port: number, spare: number) => string[]} flags
+ * @property {number[]} [ports] the ports to pass to `flags`; two free ports by default
+ * @property {string} [metricsAddress] the URL of etcd's metrics, if it is not the server's address
  * @property {boolean} [isOnDisk]
  * @property {(folder: string) => void} [prepare]
  * @property {{ uid?: number, gid?: number }} [account] the account that runs the server; the current one by
@@ -37,6 +39,7 @@ export class Server {
   #program;
   #shell;
   #pid;
+  #metricsAddress;
   /** The data folder, which is deleted when the server stops. */
   folder;
   address;
@@ -45,9 +48,10 @@ export class Server {
   static async start(program, how) {
     const { scheme, flags, prepare, account = {}, endsBy = 'KILL', isReady = () => true } = how;
     const server = new Server();
-    const [port, spare] = await freePorts(2);
+    const [port, spare] = how.ports ?? (await freePorts(2));
     server.#program = program;
     server.address = `${scheme}://127.0.0.1:${port}`;
+    server.#metricsAddress = how.metricsAddress ?? server.address;
     server.folder = mkdtempSync(join(how.isOnDisk ? diskFolder : memoryFolder, 'conclave-bench-'));
     if (account.uid !== undefined) chownSync(server.folder, account.uid, account.gid);
     const command = [program, ...flags(server.folder, port, spare)];
@@ -117,7 +121,7 @@ export class Server {
   /** Sums all samples that match the pattern. */
   async #metric(pattern) {
     if (!this.address.startsWith('http')) return undefined;
-    const metrics = await (await fetch(`${this.address}/metrics`)).text();
+    const metrics = await (await fetch(`${this.#metricsAddress}/metrics`)).text();
     return [...metrics.matchAll(pattern)].reduce((sum, [, value]) => sum + Number(value), 0);
   }
 
@@ -140,7 +144,7 @@ function ticks(pid) {
 }
 
 /** Keeps all ports open until each has been assigned, so that they are distinct. */
-async function freePorts(count) {
+export async function freePorts(count) {
   const probes = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
   await Promise.all(probes.map((probe) => once(probe, 'listening')));
   const ports = probes.map((probe) => probe.address().port);

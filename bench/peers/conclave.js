@@ -1,21 +1,5 @@
-// The lock benchmark adapter for Conclave.
+// The lock benchmark adapter for the current Conclave.
 import { connect } from 'conclave';
+import { openWith } from './any-conclave.js';
 
-async function within(acquiring, work) {
-  const hold = await acquiring;
-  await work();
-  await hold.release();
-}
-
-export async function open(address) {
-  const conclave = await connect({ endpoints: [address], dialTimeoutMs: 20_000 });
-  const openSession = async () => {
-    const session = await conclave.withSession();
-    return {
-      lock: (name, work) => within(session.mutex(name).acquire(), work),
-      semaphore: (name, work, limit) => within(session.semaphore(name, { limit }).acquire(), work),
-      election: (name, work) => within(session.election(name).campaign('leader'), work),
-    };
-  };
-  return { openSession, close: () => conclave.close() };
-}
+export const open = (address, login) => openWith(connect, address, login);

@@ -1,19 +1,21 @@
-// Usage: node worker.js PEER ADDRESS COUNTER
+// Usage: node worker.js PEER ADDRESS COUNTER LOGIN
 //
-// A worker process of the lock benchmark. PEER is an adapter in this folder, ADDRESS is its server, and
-// COUNTER is an eight-byte file. The worker reads one task per line from stdin, and responds with a line that
-// gives the operation count and the elapsed time. It exits when stdin closes.
+// A worker process of the lock benchmark. PEER is an adapter in this folder, ADDRESS is its server, COUNTER is
+// an eight-byte file, and LOGIN is a `Login` as JSON. The worker reads one task per line from stdin, and
+// responds with a line that gives the operation count and the elapsed time. It exits when stdin closes.
 import { openSync, readSync, writeSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setImmediate as letOthersRun, setTimeout as delay } from 'node:timers/promises';
 
-const [peer, address, counterFile] = process.argv.slice(2);
+const [peer, address, counterFile, login] = process.argv.slice(2);
 const { open } = await import(`./${peer}.js`);
-const { openSession, close } = await open(address);
+const { openSession, close } = await open(address, JSON.parse(login));
 const counter = openSync(counterFile, 'r+');
 const sessions = [];
 let names = 0;
 let updates = 0;
+
+/** @typedef {{ tlsFiles?: Record<'ca' | 'cert' | 'key', string>, username?: string, password?: string }} Login */
 
 /**
  * @typedef {object} Task
@@ -25,6 +27,7 @@ let updates = 0;
  * @property {number} forMs
  * @property {number} [permits] the semaphore limit
  * @property {number} [workMs] how long each operation holds the resource
+ * @property {boolean} [isTimed] whether to report the duration of each operation
  */
 
 /** @param {Task} task */
@@ -32,17 +35,22 @@ async function measure(task) {
   while (sessions.length < task.sessions) sessions.push(await openSession());
   let count = 0;
   updates = 0;
+  const latencies = [];
   const cpuBefore = process.cpuUsage();
   const startedAt = performance.now();
   const end = startedAt + task.forMs;
   const inTurn = async (session) => {
     const times = task.times ?? Infinity;
-    for (let i = 0; i < times && performance.now() < end; i++, count++) await cycle(session, task);
+    for (let i = 0; i < times && performance.now() < end; i++, count++) {
+      const calledAt = performance.now();
+      await cycle(session, task);
+      if (task.isTimed) latencies.push(performance.now() - calledAt);
+    }
   };
   const each = (session) => Array.from({ length: task.tasks }, () => inTurn(session));
   await Promise.all(sessions.slice(0, task.sessions).flatMap(each));
   const { user, system } = process.cpuUsage(cpuBefore);
-  return { count, updates, tookMs: performance.now() - startedAt, cpuMs: (user + system) / 1_000 };
+  return { count, updates, latencies, tookMs: performance.now() - startedAt, cpuMs: (user + system) / 1_000 };
 }
 
 function cycle(session, { use, name, permits, workMs }) {

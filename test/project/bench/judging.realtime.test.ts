@@ -21,7 +21,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 it('the benchmark rejects a lock that had two concurrent holders', async () => {
   const { LockSide } = await load<{ LockSide: NewSide }>('comparison/lock-side.js');
-  const noServer = { address: '', folder, cpuMs: () => 0, commits: () => 0 };
+  const noServer = { address: '', folder, cpuMs: () => 0, commits: () => 0, requests: () => 0 };
   const worker = join(root, 'bench/peers/worker.js');
   const side = new LockSide([process.execPath, worker, '../../test/project/bench/unlocked'], noServer);
   const task = { use: 'lock', name: 'one', tasks: 1, times: 20, forMs: 60_000 };

@@ -1,6 +1,6 @@
 // Benchmark worker for the locks and elections of etcd's official Go client.
 //
-//	locks ENDPOINT COUNTER
+//	locks ENDPOINTS COUNTER LOGIN
 //
 // It uses the same line protocol as bench/peers/worker.js.
 package main
@@ -8,12 +8,15 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"log"
 	"os"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -30,13 +33,19 @@ type task struct {
 	Tasks    int // per session
 	Times    int // operations per task, unless ForMs elapses first; 0 means no limit
 	ForMs    int
+	IsTimed  bool
+}
+
+type login struct {
+	TlsFiles *struct{ Ca, Cert, Key string }
 }
 
 type result struct {
-	Count   int64   `json:"count"`
-	Updates int64   `json:"updates"` // counter increments
-	TookMs  float64 `json:"tookMs"`
-	CpuMs   float64 `json:"cpuMs"`
+	Count     int64     `json:"count"`
+	Updates   int64     `json:"updates"` // counter increments
+	TookMs    float64   `json:"tookMs"`
+	CpuMs     float64   `json:"cpuMs"`
+	Latencies []float64 `json:"latencies"`
 }
 
 // The Go client's mutex admits all goroutines of one session, so they are serialized locally first.
@@ -55,7 +64,7 @@ type peer struct {
 
 func main() {
 	log.SetFlags(0)
-	client, err := clientv3.New(clientv3.Config{Endpoints: os.Args[1:2], DialTimeout: 20 * time.Second})
+	client, err := clientv3.New(config(os.Args[1], os.Args[3]))
 	check(err)
 	counter, err := os.OpenFile(os.Args[2], os.O_RDWR, 0)
 	check(err)
@@ -72,6 +81,21 @@ func main() {
 	}
 }
 
+func config(endpoints, loginAsJSON string) clientv3.Config {
+	var l login
+	check(json.Unmarshal([]byte(loginAsJSON), &l))
+	c := clientv3.Config{Endpoints: strings.Split(endpoints, ","), DialTimeout: 20 * time.Second}
+	if l.TlsFiles != nil {
+		ca, err := os.ReadFile(l.TlsFiles.Ca)
+		check(err)
+		own, err := tls.LoadX509KeyPair(l.TlsFiles.Cert, l.TlsFiles.Key)
+		check(err)
+		c.TLS = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{own}}
+		c.TLS.RootCAs.AppendCertsFromPEM(ca)
+	}
+	return c
+}
+
 func (p *peer) measure(t task) result {
 	for len(p.sessions) < t.Sessions {
 		s, err := concurrency.NewSession(p.client)
@@ -81,24 +105,33 @@ func (p *peer) measure(t task) result {
 	var count atomic.Int64
 	p.updates.Store(0)
 	var all sync.WaitGroup
+	var recording sync.Mutex
+	latencies := []float64{}
 	cpuBefore, startedAt := cpuMs(), time.Now()
 	end := startedAt.Add(time.Duration(t.ForMs) * time.Millisecond)
 	for _, s := range p.sessions[:t.Sessions] {
 		for range t.Tasks {
 			all.Go(func() {
 				for i := 0; (t.Times == 0 || i < t.Times) && time.Now().Before(end); i++ {
+					calledAt := time.Now()
 					p.cycle(s, t)
 					count.Add(1)
+					if t.IsTimed {
+						recording.Lock()
+						latencies = append(latencies, millisecondsSince(calledAt))
+						recording.Unlock()
+					}
 				}
 			})
 		}
 	}
 	all.Wait()
 	return result{
-		Count:   count.Load(),
-		Updates: p.updates.Load(),
-		TookMs:  float64(time.Since(startedAt).Microseconds()) / 1_000,
-		CpuMs:   cpuMs() - cpuBefore,
+		Count:     count.Load(),
+		Updates:   p.updates.Load(),
+		TookMs:    millisecondsSince(startedAt),
+		Latencies: latencies,
+		CpuMs:     cpuMs() - cpuBefore,
 	}
 }
 
@@ -138,6 +171,10 @@ func (p *peer) add() {
 	_, err = p.counter.WriteAt(number[:], 0)
 	check(err)
 	p.updates.Add(1)
+}
+
+func millisecondsSince(start time.Time) float64 {
+	return float64(time.Since(start).Microseconds()) / 1_000
 }
 
 func cpuMs() float64 {

@@ -1,0 +1,9 @@
+// The lock benchmark adapter for release eed2243 of Conclave.
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { unpack } from '../comparison/cache.js';
+import { openWith } from './any-conclave.js';
+
+const { connect } = createRequire(join(unpack('eed2243'), 'package.json'))('conclave');
+
+export const open = (address, login) => openWith(connect, address, login);

@@ -1,0 +1,46 @@
+// Measures what holding many locks in one process costs etcd under a role, relative to root.
+import { connect } from 'conclave';
+import { inShort, median } from '../comparison/median.js';
+import { optionsFor } from '../peers/any-conclave.js';
+
+const concurrency = 100;
+
+/**
+ * @param {{ heldLocks: number[], heldRounds: number }} size
+ * @returns {import('../comparison/extremes.js').Extreme[]}
+ */
+export function extremes({ heldLocks, heldRounds }) {
+  return heldLocks.map((locks) => ({
+    name: `held-${locks}`,
+    async measure({ etcd }) {
+      const what = `One process acquires and holds ${locks.toLocaleString('en')} locks`;
+      const [asRoot, underRole] = [[], []];
+      for (let round = 0; round < heldRounds; round++) {
+        asRoot.push(await serverCpuMs(etcd, etcd.rootLogin, locks));
+        underRole.push(await serverCpuMs(etcd, etcd.login, locks));
+      }
+      const [rootMs, roleMs] = [asRoot, underRole].map((values) => median(values).value);
+      const factor = roleMs / rootMs;
+      return {
+        what,
+        figures: `etcd CPU time ${inShort(roleMs)} ms under a role, ${inShort(rootMs)} ms as root (× ${inShort(factor)})`,
+        goals: [{ what: `${what}: etcd CPU time relative to root`, value: factor, atMost: 3 }],
+      };
+    },
+  }));
+}
+
+async function serverCpuMs(etcd, login, locks) {
+  const conclave = await connect(optionsFor(etcd.address, login));
+  try {
+    await (await conclave.mutex('warm-up').acquire()).release(); // Checking the password costs CPU time too.
+    const before = etcd.cpuMs();
+    for (let first = 0; first < locks; first += concurrency) {
+      const length = Math.min(concurrency, locks - first);
+      await Promise.all(Array.from({ length }, (_, i) => conclave.mutex(`held/${first + i}`).acquire()));
+    }
+    return etcd.cpuMs() - before;
+  } finally {
+    await conclave.close();
+  }
+}

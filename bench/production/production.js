@@ -1,0 +1,47 @@
+// `npm run bench -- production`: locks on a cluster with three members on disk, TLS and a limited role.
+import { LockSide } from '../comparison/lock-side.js';
+import { peers } from '../comparison/peers.js';
+import { Cluster } from './cluster.js';
+import { extremes } from './held-locks.js';
+
+const { conclave, eed2243, go } = peers;
+
+const sizes = {
+  tiny: { rounds: 1, processes: 2, forMs: 100, heldLocks: [200], heldRounds: 1 },
+  short: { rounds: 5, processes: 8, forMs: 500, heldLocks: [2_000], heldRounds: 3 },
+  full: { rounds: 5, processes: 8, forMs: 2_000, heldLocks: [2_000, 10_000], heldRounds: 5 },
+};
+
+/** @param {typeof sizes.full} size @returns {import('../comparison/scenarios.js').Scenario[]} */
+function scenarios({ forMs, processes }) {
+  const common = { peers: { conclave: {}, eed2243: {}, go: {} }, tables: ['rates', 'latencies', 'costs'] };
+  const task = { use: 'lock', sessions: 1, tasks: 1, forMs, isTimed: true };
+  return [
+    { ...common, name: 'free-1', title: 'Uncontended locks, sequential', task },
+    ...[64, 256].map((tasks) => ({
+      ...common,
+      name: `free-${tasks}`,
+      title: `Uncontended locks, concurrency ${tasks}`,
+      task: { ...task, tasks },
+      goals: [{ over: 'go', atLeast: 1 }],
+    })),
+    {
+      ...common,
+      name: 'processes',
+      title: `One lock, ${processes} processes`,
+      task: { ...task, name: 'wanted by processes' },
+      processes,
+    },
+  ];
+}
+
+/** @type {import('../comparison/main.js').Subject} */
+export const production = {
+  marks: 'production ',
+  peers: { conclave, eed2243, go },
+  servers: { etcd: () => Cluster.start() },
+  Side: LockSide,
+  sizes,
+  scenarios,
+  extremes,
+};
