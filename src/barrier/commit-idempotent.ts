@@ -19,7 +19,7 @@ export async function commitIdempotent(
   // Leaves time to try other cluster members if one does not respond.
   const timeoutMs = Math.ceil(store.timeoutMs / 3);
   try {
-    await retry(runtime, () => store.txn(parts, { timeoutMs }), {
+    await retry(runtime, () => store.commitAlone(parts, { timeoutMs }), {
       signal,
       shouldRetry: (error) => {
         if (isConclaveError(error, 'OUTCOME_UNKNOWN')) unknown = error;

@@ -103,7 +103,7 @@ export class Proposer {
     session.assertAlive();
     runtime.probe('barrier.propose');
     const senderExists = compare.createRevision(sender.key, '=', sender.createRevision);
-    const { header, responses, succeeded } = await session.store.txn(
+    const { header, responses, succeeded } = await session.store.commitAlone(
       { if: [senderExists, ...proposal.if], then: [proposal.then, ...listing], else: reads },
       { timeoutMs: session.requestTimeoutMs, signal },
     );

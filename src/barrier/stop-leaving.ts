@@ -50,7 +50,7 @@ async function decideOnce(
   const haveAllLeft = counted?.kind === 'get' && counted.count >= parties.length;
   // No reader needs the names, and 1,000 parties that close together would each send 1,000 of them.
   const outcome: WrittenOutcome = haveAllLeft ? { kind: 'tripped', parties: [] } : { kind: 'broken', by };
-  const { succeeded, responses } = await store.txn(
+  const { succeeded, responses } = await store.commitAlone(
     {
       if: [...ticket.guards(), compare.createRevision(key, '=', 0n)],
       then: [put(key, encodeOutcome(outcome))],

@@ -68,7 +68,7 @@ async function withdrawOnce(
     else: [remove(key), record],
   });
   const reads = line.reads();
-  const { succeeded, header, responses } = await session.store.txn(
+  const { succeeded, header, responses } = await session.store.commitAlone(
     { if: [...ticket.guards(), isUndecided], then: [withdrawal], else: reads },
     { timeoutMs: session.requestTimeoutMs, signal: session.signal },
   );

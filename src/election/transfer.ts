@@ -94,7 +94,7 @@ async function confirm(leader: Ticket, target: KeyValue): Promise<boolean> {
   let mayBeInFlight = false;
   const attempt = async (): Promise<boolean> => {
     try {
-      const response = await store.txn(marking, { timeoutMs, signal });
+      const response = await store.commitAlone(marking, { timeoutMs, signal });
       return response.succeeded || isMarked(response.responses[0].kvs);
     } catch (error) {
       if (!isSpaceExceeded(error)) {

@@ -86,7 +86,7 @@ function valueAfterYield({ mine, oldest }: Seen): string {
 async function removeBoth(ticket: Ticket, nextKey: string): Promise<void> {
   const { store, signal, requestTimeoutMs: timeoutMs, options } = ticket.session;
   const then = [remove(ticket.key), remove(nextKey), ticket.removeMessages()];
-  await retry(options.runtime, () => store.txn({ then }, { timeoutMs, signal }), {
+  await retry(options.runtime, () => store.commitAlone({ then }, { timeoutMs, signal }), {
     signal,
     shouldRetry: () => true,
   }).catch(() => {});

@@ -102,6 +102,9 @@ export class EtcdTransport implements Transport {
 
   reset(endpoint: string): void {
     void this.#end(endpoint, 'unavailable', 'the connection was reset by the client');
+    // Whatever silenced this connection, such as a NAT gateway that lost its state, may have silenced the
+    // others. Finding that out one timeout at a time would take longer than a session lasts.
+    for (const other of this.#connections.values()) if (other.isOpen) this.#drop(other);
   }
 
   redial(endpoint: string): void {

@@ -120,7 +120,7 @@ export class LockDelay {
     const response = await retry(
       this.#runtime,
       () =>
-        session.store.txn(
+        session.store.commitAlone(
           { if: [mine, condition], then: [put(this.key, key), ...reads], else: reads },
           { timeoutMs: session.requestTimeoutMs },
         ),

@@ -48,7 +48,7 @@ export class TicketWriter {
   async #writeOnce(value: Bytes): Promise<bigint> {
     const { session, key, createRevision } = this.#ticket;
     session.assertAlive();
-    const response = await session.store.txn(
+    const response = await session.store.commitAlone(
       {
         if: [compare.modRevision(key, '=', this.#modRevision)],
         then: [put(key, value, { lease: session.leaseId })],

@@ -118,7 +118,7 @@ async function writePlan(
     if (!isFirst && text === encodePlan(before)) return { assignment, modRevision };
     const planned = stored && shardCountOf(stored);
     const released = isFirst ? [await untilOtherCountsRelease(store, layout, { planned, signal })] : [];
-    const { succeeded, header } = await store.txn(
+    const { succeeded, header } = await store.commitAlone(
       {
         if: [...hold.guard(), compare.modRevision(planKey, '=', modRevision), ...released],
         then: [put(planKey, text)],

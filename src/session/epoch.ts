@@ -134,12 +134,12 @@ export class Epoch {
     const response = await retry(
       this.#runtime,
       () =>
-        this.#store.txn(
+        this.#store.commitAlone(
           {
             if: [compare.createRevision(this.#key, '=', this.#createRevision)],
             then: [put(this.#key, '', { ignoreValue: true, lease: this.#leaseId }), ...reads],
           },
-          { timeoutMs: this.#requestTimeoutMs() },
+          { timeoutMs: this.#requestTimeoutMs(), signal: this.#ended },
         ),
       {
         signal: this.#ended,

@@ -69,7 +69,7 @@ async function createKey(
   lease: bigint,
   remainingMs: number,
 ): Promise<Origin> {
-  const response = await store.txn(
+  const response = await store.commitAlone(
     {
       if: [compare.createRevision(key, '=', 0n)],
       then: [put(key, value, { lease })],

@@ -4,7 +4,7 @@ import { checkOptions, checkTimeout } from '../base/wait.js';
 import type { Clock, Runtime } from '../base/runtime.js';
 import { AdminCaller } from './admin/admin-caller.js';
 import { Auth } from './admin/auth.js';
-import { Caller, type CallOptions, describe, type Request } from './request/caller.js';
+import { Caller, type CallOptions, describe, type Request, requestOf } from './request/caller.js';
 import { Cluster } from './admin/cluster.js';
 import type { StoreContext } from './request/context.js';
 import { Endpoints } from './request/endpoints.js';
@@ -247,6 +247,9 @@ export class Store {
    * shares their revision. A transaction that only deletes can therefore also fail because etcd is over
    * quota; when it is retried, it is not batched with puts.
    *
+   * The caller must recover from `OutcomeUnknownError`, which is thrown as soon as a response has become
+   * unlikely (see `Failover`).
+   *
    * @throws the same errors as `txn`
    * @hidden
    */
@@ -254,6 +257,7 @@ export class Store {
     const request: Request<Answer<TxnResult>> = {
       what: (maxKeys) => describe('txn', op, maxKeys),
       isMutation: true,
+      isRecoverable: true,
       requireLeader: true,
       proof: 'logged',
       send: (endpoint, unaryOptions) =>
@@ -262,6 +266,19 @@ export class Store {
           : this.#groups.send(endpoint, op, unaryOptions, options),
     };
     return this.#caller.make(request, options);
+  }
+
+  /** Like `commit`, but never batched, so that the transaction has a revision of its own. @hidden */
+  async commitAlone<const Then extends readonly Op[] = [], const Else extends readonly Op[] = []>(
+    parts: TxnParts<Then, Else>,
+    options: CallOptions = {},
+  ): Promise<Answer<TxnResult<Then, Else>>> {
+    const op = txn(parts);
+    const request = requestOf('txn', op, (endpoint, unaryOptions) =>
+      this.#transport.unary(endpoint, 'txn', op, unaryOptions),
+    );
+    const response = await this.#caller.make({ ...request, isRecoverable: true }, options);
+    return response as Answer<TxnResult<Then, Else>>;
   }
 
   /**

@@ -44,7 +44,7 @@ export interface Transport {
   keepAliveStream(endpoint: string, listener: StreamListener<KeepAliveMessage>): Stream<KeepAliveCommand>;
   /**
    * Drops the connection to an unresponsive endpoint. Calls in flight fail as `unavailable`, and the next
-   * call reconnects.
+   * call reconnects. The other endpoints are treated as by `redial`.
    */
   reset(endpoint: string): void;
   /**

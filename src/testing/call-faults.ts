@@ -1,3 +1,4 @@
+import { memberProbe } from '../store/request/proof.js';
 import type { Calls, KeepAliveCommand, Method } from '../store/transport.js';
 
 /**
@@ -126,6 +127,8 @@ export class CallFaults {
    * faults added later.
    */
   injectionFor(call: InterceptedCall): Injection | undefined {
+    // Probes depend on timing, so they would consume faults that are aimed at other requests.
+    if (call.request === memberProbe) return undefined;
     for (const armed of this.#armed) {
       if (!armed.matches(call) || --armed.remaining > 0) continue;
       this.#armed.delete(armed);

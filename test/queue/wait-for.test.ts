@@ -345,7 +345,8 @@ describe('waitFor', () => {
       { state: 'completed', result: undefined },
       { state: 'cancelled' },
     ]);
-    expect(world.calls(producer).length - before).toBeLessThan(40);
+    const calls = world.calls(producer).slice(before);
+    expect(calls.filter(({ request }) => request !== memberProbe).length).toBeLessThan(40);
   });
 });
 

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { memberProbe } from '../../src/store/request/proof.js';
 import { World } from '../../src/testing/index.js';
 
 it.each([
@@ -12,7 +13,8 @@ it.each([
     const client = await world.client({ sessionTtlMs: ttlMs });
     const first = await world.run(client.mutex('first').acquire());
     for (let i = 0; i < 200; i++) world.delayReply(client, { method: 'txn', ms: writeMs });
-    const writes = (): number => world.calls(client).filter(({ method }) => method === 'txn').length;
+    const writes = (): number =>
+      world.calls(client).filter(({ method, request }) => method === 'txn' && request !== memberProbe).length;
     const before = writes();
     const began = world.now();
     await world.run(Promise.all([client.mutex('second').acquire(), first.release()]), { limitMs: 60_000 });

@@ -34,6 +34,7 @@ beforeEach(() => {
 });
 
 afterEach(async () => {
+  await runtime.advance(250); // the timer of `Failover` outlives the last write
   expect(runtime.pendingTimers, 'timers left').toBe(0);
   await store.close();
 });

@@ -125,7 +125,7 @@ async function fire(
     }),
   );
   runtime.probe('queue.fire');
-  const { succeeded, header } = await store.txn(
+  const { succeeded, header } = await store.commitAlone(
     {
       if: [compare.modRevision(kv.key, '=', kv.modRevision), ...floors.if],
       then: [put(kv.key, value), ...floors.then, ...enqueues.map((move) => txn(move))],

@@ -59,7 +59,10 @@ async function commit(
   );
   const floors = lanes.length > 0 ? await readFloors(store, lanes, { signal }) : floorsIn([], [], 0n);
   const moves = batch.map(({ build }, i) => txn(build(floors.at(i))));
-  const { responses } = await store.txn({ if: floors.if, then: [...floors.then, ...moves] }, { signal });
+  const { responses } = await store.commitAlone(
+    { if: floors.if, then: [...floors.then, ...moves] },
+    { signal },
+  );
   return responses.flatMap((response) => (response.kind === 'txn' ? [response.succeeded] : []));
 }
 

@@ -149,7 +149,7 @@ export class Search {
     for (const { lane, floor, floorModRevision, head } of this.#cursors()) {
       if (head - floor < maxFloorLag) continue;
       await this.#store
-        .txn({
+        .commitAlone({
           if: [compare.modRevision(lane.floorKey, '=', floorModRevision), lane.isEmpty(floor, head)],
           then: [put(lane.floorKey, hex16(head - 2n))],
         })

@@ -208,7 +208,7 @@ export class IdleWorker {
     const { leaseId: lease, signal } = this.session;
     const isNew = compare.modRevision(layout.alert, '<', revision + 1n);
     connection.store
-      .txn({ if: [isNew], then: [put(layout.alert, '', { lease })] }, { signal })
+      .commitAlone({ if: [isNew], then: [put(layout.alert, '', { lease })] }, { signal })
       .catch(() => {});
     this.#alerted();
   }

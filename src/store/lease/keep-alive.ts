@@ -131,6 +131,7 @@ export class KeepAlive {
   #sent = 0;
   /** When the stream last delivered a message. */
   #lastMessageAt = 0;
+  #isObservingResponse = false;
   #closed = false;
 
   constructor({ transport, runtime, endpoints, highWater }: StoreContext) {
@@ -139,6 +140,9 @@ export class KeepAlive {
     this.#endpoints = endpoints;
     this.#highWater = highWater;
     highWater.onNewTerm = () => this.#doubt();
+    endpoints.whenLeft((endpoint, why) => {
+      if (this.#stream?.endpoint === endpoint) this.#broken(why);
+    });
   }
 
   /**
@@ -185,6 +189,9 @@ export class KeepAlive {
    * response is being handled.
    */
   #doubt(): void {
+    // A member forwards renewals to the leader one at a time. If the former leader hangs, a renewal in flight
+    // blocks the stream for 7 s, unless that renewal's own response has just reported the new term.
+    if (!this.#isObservingResponse && this.#oldestPending()) this.#disconnect();
     for (const lease of this.#leases.values()) {
       lease.listener.doubted?.();
       lease.dueAt = this.#runtime.now();
@@ -365,7 +372,10 @@ export class KeepAlive {
     const lease = this.#leases.get(id);
     const sent = lease?.pending.shift();
     if (!lease || !sent) return;
-    if (!this.#highWater.observe(header)) {
+    this.#isObservingResponse = true;
+    const isCurrentTerm = this.#highWater.observe(header);
+    this.#isObservingResponse = false;
+    if (!isCurrentTerm) {
       return this.#broken(
         new TransportError('unavailable', 'keep-alive response came from a member with a stale Raft term'),
       );

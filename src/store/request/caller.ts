@@ -8,12 +8,13 @@ import { checkTimeout } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import type { StoreContext } from './context.js';
 import type { Endpoints } from './endpoints.js';
+import { Failover } from './failover.js';
 import type { HighWater } from './high-water.js';
 import { blamesEndpoint, isSpaceExceeded, outcomeOf, toConclaveError } from './outcome.js';
 import type { TxnOp } from '../model/operations.js';
 import { type Proof, proofOf, raftNoOpTxn } from './proof.js';
 import type { Header } from '../model/results.js';
-import { retry, type RetryOptions } from './retry.js';
+import { defaultBackoff, fastBackoff, retry, type RetryOptions } from './retry.js';
 import { timerWithoutStalls } from './stall-timer.js';
 import { type Calls, type Method, type Transport, TransportError, type UnaryOptions } from '../transport.js';
 
@@ -44,6 +45,11 @@ export interface Request<T> {
    */
   readonly what: (maxKeys?: number) => string;
   readonly isMutation: boolean;
+  /**
+   * Whether the sender recovers from an unknown outcome, so that `Failover` may end the wait for the response
+   * early. Never set for the application's own writes. @default false
+   */
+  readonly isRecoverable?: boolean;
   /** Whether an etcd member that cannot reach a Raft leader should reject the request. */
   readonly requireLeader: boolean;
   /**
@@ -71,9 +77,11 @@ interface Call<T> extends RetryOptions {
   readonly skipsStalls: boolean;
   /** Whether a duplicate of the request could do harm. */
   readonly isUnsafeToRepeat: boolean;
+  /** Whether `Failover` may abandon an attempt. */
+  readonly mayBeAbandoned: boolean;
   /**
    * Aborts when the caller aborts the call or the connection is closed. It is replaced after each attempt
-   * that times out.
+   * that times out or is abandoned.
    */
   signal: Cancellation;
   attempts: number;
@@ -115,12 +123,15 @@ export class Caller {
   readonly #runtime: Runtime;
   readonly #endpoints: Endpoints;
   readonly #highWater: HighWater;
+  readonly #failover: Failover;
   readonly #defaultTimeoutMs: number;
   readonly #inFlight = new LinkedList<Call<unknown>>();
   #clusterCheckedAt = -Infinity;
   #closed = false;
 
-  constructor({ transport, runtime, endpoints, highWater }: StoreContext, defaultTimeoutMs: number) {
+  constructor(context: StoreContext, defaultTimeoutMs: number) {
+    const { transport, runtime, endpoints, highWater } = context;
+    this.#failover = new Failover(context);
     this.#transport = transport;
     this.#runtime = runtime;
     this.#endpoints = endpoints;
@@ -160,6 +171,8 @@ export class Caller {
       until: this.#runtime.now() + limitMs,
       skipsStalls: this.skipsStalls && options.timeoutMs === undefined,
       isUnsafeToRepeat: request.isMutation && !isRepeatable,
+      mayBeAbandoned: isRepeatable || request.isRecoverable === true,
+      backoff: request.isRecoverable ? fastBackoff : defaultBackoff,
       signal: new Cancellation(),
       shouldRetry: (error) => this.#shouldRetry(error, call),
       attempts: 0,
@@ -186,6 +199,7 @@ export class Caller {
    */
   close(): void {
     this.#closed = true;
+    this.#failover.close();
     this.#inFlight.forEach(({ signal }) => signal.abort(undefined));
   }
 
@@ -199,14 +213,21 @@ export class Caller {
     if (!call.unknownOutcomeError) call.onSend?.();
     const endpoint = request.endpoint ?? this.#endpoints.pick();
     const timeoutMs = Math.min(remainingMs, this.#attemptTimeoutMs(call));
-    const onTimeout = (): void => {
+    let whyAbandoned: string | undefined;
+    const abandon = (why?: string): void => {
+      if (signal.aborted) return;
+      whyAbandoned = why;
       call.signal = new Cancellation(); // only this attempt is aborted; the call may continue
       signal.abort(undefined);
     };
     // gRPC deadlines use the wall clock. A Runtime timer is not affected by clock adjustments.
-    const timer = timeoutMs === Infinity ? undefined : this.#limit(call, timeoutMs, onTimeout);
+    const timer = timeoutMs === Infinity ? undefined : this.#limit(call, timeoutMs, () => abandon());
     const markAtSend = this.#highWater.latest;
     const wroteAt = request.isMutation ? sentAt : undefined;
+    const { raftTerm } = markAtSend;
+    // Before the first response there is no term to compare with, and connecting explains a delay.
+    const monitored =
+      call.mayBeAbandoned && raftTerm > 0n && this.#failover.monitor({ endpoint, sentAt, raftTerm, abandon });
     try {
       const { requireLeader, proof } = request;
       const response = await request.send(endpoint, { signal, requireLeader });
@@ -216,10 +237,13 @@ export class Caller {
         throw new TransportError('unavailable', text);
       }
       this.#endpoints.succeeded(endpoint, wroteAt);
+      if (requireLeader) this.#failover.served(endpoint);
       return response;
     } catch (error) {
       if (!(error instanceof TransportError) || call.signal.aborted) throw error;
       const isTimeout = signal.aborted && error.status === 'cancelled';
+      if (isTimeout && whyAbandoned !== undefined)
+        throw new TransportError('unavailable', whyAbandoned, { neverSent: error.neverSent, cause: error });
       if (blamesEndpoint(error)) this.#endpoints.failed(endpoint, isTimeout ? wroteAt : undefined);
       if (!isTimeout) throw error;
       const timeoutText = `no response from ${endpoint} within ${Math.round(timeoutMs)} ms`;
@@ -229,6 +253,7 @@ export class Caller {
       });
     } finally {
       timer?.cancel();
+      if (monitored) this.#failover.forget(monitored);
     }
   }
 

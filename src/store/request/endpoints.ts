@@ -1,4 +1,5 @@
 import type { Runtime } from '../../base/runtime.js';
+import type { TransportError } from '../transport.js';
 import { backoffMs, type BackoffPolicy } from './retry.js';
 
 /** How long an endpoint is avoided after a failure. Doubles with each consecutive failure. */
@@ -19,6 +20,8 @@ interface EndpointState {
    */
   writeMs: number;
 }
+
+type LeaveListener = (endpoint: string, why: TransportError) => void;
 
 const unknownEndpoint = { failures: 0, avoidUntil: 0, writeMs: 0 } as const;
 /** The factor by which the latency estimate decays with each faster write. */
@@ -48,6 +51,9 @@ export class Endpoints {
   onOnlyOneFailed: (endpoint: string) => void = () => {};
   /** Called after `replace` has changed the list. */
   onReplaced: () => void = () => {};
+  /** Called by a stream whose member is late to respond, to have `Failover` check that member. */
+  onSuspected: (endpoint: string) => void = () => {};
+  readonly #leaveListeners: LeaveListener[] = [];
 
   constructor(runtime: Runtime, endpoints: readonly string[]) {
     this.#runtime = runtime;
@@ -76,6 +82,19 @@ export class Endpoints {
   /** Sends further calls to this endpoint, if it is still in the list. */
   switchTo(endpoint: string): void {
     this.#current = this.#find(endpoint) ?? this.#current;
+  }
+
+  /** Moves calls and streams from an endpoint that has failed to one that is known to work. */
+  leave(endpoint: string, alternative: string, why: TransportError): void {
+    this.failed(endpoint);
+    this.succeeded(alternative);
+    if (this.#current.endpoint === endpoint) this.switchTo(alternative);
+    for (const listener of this.#leaveListeners) listener(endpoint, why);
+  }
+
+  /** Adds a listener for `leave`. */
+  whenLeft(listener: LeaveListener): void {
+    this.#leaveListeners.push(listener);
   }
 
   /** Returns the endpoint to use. If all endpoints have failed, returns the one whose penalty ends first. */

@@ -15,6 +15,12 @@ export type Proof = 'logged' | 'present' | 'nothing';
 /** A transaction that goes through the Raft log, changes nothing, and needs no permissions. */
 export const raftNoOpTxn: TxnOp = txn({ then: [txn({})] });
 
+/**
+ * A transaction that a member serves from its own state, with its Raft term in the header. It needs no
+ * permissions, whereas some etcd versions restrict `Status` to root.
+ */
+export const memberProbe: TxnOp = txn({});
+
 const logged: ReadonlySet<Method> = new Set<Method>(['put', 'remove', 'leaseGrant', 'leaseRevoke']);
 
 export function proofOf(method: Method, request: Calls[Method]['request']): Proof {

@@ -52,6 +52,9 @@ export class WatchHub {
     this.#runtime = context.runtime;
     this.#endpoints = context.endpoints;
     context.highWater.onClusterReplaced = (revision) => this.#clusterReplaced(revision);
+    context.endpoints.whenLeft((endpoint, why) => {
+      if (this.#link?.endpoint === endpoint) this.#broken(this.#link, why);
+    });
   }
 
   open(request: WatchSpec, listener: WatchListener): Watch {

@@ -23,6 +23,8 @@ const maxLagRevisions = 10_000n;
  * impossible to tell whether the watch missed events.
  */
 const staleMs = 60_000;
+/** How long a probe may go unanswered before the next step of its escalation. */
+const followUpMs = 250;
 
 export interface WatchLinkOptions {
   readonly endpoint: string;
@@ -41,7 +43,8 @@ export interface WatchLinkOptions {
  * An idle stream is probed with a progress request. Starting with 3.4.38, 3.5.22 and 3.6.2, etcd ignores that
  * request while any watch is waiting for a future revision, which happens after each reconnect to an idle
  * cluster. Every version responds to the creation and cancellation of a watch, so the fallback is to
- * alternate between creating and canceling a probe watch.
+ * alternate between creating and canceling a probe watch. If that gets no response either, the member is
+ * reported to `Failover`, which can tell a dead member from a slow stream long before the stream times out.
  */
 export class WatchLink {
   stream: Stream<WatchCommand> = { send: () => {}, close: () => {} };
@@ -54,7 +57,12 @@ export class WatchLink {
   /** The ids of the creations in flight, in the order sent. */
   readonly #pendingCreates = new Set<bigint>();
   #timer: Timer | undefined;
+  /** Escalates a probe that gets no prompt response. */
+  #followUp: Timer | undefined;
   #lastMessageAt: number;
+  #lastRevision = 0n;
+  /** Whether a progress request was ignored at `#lastRevision`, so that another would be ignored too. */
+  #ignoresProgress = false;
   #pendingProbe: { readonly at: number; readonly revision: bigint } | undefined;
   /** The id of the probe watch, until the next probe cancels it. */
   #probeWatchId: bigint | undefined;
@@ -127,6 +135,9 @@ export class WatchLink {
     const pendingProbe = this.#pendingProbe;
     this.#lastMessageAt = this.#runtime.now();
     this.#pendingProbe = undefined;
+    if (pendingProbe) this.#followUp?.cancel();
+    if (header.revision !== this.#lastRevision) this.#ignoresProgress = false;
+    this.#lastRevision = header.revision;
     // The stream was idle for a second before the probe, so the member should have reached the revision that
     // was known when the probe was sent. (A compaction message has no revision.)
     if (pendingProbe && header.revision !== 0n && header.revision < pendingProbe.revision)
@@ -140,6 +151,7 @@ export class WatchLink {
    * @returns whether all events up to that revision have been received
    */
   progressed(revision: bigint): boolean {
+    this.#ignoresProgress = false;
     if (!this.#isInOrder) return false;
     this.#progress = revision;
     this.#progressAt = this.#runtime.now();
@@ -155,6 +167,7 @@ export class WatchLink {
 
   close(): void {
     this.#timer?.cancel();
+    this.#followUp?.cancel();
     this.#closed.abort();
     this.stream.close();
   }
@@ -168,13 +181,26 @@ export class WatchLink {
     const silentMs = this.#pendingProbe && !wasPaused ? now - this.#pendingProbe.at : 0;
     if (silentMs >= probeTimeoutMs()) return onSilence(silentMs);
     if (this.#pendingProbe && !wasPaused) this.#probeWithWatch();
-    else if (this.#isBehind(now) || now - this.#lastMessageAt >= heartbeatMs) this.#requestProgress();
+    else if (this.#isBehind(now) || now - this.#lastMessageAt >= heartbeatMs) this.#probe();
     this.startHeartbeat();
   }
 
-  #requestProgress(): void {
+  #probe(): void {
+    const skipsProgress = this.#ignoresProgress && !this.#pendingProbe;
     this.#pendingProbe = { at: this.#runtime.now(), revision: this.#context.highWater.latest.revision };
-    this.stream.send({ kind: 'progress' });
+    if (skipsProgress) this.#probeWithWatch();
+    else this.stream.send({ kind: 'progress' });
+    this.#unlessAnswered(() => {
+      if (!skipsProgress) this.#probeWithWatch();
+      this.#ignoresProgress = true;
+      this.#unlessAnswered(() => this.#context.endpoints.onSuspected(this.endpoint));
+    });
+  }
+
+  #unlessAnswered(escalate: () => void): void {
+    const options = { background: true, isLimit: true };
+    this.#followUp?.cancel();
+    this.#followUp = this.#runtime.setTimer(followUpMs, escalate, options);
   }
 
   #probeWithWatch(): void {

@@ -291,7 +291,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'renewals from an old Raft term are accepted',
     file: 'src/store/lease/keep-alive.ts',
-    find: 'if (!this.#highWater.observe(header)) {',
+    find: 'if (!isCurrentTerm) {',
     replace: 'if (header.raftTerm < 0n) {',
     test: 'lock-40',
   },
@@ -566,8 +566,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'an idle watch stream is probed only with progress requests',
     file: 'src/store/watch/watch-link.ts',
-    find: 'this.#probeWithWatch();',
-    replace: '{}',
+    find: 'if (this.#pendingProbe && !wasPaused) this.#probeWithWatch();',
+    replace: 'if (this.#pendingProbe && !wasPaused) {}',
     test: 'store-64',
   },
   {

@@ -1,3 +1,4 @@
+import { memberProbe } from '../../../src/store/request/proof.js';
 import type {
   Calls,
   KeepAliveCommand,
@@ -56,6 +57,8 @@ export class RecordingTransport implements Transport {
     request: Calls[M]['request'],
     options: UnaryOptions,
   ): Promise<Calls[M]['response']> {
+    // On a busy machine any write can be overdue, so probes would make the counts unpredictable.
+    if (request === memberProbe) return this.#inner.unary(endpoint, method, request, options);
     this.calls.push(method);
     this.onCall(method, request);
     this.unanswered += 1;
