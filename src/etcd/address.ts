@@ -13,14 +13,7 @@ interface HostAndPort {
   readonly host: string;
   readonly port: number;
   readonly noDelay: true;
-  readonly autoSelectFamilyAttemptTimeout: number;
 }
-
-/**
- * Timeout for each connection attempt when a host has several addresses. Node's default of 250 ms is too
- * short for a distant host, or for a process that is busy starting up.
- */
-const attemptMs = 1_000;
 
 /**
  * The Linux limit on socket paths. Some systems truncate a longer path, which then refers to a different
@@ -43,8 +36,12 @@ export function addressOf(endpoint: string): Address {
     host: hostname.replace(/^\[(.*)\]$/, '$1'),
     port: port === '' ? defaultPort : Number(port),
     noDelay: true,
-    autoSelectFamilyAttemptTimeout: attemptMs,
   };
+}
+
+/** Removes the dot that ends an absolute DNS name, such as `etcd.shop.svc.cluster.local.`. */
+export function withoutRootDot(host: string): string {
+  return host.replace(/\.$/, '');
 }
 
 /** Returns the HTTP/2 `:authority` (`host:port`) for requests to an endpoint. */

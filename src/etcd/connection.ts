@@ -1,16 +1,22 @@
 import type { Socket } from 'node:net';
 
 import { TransportError } from '../store/transport.js';
-import { authorityOf } from './address.js';
 import { Authenticator, type Token, type Tokens } from './authenticator.js';
 import type { ActiveCall, ActiveCalls, RequestHeaders } from './calls.js';
-import { dial, throughProxy } from './dial.js';
-import { type Http2Connection, openHttp2 } from './http2.js';
+import type { Dialer } from './dialer.js';
+import type { Http2Connection } from './http2.js';
 import { GrpcCall, type GrpcCallListener } from './grpc-call.js';
 import { secret } from './secret.js';
 import type { Login, Settings } from './settings.js';
 import { asTransportError, errorText } from './transport-error.js';
 import { loginRpc, type RpcDefinition, toFrame } from './wire/rpcs.js';
+
+/** What the connections of one transport share. */
+export interface ConnectionContext {
+  readonly settings: Settings;
+  readonly calls: ActiveCalls;
+  readonly dialer: Dialer;
+}
 
 /**
  * A single connection to one endpoint, together with its login. A failed connection is discarded instead of
@@ -20,10 +26,12 @@ export class EtcdConnection implements Tokens {
   readonly endpoint: string;
   readonly #settings: Settings;
   readonly #calls: ActiveCalls;
+  readonly #dialer: Dialer;
   readonly #authenticator: Authenticator | undefined;
   readonly #onDown: () => void;
   #http2: Promise<Http2Connection> | undefined;
-  #socket: Socket | undefined;
+  /** The socket of each address that was dialed. Once the connection is open, it uses one of them. */
+  readonly #sockets: Socket[] = [];
   #isOpen = false;
   /** Aborts the connection attempt. */
   readonly #dial = new AbortController();
@@ -32,10 +40,11 @@ export class EtcdConnection implements Tokens {
    * @param onDown called when the connection stops accepting calls, because it failed or the server is
    *   closing it
    */
-  constructor(endpoint: string, settings: Settings, calls: ActiveCalls, onDown: () => void) {
+  constructor(endpoint: string, { settings, calls, dialer }: ConnectionContext, onDown: () => void) {
     this.endpoint = endpoint;
     this.#settings = settings;
     this.#calls = calls;
+    this.#dialer = dialer;
     this.#onDown = onDown;
     const { login } = settings;
     this.#authenticator = login && new Authenticator(() => this.#logIn(login));
@@ -127,14 +136,14 @@ export class EtcdConnection implements Tokens {
    * `unavailable`.
    */
   async destroy(): Promise<void> {
-    const socket = this.#socket;
-    const isClosed = socket && !socket.closed && new Promise((resolve) => socket.once('close', resolve));
+    const open = this.#sockets.filter(({ closed }) => !closed);
+    const closings = open.map((socket) => new Promise((resolve) => socket.once('close', resolve)));
     this.#dial.abort();
     this.#http2?.then(
       (http2) => http2.destroy('the connection is closed'),
       () => {},
     );
-    await isClosed;
+    await Promise.all(closings);
   }
 
   #start(
@@ -159,23 +168,14 @@ export class EtcdConnection implements Tokens {
   }
 
   async #open(): Promise<Http2Connection> {
-    const { runtime, tls, connection } = this.#settings;
-    const certificates = await secret('tls', tls);
+    const certificates = await secret('tls', this.#settings.tls);
     const { signal } = this.#dial;
     signal.throwIfAborted();
     try {
-      const proxied = connection.usesProxy && (await throughProxy(this.endpoint, signal));
-      const socket = dial(this.endpoint, {
+      const http2 = await this.#dialer.open(this.endpoint, {
         tls: certificates,
-        connection,
         signal,
-        ...(proxied && { proxied }),
-      });
-      this.#socket = socket;
-      const http2 = await openHttp2(socket, {
-        authority: connection.authority ?? authorityOf(this.endpoint),
-        runtime,
-        keepalive: connection.keepalive,
+        onSocket: (socket) => this.#sockets.push(socket),
         onDown: this.#onDown,
       });
       this.#isOpen = true;

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { connect, isIP, type Socket } from 'node:net';
-import { connect as connectTls, type ConnectionOptions as NodeTls } from 'node:tls';
+import { checkServerIdentity, connect as connectTls, type ConnectionOptions as NodeTls } from 'node:tls';
 
-import { addressOf, usesTls } from './address.js';
+import { addressOf, usesTls, withoutRootDot } from './address.js';
 import type { ConnectionOptions } from './grpc-options.js';
 import { proxyFor, tunnel } from './proxy.js';
 import { type TlsOptions, toBuffer } from './tls.js';
@@ -14,25 +14,21 @@ export interface DialOptions {
   readonly signal: AbortSignal;
   /** An established tunnel through a proxy. */
   readonly proxied?: Socket;
+  /** The address to connect to, if the host name of the endpoint is already resolved. */
+  readonly ip?: string;
 }
 
 /** Returns a socket to an endpoint. The socket may still be connecting. */
-export function dial(endpoint: string, { tls, connection, signal, proxied }: DialOptions): Socket {
-  const address = addressOf(endpoint);
+export function dial(endpoint: string, { tls, connection, signal, proxied, ip }: DialOptions): Socket {
+  const named = addressOf(endpoint);
+  const address = { ...named, host: ip ?? named.host };
   if (!usesTls(endpoint)) return proxied ?? connect({ ...address, signal });
   const { ca, cert, key } = tls;
   const serverName = connection.serverName ?? tls.serverName;
-  // SNI does not allow IP addresses. The certificate is still verified against the address.
-  const name: NodeTls =
-    serverName !== undefined
-      ? { servername: serverName }
-      : isIP(address.host)
-        ? {}
-        : { servername: address.host };
   const to: NodeTls = address;
   return connectTls({
     ...to,
-    ...name,
+    ...expecting(serverName ?? named.host),
     ...(proxied && { socket: proxied }),
     signal,
     ALPNProtocols: ['h2'],
@@ -41,6 +37,15 @@ export function dial(endpoint: string, { tls, connection, signal, proxied }: Dia
     ...(cert && { cert: toBuffer(cert) }),
     ...(key && { key: toBuffer(key) }),
   } as NodeTls);
+}
+
+/**
+ * Returns the options that verify the server certificate against a name or an IP address. SNI allows neither
+ * an address nor a trailing dot (RFC 6066, section 3), and etcd aborts the handshake if it receives the dot.
+ */
+function expecting(name: string): NodeTls {
+  if (!isIP(name)) return { servername: withoutRootDot(name) };
+  return { checkServerIdentity: (_, certificate) => checkServerIdentity(name, certificate) };
 }
 
 /** Reads the standard gRPC environment variables for TLS. */
@@ -60,6 +65,6 @@ export async function throughProxy(endpoint: string, signal: AbortSignal): Promi
   const address = addressOf(endpoint);
   if ('path' in address) return undefined;
   const { host, port } = address;
-  const proxy = proxyFor(host, process.env);
+  const proxy = proxyFor(address, process.env);
   return proxy && tunnel(proxy, `${isIP(host) === 6 ? `[${host}]` : host}:${port}`, signal);
 }

@@ -1,7 +1,7 @@
 import { TransportError, type TransportStatus } from '../store/transport.js';
 import type { RequestHeaders } from './calls.js';
 import type { Http2Connection, Http2Stream, ReceivedFields, StreamEnd, StreamReceiver } from './http2.js';
-import { asTransportError, statuses } from './transport-error.js';
+import { asTransportError, statuses, tooLargeForProxy } from './transport-error.js';
 import { Splitter } from './wire/splitter.js';
 
 export interface GrpcCallOptions extends RequestHeaders {
@@ -27,6 +27,7 @@ export class GrpcCall implements StreamReceiver {
   readonly #listener: GrpcCallListener;
   readonly #messages: Splitter;
   readonly #stream: Http2Stream;
+  #isUnary = false;
   #isDone = false;
 
   constructor(connection: Http2Connection, options: GrpcCallOptions, listener: GrpcCallListener) {
@@ -50,8 +51,9 @@ export class GrpcCall implements StreamReceiver {
     if (!this.#isDone) this.#stream.send(frame);
   }
 
-  /** Sends the client's last (or only) message. */
+  /** Sends the only message of a unary call. */
   end(frame: Uint8Array): void {
+    this.#isUnary = true;
     if (!this.#isDone) this.#stream.end(frame);
   }
 
@@ -65,9 +67,11 @@ export class GrpcCall implements StreamReceiver {
   headers(fields: ReceivedFields): void {
     if (this.#isDone) return;
     const status = fields['grpc-status'];
+    const code = Number(fields[':status']);
     if (status !== undefined) this.#ended(Number(status), decoded(fields['grpc-message']));
+    // On a stream, the limit applies to the sum of all messages, so a new stream may succeed.
+    else if (code === 413 && this.#isUnary) this.#fail('invalid-argument', tooLargeForProxy);
     else if (!String(fields['content-type']).startsWith(contentType)) {
-      const code = Number(fields[':status']);
       this.#fail(
         statusOfHttp(code),
         `the server is not etcd: it responded with HTTP status ${code}, ${String(fields['content-type'])}`,
@@ -116,6 +120,7 @@ export class GrpcCall implements StreamReceiver {
 
 /** Maps the HTTP status of a proxy or a non-gRPC server to a status, following gRPC's conventions. */
 function statusOfHttp(code: number): TransportStatus {
+  if (code === 400) return 'internal';
   if (code === 401) return 'unauthenticated';
   if (code === 403) return 'permission-denied';
   if (code === 404) return 'unimplemented';

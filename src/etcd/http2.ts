@@ -4,10 +4,7 @@ import { TLSSocket } from 'node:tls';
 
 import type { Runtime, Timer } from '../base/runtime.js';
 
-/**
- * The subset of HTTP/2 that gRPC needs. This interface hides Node's implementation, so that it can be
- * replaced without changes to other files.
- */
+/** The subset of HTTP/2 that gRPC needs. It keeps the quirks of `node:http2` out of the other files. */
 export interface Http2Connection {
   /** Opens a stream and sends its headers. Never throws, and never calls the receiver synchronously. */
   open(headers: Fields, receiver: StreamReceiver): Http2Stream;
@@ -57,6 +54,8 @@ export interface Http2Options {
   readonly keepalive: Keepalive;
   /** Called when no new streams can be opened, because the connection is closed or the server sent GOAWAY. */
   readonly onDown: () => void;
+  /** Called before `onDown` if the server closes the connection because it receives pings too often. */
+  readonly onTooManyPings: () => void;
 }
 
 /** Settings for the pings that detect an unresponsive peer while streams are open. */
@@ -124,10 +123,13 @@ class NodeHttp2 implements Http2Connection {
     this.#options = options;
     session.on('error', (error: Error) => (this.#why ??= error.message));
     session.unref(); // until a stream opens, because the call that requested the connection may have been aborted
-    session.on('goaway', (code) => {
+    session.on('goaway', (code, _lastStream, debugData?: Buffer) => {
+      const reason = reasonOf(debugData);
+      if (code === constants.NGHTTP2_ENHANCE_YOUR_CALM && reason === 'too_many_pings')
+        options.onTooManyPings();
       if (code === constants.NGHTTP2_REFUSED_STREAM) this.#hasEndedAsRefused = true;
       if (code !== constants.NGHTTP2_NO_ERROR)
-        this.#why ??= `the server is closing the connection (code ${code})`;
+        this.#why ??= `the server is closing the connection (code ${code}${reason && `, ${reason}`})`;
       options.onDown();
     });
     session.on('close', () => {
@@ -232,4 +234,14 @@ class NodeHttp2 implements Http2Connection {
       if (!error) this.#schedulePing();
     });
   }
+}
+
+/**
+ * Returns the debug data of a GOAWAY frame if it is one word, such as gRPC's `too_many_pings`. Errors are
+ * classified by their text, so a proxy's "too many requests" would pass for etcd's own message, which proves
+ * that a request was not applied.
+ */
+function reasonOf(debugData: Buffer | undefined): string {
+  const text = debugData?.toString() ?? '';
+  return /^\w{1,64}$/.test(text) ? text : '';
 }

@@ -22,6 +22,13 @@ export const statuses: readonly TransportStatus[] = [
 ];
 
 /**
+ * Describes HTTP status 413. gRPC maps it to `unknown`, but it is a definite rejection: the proxy stopped
+ * reading the request, so etcd never received the whole message.
+ */
+export const tooLargeForProxy =
+  'a proxy rejected the request as too large (HTTP status 413); send less data, or raise its limit (client_max_body_size in nginx)';
+
+/**
  * Wraps any other error as `internal`, so that callers see only TransportError. Such an error indicates a
  * bug, either in the transport or in the caller's arguments.
  */

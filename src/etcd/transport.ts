@@ -17,6 +17,7 @@ import { EtcdAdmin } from './admin/transport.js';
 import { authenticated } from './authenticator.js';
 import { ActiveCalls } from './calls.js';
 import { EtcdConnection } from './connection.js';
+import { Dialer } from './dialer.js';
 import type { EtcdTransportOptions } from './options.js';
 import { asTransportError, isConnectionFailure } from './transport-error.js';
 import { checkEndpoint, type Settings, toSettings } from './settings.js';
@@ -43,6 +44,7 @@ export class EtcdTransport implements Transport {
   readonly #calls = new ActiveCalls();
   readonly #connections = new Map<string, EtcdConnection>();
   readonly #admin: EtcdAdmin;
+  readonly #dialer: Dialer;
   #isClosed = false;
 
   /**
@@ -52,6 +54,7 @@ export class EtcdTransport implements Transport {
    */
   constructor(options: EtcdTransportOptions) {
     this.#settings = toSettings(options);
+    this.#dialer = new Dialer(this.#settings);
     this.endpoints = this.#settings.endpoints;
     this.#admitted = new Set(this.endpoints);
     this.#admin = new EtcdAdmin(
@@ -156,9 +159,8 @@ export class EtcdTransport implements Transport {
       });
     const existing = this.#connections.get(endpoint);
     if (existing) return existing;
-    const connection: EtcdConnection = new EtcdConnection(endpoint, this.#settings, this.#calls, () =>
-      this.#drop(connection),
-    );
+    const context = { settings: this.#settings, calls: this.#calls, dialer: this.#dialer };
+    const connection: EtcdConnection = new EtcdConnection(endpoint, context, () => this.#drop(connection));
     this.#connections.set(endpoint, connection);
     return connection;
   }

@@ -1,41 +1,15 @@
-import dns from 'node:dns';
 import { once } from 'node:events';
 import { createServer as createHttpServer, type Server as HttpServer } from 'node:http';
 import { createServer as createHttp2Server, type Http2Server } from 'node:http2';
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { type AddressInfo, connect, type Socket } from 'node:net';
 
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
-import { dial } from '../../src/etcd/dial.js';
 import { get } from '../../src/store/model/operations.js';
 import { patience } from '../support/rig/patience.js';
-import { Client, failLookups, manualTimers } from './fixture.js';
+import { Client, failLookups, manualTimers, resolveTo } from './fixture.js';
 
 afterEach(() => vi.restoreAllMocks());
-
-it('connects to the first of two addresses of a host, even if the event loop is blocked while dialing', async () => {
-  const server = createServer((socket) => socket.on('error', () => {}).resume());
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const lookup = (_host: string, _options: unknown, found: (error: null, all: object[]) => void): void =>
-    found(null, [
-      { address: '127.0.0.1', family: 4 },
-      { address: '::1', family: 6 },
-    ]);
-  vi.spyOn(dns, 'lookup').mockImplementation(lookup as never);
-  const { port } = server.address() as AddressInfo;
-  const { signal } = new AbortController();
-
-  const socket = dial(`http://two.test:${port}`, { tls: {}, connection: { serverName: undefined }, signal });
-  setImmediate(() => {
-    const until = performance.now() + 350;
-    while (performance.now() < until);
-  });
-
-  await once(socket, 'connect');
-  expect(socket.remoteAddress).toBe('127.0.0.1');
-  socket.destroy();
-  server.close();
-});
 
 describe('a request to another machine', () => {
   let proxy: HttpServer;
@@ -59,7 +33,8 @@ describe('a request to another machine', () => {
     });
     for (const server of [proxy, etcd]) await once(server.listen(0, '127.0.0.1'), 'listening');
     failLookups();
-    for (const name of ['grpc_proxy', 'https_proxy', 'no_grpc_proxy', 'no_proxy']) vi.stubEnv(name, '');
+    for (const name of ['grpc_proxy', 'https_proxy', 'no_grpc_proxy', 'no_proxy', 'NO_PROXY'])
+      vi.stubEnv(name, '');
     vi.stubEnv('http_proxy', `http://ann:secret@127.0.0.1:${(proxy.address() as AddressInfo).port}`);
   });
 
@@ -107,6 +82,16 @@ describe('a request to another machine', () => {
     await clock.advance(100);
     expect(await timedOut).toMatchObject({ status: 'unavailable', neverSent: true });
     await vi.waitFor(() => expect(ways.size).toBe(0), patience);
+  });
+
+  it('bypasses the proxy for an excluded host, and so does an administration call', async () => {
+    vi.restoreAllMocks();
+    resolveTo(['127.0.0.1']);
+    vi.stubEnv('NO_PROXY', '*.test');
+    await using client = new Client(`http://etcd.test:${(etcd.address() as AddressInfo).port}`);
+    expect(await client.failure('get', get('k'))).toMatchObject({ status: 'failed-precondition' });
+    expect(await client.adminFailure()).toMatchObject({ status: 'failed-precondition' });
+    expect(asked).toEqual([]);
   });
 
   it('bypasses the proxy if the options disable it', async () => {

@@ -1,4 +1,5 @@
 import dns from 'node:dns';
+import { isIP } from 'node:net';
 import { onTestFinished, vi } from 'vitest';
 import { type Runtime, systemRuntime } from '../../src/base/runtime.js';
 import type { EtcdTransportOptions } from '../../src/etcd/options.js';
@@ -48,6 +49,12 @@ export class Client implements AsyncDisposable {
     signal?: AbortSignal,
   ): Promise<TransportError> {
     return errorOf(this.call(method, request, signal));
+  }
+
+  /** Like `failure`, for an administration call, which uses grpc-js. */
+  adminFailure(): Promise<TransportError> {
+    const options = { signal: AbortSignal.timeout(guardMs), requireLeader: false };
+    return errorOf(this.transport.admin.unary(this.endpoint, 'maintenance.status', {}, options));
   }
 
   watch(): Recorded<WatchMessage, Stream<WatchCommand>> {
@@ -112,4 +119,16 @@ export function failLookups(): void {
     process.nextTick(done, Object.assign(new Error(`getaddrinfo ENOTFOUND ${host}`), { code: 'ENOTFOUND' }));
   const spy = vi.spyOn(dns, 'lookup').mockImplementation(lookup as never);
   onTestFinished(() => spy.mockRestore());
+}
+
+/** Makes every name resolve to these addresses for the rest of the test, without using the system resolver. */
+export function resolveTo(addresses: readonly string[]): void {
+  const found = (): object[] => addresses.map((address) => ({ address, family: isIP(address) }));
+  const lookup = (_host: string, _options: unknown, done: (error: null, all: object[]) => void): void =>
+    process.nextTick(done, null, found());
+  const spies = [
+    vi.spyOn(dns, 'lookup').mockImplementation(lookup as never),
+    vi.spyOn(dns.promises, 'lookup').mockImplementation((() => Promise.resolve(found())) as never), // grpc-js
+  ];
+  onTestFinished(() => spies.forEach((spy) => spy.mockRestore()));
 }

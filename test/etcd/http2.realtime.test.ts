@@ -20,6 +20,7 @@ import { openHttp2 } from '../../src/etcd/http2.js';
 import type { EtcdTransportOptions } from '../../src/etcd/options.js';
 import { MalformedMessage } from '../../src/etcd/wire/reader.js';
 import { get, put } from '../../src/store/model/operations.js';
+import { outcomeOf } from '../../src/store/request/outcome.js';
 import { Proxy } from '../support/rig/proxy.js';
 import { patience } from '../support/rig/patience.js';
 import { Client, manualTimers } from './fixture.js';
@@ -176,6 +177,29 @@ describe('a response that etcd would not send produces a descriptive error:', ()
   });
 });
 
+describe('HTTP status 413 from a proxy', () => {
+  beforeEach(() => {
+    serve = (stream) => {
+      stream.respond({ ':status': 413, 'content-type': 'text/html' });
+      stream.end('<html>');
+    };
+  });
+
+  it('is a definite rejection of a request or an administration call', async () => {
+    await using etcd = client();
+    for (const error of [await etcd.failure('put', put('k', 'v')), await etcd.adminFailure()]) {
+      expect(outcomeOf(error)).toBe('refused');
+      expect(error.detail).toMatch(/too large.*413/);
+    }
+  });
+
+  it('is not a permanent rejection of a stream #etcd-stream-413', async () => {
+    await using etcd = client();
+    const { ends } = etcd.keepAlive();
+    await vi.waitFor(() => expect(ends.map(outcomeOf)).toEqual(['unknown']), patience);
+  });
+});
+
 describe('a connection', () => {
   it('completes in-flight requests after a graceful GOAWAY, and the next request reconnects #etcd-3', async () => {
     const streams: ServerHttp2Stream[] = [];
@@ -223,6 +247,7 @@ describe('a connection', () => {
       runtime: systemRuntime,
       keepalive: { everyMs: 10_000, timeoutMs: 5_000 },
       onDown: () => {},
+      onTooManyPings: () => {},
     });
     const ignore = { headers: () => {}, data: () => {}, closed: () => {} };
     const open = connection.open({ ':path': '/' }, ignore);
@@ -278,6 +303,33 @@ describe('a connection', () => {
       neverSent: false,
       detail: expect.stringMatching(/\b11\b/) as string,
     });
+  });
+
+  it('does not mistake the text of a GOAWAY for a rejection by etcd #etcd-goaway-text', async () => {
+    serve = ({ session }) =>
+      session?.goaway(constants.NGHTTP2_ENHANCE_YOUR_CALM, 0, Buffer.from('too many requests'));
+    await using etcd = client();
+    expect(outcomeOf(await etcd.failure('put', put('k', '')))).toBe('unknown');
+  });
+
+  it('pings half as often after each GOAWAY for too many pings', async () => {
+    const { runtime, clock } = manualTimers();
+    await using etcd = client({}, { runtime });
+    serve = ({ session }) =>
+      session?.goaway(constants.NGHTTP2_ENHANCE_YOUR_CALM, 0, Buffer.from('too_many_pings'));
+    for (let i = 0; i < 2; i++)
+      expect((await etcd.failure('get', get('k'))).detail).toContain('too_many_pings');
+
+    serve = () => {};
+    void etcd.failure('get', get('k'));
+    const [{ session }] = (await once(server, 'stream')) as [ServerHttp2Stream];
+    let pings = 0;
+    session!.on('ping', () => (pings += 1));
+    await clock.advance(4 * pingEveryMs - 1);
+    await new Promise((resolve) => session!.ping(resolve));
+    expect(pings).toBe(0);
+    await clock.advance(1);
+    await vi.waitFor(() => expect(pings).toBe(1), patience);
   });
 
   it('detects an unresponsive peer with a ping while a request is in flight', async () => {

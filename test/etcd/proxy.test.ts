@@ -27,7 +27,43 @@ describe('the proxy for a connection', () => {
     ['127.8.9.10', { https_proxy: proxy }, undefined],
     ['::1', { http_proxy: proxy }, undefined],
   ])('to %s with %j is taken from %s #etcd-6', (host, environment, variable) => {
-    expect(proxyFor(host, environment)?.variable).toBe(variable);
+    expect(proxyFor({ host, port: 2379 }, environment)?.variable).toBe(variable);
+  });
+
+  it.each([
+    ['*', 'etcd.test', true],
+    ['*', '10.1.2.3', true],
+    ['*.svc', 'etcd.shop.svc', true],
+    ['*.svc', 'etcd.mysvc', false],
+    ['.svc', 'etcd.shop.svc.', true],
+    ['.svc.', 'etcd.shop.svc', true],
+    ['.', 'etcd.test', false],
+    ['ETCD.Test', 'etcd.test', true],
+    ['etcd.test:2379', 'etcd.test', true],
+    ['etcd.test:2380', 'etcd.test', false],
+    ['*.test:2379', 'etcd.test', true],
+    [':2379', 'etcd.test', false],
+    ['10.1.2.3:2379', '10.1.2.3', true],
+    ['10.1.2.3:80', '10.1.2.3', false],
+    ['fd00:0::1', 'fd00::1', true],
+    ['[fd00::1]', 'fd00::1', true],
+    ['[fd00::1]:2379', 'fd00::1', true],
+    ['[fd00::1]:2380', 'fd00::1', false],
+    ['fd00::/8', 'fd12::1', true],
+    ['fd00::/8', 'fe12::1', false],
+    ['fd00::/129', 'fd00::1', false],
+    ['', 'localhost.', true],
+    ['', '::ffff:7f00:1', true],
+  ])('with the exclusion "%s" is bypassed for %s: %s', (entry, host, isBypassed) => {
+    for (const variable of ['no_proxy', 'NO_PROXY', 'no_grpc_proxy']) {
+      const environment = {
+        http_proxy: proxy,
+        no_proxy: 'a.example',
+        NO_PROXY: 'b.example',
+        [variable]: entry,
+      };
+      expect(proxyFor({ host, port: 2379 }, environment) === undefined).toBe(isBypassed);
+    }
   });
 
   it('is not used for a unix socket', async () => {
@@ -38,11 +74,11 @@ describe('the proxy for a connection', () => {
   });
 
   it('can have credentials', () => {
-    const environment = { http_proxy: 'http://ann:p%40ss@[fd00::1]' };
-    expect(proxyFor('etcd.test', environment)).toEqual({
+    const environment = { http_proxy: 'http://ann:p%40ss%@[fd00::1]' };
+    expect(proxyFor({ host: 'etcd.test', port: 2379 }, environment)).toEqual({
       host: 'fd00::1',
       port: 80,
-      credentials: 'ann:p@ss',
+      credentials: 'ann:p@ss%',
       variable: 'http_proxy',
     });
   });

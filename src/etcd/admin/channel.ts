@@ -21,9 +21,9 @@ export class Channel {
   #inFlight = 0;
   #closed = false;
 
-  constructor(etcd3: Etcd3, endpoint: string, { tls, grpcOptions }: Settings) {
-    this.#pool = secret('tls', tls).then((certificates) => {
-      const pool = openPool(etcd3, endpoint, certificates, grpcOptions);
+  constructor(etcd3: Etcd3, endpoint: string, settings: Settings) {
+    this.#pool = secret('tls', settings.tls).then((certificates) => {
+      const pool = openPool(etcd3, endpoint, certificates, settings);
       this.#sockets.watch(pool);
       return pool;
     });

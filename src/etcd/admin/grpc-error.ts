@@ -1,5 +1,5 @@
 import { TransportError } from '../../store/transport.js';
-import { statuses } from '../transport-error.js';
+import { statuses, tooLargeForProxy } from '../transport-error.js';
 
 /** The error that grpc-js reports for a failed RPC. */
 export interface RpcError extends Error {
@@ -35,6 +35,8 @@ export function toTransportError(error: RpcError): TransportError {
   const details = error.details.replace(emptyNote, '');
   if (details.startsWith(notStarted))
     return new TransportError('unavailable', details, { neverSent: true, cause: error });
+  if (details === 'Received HTTP status code 413')
+    return new TransportError('invalid-argument', tooLargeForProxy, { cause: error });
   const status = statuses[error.code] ?? 'unknown';
   return new TransportError(status, details, {
     neverSent: status === 'unavailable' && neverSent.some((text) => details.startsWith(text)),

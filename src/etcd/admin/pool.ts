@@ -1,7 +1,8 @@
 import type { ConnectionPool } from 'etcd3/lib/connection-pool.js';
 
-import { addressOf, usesTls, socketPath } from '../address.js';
-import { isLoopback } from '../proxy.js';
+import { addressOf, usesTls, socketPath, withoutRootDot } from '../address.js';
+import { bypassesProxy } from '../no-proxy.js';
+import type { Settings } from '../settings.js';
 import { type TlsOptions, toBuffer } from '../tls.js';
 import type * as etcd3 from './etcd3.js';
 
@@ -16,13 +17,19 @@ export function openPool(
   { ConnectionPool, noop }: Etcd3,
   endpoint: string,
   tls: TlsOptions,
-  grpcOptions: Readonly<Record<string, string | number>>,
+  { connection, grpcOptions }: Settings,
 ): ConnectionPool {
   const path = socketPath(endpoint);
+  const serverName = connection.serverName ?? tls.serverName;
   return new ConnectionPool({
     hosts: path === undefined ? endpoint : `unix:${path}`, // the only form that grpc-js parses the same way as etcd
     ...(usesTls(endpoint) && { credentials: toCredentials(tls) }),
-    grpcOptions: { ...channelDefaults, ...toServerName(tls), ...grpcOptions, ...channelRules(endpoint) },
+    grpcOptions: {
+      ...channelDefaults,
+      ...grpcOptions,
+      ...toServerName(endpoint, serverName),
+      ...channelRules(endpoint),
+    },
     faultHandling: { host: () => noop, global: noop },
   });
 }
@@ -44,10 +51,11 @@ let pools = 0;
  * them.
  */
 function channelRules(endpoint: string): Record<string, number> {
+  const address = addressOf(endpoint);
   pools += 1;
   return {
-    // Never use the proxy from the environment for a loopback address.
-    ...(isLoopback(addressOf(endpoint).host) && { 'grpc.enable_http_proxy': 0 }),
+    // grpc-js understands only some forms of `no_proxy`, and uses the proxy even for a loopback address.
+    ...('port' in address && bypassesProxy(address, process.env) && { 'grpc.enable_http_proxy': 0 }),
     // etcd treats pings on an idle connection as abuse and closes the connection.
     'grpc.keepalive_permit_without_calls': 0,
     // Send each request once. Only the store layer decides what to retry; neither gRPC nor a DNS service
@@ -75,6 +83,8 @@ function toCredentials({ ca, cert, key }: TlsOptions): Credentials {
   return credentials as Credentials;
 }
 
-function toServerName({ serverName }: TlsOptions): Record<string, string> {
-  return serverName === undefined ? {} : { 'grpc.ssl_target_name_override': serverName };
+/** grpc-js would send the trailing dot of an absolute name in SNI, and etcd would abort the handshake. */
+function toServerName(endpoint: string, serverName: string | undefined): Record<string, string> {
+  if (!usesTls(endpoint)) return {};
+  return { 'grpc.ssl_target_name_override': withoutRootDot(serverName ?? addressOf(endpoint).host) };
 }
