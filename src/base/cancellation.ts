@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { callListener } from './call-listener.js';
 import { PublicAbortController } from './outside-callbacks.js';
 
 /** Reports whether an operation was aborted, and why. */
@@ -37,7 +38,7 @@ export class Cancellation {
     this.aborted = true;
     this.reason = reason;
     // Dequeue one listener at a time, because a listener may unsubscribe another.
-    for (let react = this.#listeners?.shift(); react; react = this.#listeners?.shift()) react();
+    for (let react = this.#listeners?.shift(); react; react = this.#listeners?.shift()) callListener(react);
     this.#controller?.abort(reason);
   }
 

@@ -1,9 +1,10 @@
+import { callListener } from './call-listener.js';
 import { Cancellation, type Signal } from './cancellation.js';
 import { LinkedList } from './linked-list.js';
 
 /** The library's listeners for one signal. Node sees them as a single listener. */
 class AbortListeners extends LinkedList<() => void> {
-  readonly onAbort = (): void => this.forEach((listener) => listener());
+  readonly onAbort = (): void => this.forEach(callListener);
 }
 
 const listenersBySignal = new WeakMap<AbortSignal, AbortListeners>();
@@ -15,7 +16,6 @@ const listenersBySignal = new WeakMap<AbortSignal, AbortListeners>();
  * Node scans all listeners of a signal whenever one is added or removed, and warns about a leak when there
  * are more than ten. This function therefore registers only one Node listener per signal.
  *
- * @param listener must not throw, or the remaining listeners are skipped
  * @returns an idempotent function that removes the listener
  */
 export function whenAborted(signal: Signal, listener: () => void): () => void {

@@ -60,14 +60,15 @@ export class Hold implements AsyncDisposable {
    * valid, and the holder decides whether to release it.
    */
   get releaseRequested(): AbortSignal {
-    return this.#messages.releaseRequest.signal;
+    return this.#releaseRequest.signal;
   }
 
   /** The grant behind this hold. */
   protected readonly grant: Grant;
   readonly #messages: TicketMessages;
   readonly #grantedAt: number;
-  readonly #stopped = new Cancellation();
+  readonly #stopped: Cancellation;
+  readonly #releaseRequest: Cancellation;
   readonly #dependents: readonly Link<Dependent>[];
   #state: 'held' | 'released' | 'lost' = 'held';
   #loss: HoldLostError | undefined;
@@ -76,14 +77,21 @@ export class Hold implements AsyncDisposable {
   #body: Promise<unknown> | undefined;
   #defersRelease = false;
   #ended: Cancellation | undefined;
-  /** The hold that replaced this one after an upgrade or downgrade. */
-  #successor: Hold | undefined;
+  /**
+   * Shared by all holds that replaced each other through upgrades and downgrades. They do not refer to each
+   * other, because a long-lived holder would keep the whole chain in memory.
+   */
+  #succession: { latest: Hold } | undefined;
   /** The number of `commit` requests that have no response and may still be applied. */
   #commitsInFlight = 0;
   #activity: Activity<Scope> | undefined;
 
-  /** @internal Holds are created by the primitives. */
-  constructor(grant: Grant) {
+  /**
+   * @internal Holds are created by the primitives.
+   * @param replaced the hold that this one replaces, which the caller must release next. Its `signal` and
+   *   `releaseRequested` also cover this hold, and its running callback continues under this hold.
+   */
+  constructor(grant: Grant, replaced?: Hold) {
     const { ticket, waitedMs } = grant;
     const { session } = ticket;
     session.signal.throwIfAborted();
@@ -91,6 +99,8 @@ export class Hold implements AsyncDisposable {
     this.key = ticket.key;
     this.fencingToken = ticket.createRevision;
     this.#messages = ticket.messages;
+    this.#stopped = replaced ? replaced.#stopped : new Cancellation();
+    this.#releaseRequest = replaced ? replaced.#passOnTo(this) : ticket.messages.releaseRequest;
     this.#grantedAt = session.options.runtime.now();
     this.#dependents = ticket.entries.map(({ key, line }) =>
       session.remember({
@@ -231,20 +241,6 @@ export class Hold implements AsyncDisposable {
     }
   }
 
-  /**
-   * Replaces this hold with `next`, whose ticket already exists. A running callback continues under `next`,
-   * which is released when the callback returns. This hold's `signal` and `releaseRequested` cover both
-   * holds.
-   */
-  protected async continueAs(next: Hold): Promise<void> {
-    this.#successor = next;
-    this.#setBody(this.#body);
-    whenAborted(next.#stopped, () => this.#stopped.abort(next.#stopped.reason));
-    this.#messages.forwardFrom(next.#messages);
-    if (this.#stopped.aborted) next.requestStop(this.signal.reason);
-    await this.release();
-  }
-
   /** Sets the activity in which the callback runs. The activity ends with the hold. @internal */
   protected reportAs(activity: Activity<Scope>): void {
     this.#activity = activity;
@@ -303,7 +299,23 @@ export class Hold implements AsyncDisposable {
 
   /** Returns this hold, or the latest hold that replaced it. */
   #latest(): Hold {
-    return this.#successor ? this.#successor.#latest() : this;
+    return this.#succession?.latest ?? this;
+  }
+
+  /**
+   * Makes `next` the latest hold.
+   *
+   * @returns the source of its `releaseRequested`. A request that this hold has already received does not apply
+   *   to a new ticket.
+   */
+  #passOnTo(next: Hold): Cancellation {
+    next.#body = this.#body;
+    next.#succession = this.#succession ??= { latest: next };
+    next.#succession.latest = next;
+    const [shared, own] = [this.#releaseRequest, next.#messages.releaseRequest];
+    if (shared.aborted) return own;
+    if (next.#messages !== this.#messages) whenAborted(own, () => shared.abort(own.reason));
+    return shared;
   }
 
   /**
@@ -341,9 +353,10 @@ export class Hold implements AsyncDisposable {
    * @returns the latest successor of this hold, which is the one to release
    */
   #setBody(body: Promise<unknown> | undefined): Hold {
-    this.#body = body;
+    const latest = this.#latest();
+    this.#body = latest.#body = body;
     if (!body) this.#defersRelease = false;
-    return this.#successor ? this.#successor.#setBody(body) : this;
+    return latest;
   }
 
   async #release(): Promise<void> {

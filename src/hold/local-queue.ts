@@ -59,7 +59,7 @@ interface Contender {
 
 /**
  * A FIFO queue for the contenders of one process for one wait queue, so that only a few of them need tickets
- * in etcd. A contender that gives up hands its ticket to the next one.
+ * in etcd. A contender that gives up hands its ticket to the next one, if that one has no ticket yet.
  *
  * async-mutex does not fit here, because it retains a canceled waiter until that waiter's turn, which may
  * never come.
@@ -72,6 +72,8 @@ export class LocalQueue {
   readonly #maxTurns: number;
   /** The number of turns that are waiting in etcd. */
   #blocked = 0;
+  /** The turn that started last. */
+  #latest: Turn | undefined;
 
   constructor(wait: LocalWait, onIdle: () => void) {
     this.#wait = wait;
@@ -128,9 +130,12 @@ export class LocalQueue {
     });
   }
 
-  /** Checks whether the next waiter would take over this ticket. */
-  canHandOver(ticket: Ticket): boolean {
-    return this.#waiting.first?.accepts(ticket) ?? false;
+  /**
+   * Checks whether the next waiter would take over the ticket of this turn. Only the latest turn can pass its
+   * ticket on, because the waiter would otherwise overtake the turns that started after it.
+   */
+  canHandOver(turn: Turn, ticket: Ticket): boolean {
+    return turn === this.#latest && (this.#waiting.first?.accepts(ticket) ?? false);
   }
 
   /** Records that a turn has to wait in etcd. */
@@ -150,7 +155,7 @@ export class LocalQueue {
   }
 
   async end(turn: Turn, left: Ticket | undefined): Promise<void> {
-    const canHandOver = left !== undefined && this.canHandOver(left);
+    const canHandOver = left !== undefined && this.canHandOver(turn, left);
     // Contenders that arrive in the meantime wait until the ticket is removed.
     if (left && !canHandOver) await leaveLine(left);
     if (turn.isBlocked) this.#blocked--;
@@ -166,7 +171,8 @@ export class LocalQueue {
 
   #turn(ticket: Ticket | undefined): LocalTurn {
     this.#turns++;
-    return new Turn(this, ticket);
+    this.#latest = new Turn(this, ticket);
+    return this.#latest;
   }
 
   #notifyIfIdle(): void {
@@ -178,6 +184,7 @@ class Turn implements LocalTurn {
   readonly ticket: Ticket | undefined;
   readonly #queue: LocalQueue;
   isBlocked = false;
+  #hasEnded = false;
 
   constructor(queue: LocalQueue, ticket: Ticket | undefined) {
     this.#queue = queue;
@@ -185,7 +192,7 @@ class Turn implements LocalTurn {
   }
 
   hasSuccessor(ticket: Ticket): boolean {
-    return this.#queue.canHandOver(ticket);
+    return this.#queue.canHandOver(this, ticket);
   }
 
   blocked(): void {
@@ -199,6 +206,9 @@ class Turn implements LocalTurn {
   }
 
   end(left?: Ticket): Promise<void> {
+    // A hold that is lost as it is created ends its turn before `granted` does.
+    if (this.#hasEnded) return soloTurn.end(left);
+    this.#hasEnded = true;
     return this.#queue.end(this, left);
   }
 }

@@ -2,6 +2,7 @@ import { isConclaveError } from '../base/errors.js';
 import { compare, put, remove, txn, type TxnOp } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
+import { removeAbandoned } from './abandoned-ticket.js';
 import { readStrategyOf } from './take-reads.js';
 import { namePoolOf, type Ticket } from './ticket.js';
 
@@ -41,6 +42,8 @@ export async function leaveLine(ticket: Ticket): Promise<void> {
  * Atomically removes a ticket and creates a new one at the back of the wait queue. The transaction deletes
  * the key whose create revision it compares, so a delayed duplicate has no effect. While etcd is over quota,
  * it only removes the ticket.
+ *
+ * @throws the error that etcd rejected the request with. Both tickets are then removed in the background.
  */
 export async function requeueTicket(ticket: Ticket): Promise<TicketRemoval> {
   const { messages } = ticket.session;
@@ -50,6 +53,10 @@ export async function requeueTicket(ticket: Ticket): Promise<TicketRemoval> {
   try {
     removed = await removeWithRetry(ticket, (_, attempts) => exchangeOnce(ticket, nextKeys, attempts));
     return removed;
+  } catch (error) {
+    // An earlier attempt may have created the next ticket, or may still do so until the old ticket is gone.
+    ticket.session.runInBackground(leaveLine(ticket).then(() => removeAbandoned(ticket.request, nextKeys)));
+    throw error;
   } finally {
     if (!removed?.next) messages.end(name);
   }

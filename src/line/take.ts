@@ -1,9 +1,10 @@
 import { toBytes } from '../base/bytes.js';
 import type { Signal } from '../base/cancellation.js';
 import { ResourceExhaustedError } from '../base/errors.js';
-import { fastBackoff, isUnavailable, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
-import { compare, type Compare, type Op, put, remove } from '../store/model/operations.js';
+import { fastBackoff, isUnavailable, retry } from '../store/request/retry.js';
+import { compare, type Compare, type Op, put } from '../store/model/operations.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
+import { removeAbandoned } from './abandoned-ticket.js';
 import { isAdmittedImmediately } from './admission.js';
 import { leaveLine } from './remove-ticket.js';
 import { commitAndSettle } from '../session/commit-and-settle.js';
@@ -27,7 +28,8 @@ export interface ConditionalTake extends TakeOptions {
  * Creates a ticket at the back of every wait queue, and reads the wait queues in the same transaction.
  *
  * If the response is lost, the outcome is determined before anything else happens. If the call throws, either
- * the session has ended, or no ticket remains and no duplicate request can create one later.
+ * the session has ended, or no duplicate request can create a ticket later and none remains. If etcd denies the
+ * read that would show the outcome, the call throws, and the ticket is removed once etcd allows that.
  *
  * @throws SessionLostError; UnavailableError if etcd is unreachable; ConflictError if a wait queue rejects
  *   the ticket; the signal's reason
@@ -134,6 +136,9 @@ async function tryToTake(
   // Without conditions, the transaction fails only in the rare case that an earlier attempt already created
   // the ticket.
   const isTry = conditions.length > 0;
+  // The caller of an exchange must learn whether its old ticket still exists, however long that takes.
+  const find = (): Promise<Ticket | undefined> =>
+    (then.length > 0 ? findTicket : findOrAbandon)(request, keys);
   const taking = commitAndSettle<Ticket | NotTaken>(session, {
     probes: ['ticket.take', 'ticket.taken'],
     if: [...keys.map((key) => compare.createRevision(key, '=', 0n)), ...conditions],
@@ -152,10 +157,10 @@ async function tryToTake(
     doneBefore: ({ revision, responses }) =>
       strategy.ticketFromFind({ revision, results: responses }, request, keys),
     refused: ({ revision, responses }) =>
-      isTry ? strategy.linesIn({ revision, results: responses }, lines) : find(request, keys),
+      isTry ? strategy.linesIn({ revision, results: responses }, lines) : find(),
     settle: async (error) => {
       session.assertAlive();
-      const settled = await settle(request, keys, error);
+      const settled = await (isSpaceExceeded(error) ? undoOverQuota(request, keys, error) : find());
       runtime.probe(settled ? 'take.found' : 'take.dead');
       return settled;
     },
@@ -165,45 +170,40 @@ async function tryToTake(
 }
 
 /**
- * Determines whether a request whose response was lost created the ticket.
- *
- * @returns the ticket if it was created, or undefined if it was not and never will be
+ * Removes the ticket that a request may have created even though etcd reported that it is over quota. A fence
+ * needs a put, which would fail too. However, etcd did respond, so no duplicate request is in flight.
  */
-async function settle(
+async function undoOverQuota(
   request: TicketRequest,
   keys: readonly string[],
-  error: unknown,
-): Promise<Ticket | undefined> {
-  if (isSpaceExceeded(error)) {
-    // `fenceThenRead` needs a put, which fails while etcd is over quota. However, etcd did respond, so no
-    // duplicate request is in flight, and removing any created keys is enough.
-    await removeKeys(request, keys).catch(() => {});
-    throw new ResourceExhaustedError('etcd is over its space quota: cannot create a ticket', {
-      cause: error,
-    });
-  }
-  return find(request, keys);
+  cause: unknown,
+): Promise<never> {
+  await removeAbandoned(request, keys);
+  throw new ResourceExhaustedError('etcd is over its space quota: cannot create a ticket', { cause });
 }
 
-/** @returns undefined if the ticket was not created and never will be */
-async function find(request: TicketRequest, keys: readonly string[]): Promise<Ticket | undefined> {
+/**
+ * Determines whether a request whose response was lost created the ticket.
+ *
+ * @returns undefined if the ticket was not created and never will be
+ */
+async function findTicket(request: TicketRequest, keys: readonly string[]): Promise<Ticket | undefined> {
   const strategy = readStrategyOf(request);
   const reads = strategy.readsToFind(request.lines, keys);
   return strategy.ticketFromFind(await request.session.epoch.fenceThenRead(reads), request, keys);
 }
 
-/**
- * Removes the keys, and retries until etcd responds or the session ends. No guard is needed, because nothing
- * else uses these keys.
- */
-async function removeKeys({ session, lines }: TicketRequest, keys: readonly string[]): Promise<void> {
-  const timeoutMs = session.requestTimeoutMs;
-  const removals = keys.flatMap((key, i) => [remove(key), ...(lines[i]?.opsToLeave(key) ?? [])]);
-  await retry(
-    session.options.runtime,
-    () => session.store.txn({ then: removals }, { timeoutMs, signal: session.signal }),
-    { signal: session.signal, shouldRetry: isUnavailableOrUnknown },
-  );
+/** Like `findTicket`, but gives up the ticket and throws if etcd denies the reads. */
+async function findOrAbandon(request: TicketRequest, keys: readonly string[]): Promise<Ticket | undefined> {
+  const { session, lines } = request;
+  const strategy = readStrategyOf(request);
+  const seen = await session.epoch
+    .fenceThenTryRead(strategy.readsToFind(lines, keys))
+    .catch((error: unknown) => {
+      session.runInBackground(removeAbandoned(request, keys));
+      throw error;
+    });
+  return strategy.ticketFromFind(seen, request, keys);
 }
 
 function rejectionIn(states: NotTaken): Error | undefined {

@@ -133,8 +133,8 @@ export class ReadHold extends Hold {
   }
 
   async #becomeWriter(ticket: Ticket): Promise<WriteHold> {
-    const hold = new WriteHold(this.grant.replacedBy(ticket));
-    await this.continueAs(hold);
+    const hold = new WriteHold(this.grant.replacedBy(ticket), this);
+    await this.release();
     // Do not grant a hold while the session is in doubt.
     await ticket.session.untilValid(ticket.session.signal).catch(() => {});
     hold.assertHeld();
@@ -207,8 +207,8 @@ export class WriteHold extends Hold {
       );
     }
     const { ticket } = this.grant;
-    const hold = new ReadHold(this.grant);
-    await this.continueAs(hold);
+    const hold = new ReadHold(this.grant, this);
+    await this.release();
     try {
       await new TicketWriter(ticket).write(formerWriter(this.grant));
       // Do not grant a hold while the session is in doubt.

@@ -1,5 +1,5 @@
 import { isConclaveError, NotFoundError } from '../base/errors.js';
-import { fastBackoff, retry } from '../store/request/retry.js';
+import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import type { Runtime } from '../base/runtime.js';
 import { raceSignal } from '../base/wait.js';
 import {
@@ -22,7 +22,7 @@ export interface FencedRead {
 
 interface PendingRead {
   readonly ops: readonly GetOp[];
-  readonly resolve: (fencedRead: FencedRead) => void;
+  readonly resolve: (fencedRead: FencedRead | Promise<FencedRead>) => void;
 }
 
 /** The number of reads that fit in a transaction along with the put. The server's limit is 128 operations. */
@@ -101,13 +101,25 @@ export class Epoch {
 
   /**
    * Guarantees that no request sent before this call is applied after the returned revision, and reads `ops`
-   * at that revision. Retries until etcd responds. Calls made while a fence is in flight are batched into the
-   * next transaction.
+   * at that revision. Retries until etcd responds, even after errors that are normally final, such as a
+   * revoked permission. Calls made while a fence is in flight are batched into the next transaction.
    *
    * @throws SessionLostError if the session is lost first; no request that depends on the session's lease can
    *   be applied after that
    */
-  async fenceThenRead(ops: readonly GetOp[]): Promise<FencedRead> {
+  fenceThenRead(ops: readonly GetOp[]): Promise<FencedRead> {
+    const fenced = this.fenceThenTryRead(ops).catch(() => this.#bump(ops, isOpen));
+    return raceSignal(fenced, this.#ended);
+  }
+
+  /**
+   * Like `fenceThenRead`, but gives up if etcd accepts the fence and rejects the reads.
+   *
+   * @throws the error that etcd rejected the reads with. The fence is in effect, so the earlier requests may
+   *   have been applied, but none can be applied later.
+   * @throws SessionLostError
+   */
+  async fenceThenTryRead(ops: readonly GetOp[]): Promise<FencedRead> {
     const fenced = new Promise<FencedRead>((resolve) => this.#pending.push({ ops, resolve }));
     if (!this.#bumping) void this.#drain();
     return raceSignal(fenced, this.#ended);
@@ -116,8 +128,11 @@ export class Epoch {
   async #drain(): Promise<void> {
     this.#bumping = true;
     while (this.#pending.length > 0 && !this.#ended.aborted) {
+      const batch = this.#nextBatch();
       // Rejects only if the store is closed or the session is lost, which callers detect through `#ended`.
-      await this.#bump(this.#nextBatch()).catch(() => {});
+      await this.#serveTogether(batch)
+        .catch(() => this.#serveSeparately(batch))
+        .catch(() => {});
     }
     this.#bumping = false;
   }
@@ -129,8 +144,26 @@ export class Epoch {
     return this.#pending.splice(0, tooMany < 0 ? this.#pending.length : Math.max(1, tooMany));
   }
 
-  async #bump(batch: readonly PendingRead[]): Promise<void> {
+  async #serveTogether(batch: readonly PendingRead[]): Promise<void> {
     const reads = batch.flatMap(({ ops }) => ops);
+    const { revision, results } = await this.#bump(reads, isUnavailableOrUnknown);
+    let next = 0;
+    for (const { ops, resolve } of batch) {
+      resolve({ revision, results: results.slice(next, (next += ops.length)) });
+    }
+  }
+
+  /**
+   * Serves a batch that etcd rejected. If etcd rejects even a fence without reads, no outcome can be resolved,
+   * and every caller has to wait. After that fence, a rejection concerns only the caller whose reads caused it.
+   */
+  async #serveSeparately(batch: readonly PendingRead[]): Promise<void> {
+    await this.#bump([], isOpen);
+    for (const { ops, resolve } of batch) resolve(this.#bump(ops, isUnavailableOrUnknown));
+  }
+
+  async #bump(reads: readonly GetOp[], shouldRetry: (error: unknown) => boolean): Promise<FencedRead> {
+    this.#ended.throwIfAborted();
     const response = await retry(
       this.#runtime,
       () =>
@@ -144,27 +177,25 @@ export class Epoch {
       {
         signal: this.#ended,
         backoff: fastBackoff,
-        // Retry even errors that are normally final, such as a revoked permission. Until the fence succeeds,
-        // a ticket with an unknown outcome cannot be cleaned up, and it could block its wait queue
-        // permanently.
         shouldRetry: (error) => {
           if (error instanceof NotFoundError) this.#onGone();
-          return !this.#ended.aborted && !isConclaveError(error, 'CLOSED');
+          return !this.#ended.aborted && shouldRetry(error);
         },
       },
     );
     if (!response.succeeded) {
       this.#onGone();
-      return;
+      throw this.#ended.reason;
     }
     const { revision } = response.header;
     if (revision > this.#modRevision) this.#modRevision = revision;
-    const results = response.responses.slice(1) as readonly GetResult[];
-    let next = 0;
-    for (const { ops, resolve } of batch) {
-      resolve({ revision, results: results.slice(next, (next += ops.length)) });
-    }
+    return { revision, results: response.responses.slice(1) as readonly GetResult[] };
   }
+}
+
+/** Checks whether the store can still send requests after this error. */
+function isOpen(error: unknown): boolean {
+  return !isConclaveError(error, 'CLOSED');
 }
 
 export interface EpochOptions {

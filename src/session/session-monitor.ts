@@ -1,5 +1,11 @@
 import { toText } from '../base/bytes.js';
-import { ClosedError, CompactedError, type ConclaveError, type SessionLostError } from '../base/errors.js';
+import {
+  ClosedError,
+  CompactedError,
+  type ConclaveError,
+  isConclaveError,
+  type SessionLostError,
+} from '../base/errors.js';
 import { parseMessageKey, ticketNameIn } from '../base/keys.js';
 import type { Link, LinkedList } from '../base/linked-list.js';
 import type { Runtime, Timer } from '../base/runtime.js';
@@ -105,8 +111,9 @@ export class SessionMonitor {
     const ops = dependents.map(({ value }, i) => get(value.key, { keysOnly: !due[i] }));
     const response = await this.#store
       .txn({ then: [get(prefix(`${key}/`)), get(key, { keysOnly: true }), ...ops] })
-      .catch(() => undefined);
+      .catch((error: unknown) => (isConclaveError(error, 'AUTH') ? ('denied' as const) : undefined));
     if (!response || this.#stopped.signal.aborted) return undefined;
+    if (response === 'denied') return this.#resyncPermitted(dependents);
     const { revision } = response.header;
     const [messages, ...others] = response.responses;
     const [self, ...kvs] = others.map(({ kvs }) => kvs[0]);
@@ -124,6 +131,16 @@ export class SessionMonitor {
     // No retry is needed: the next resync checks whether the notes were written.
     if (notes.size > 0) void this.#store.txn({ then: [...notes.values()] }).catch(() => {});
     return revision;
+  }
+
+  /** Bisects a batch that etcd denied, so that one denied key does not hide the loss of the others. */
+  async #resyncPermitted(dependents: readonly Link<MonitoredKey>[]): Promise<bigint | undefined> {
+    if (dependents.length === 0) return undefined;
+    const revision = await this.#resyncBatch([]); // if the session's own keys are denied, so is every half
+    if (revision === undefined || dependents.length === 1) return revision;
+    const half = Math.ceil(dependents.length / 2);
+    await this.#resyncBatch(dependents.slice(0, half));
+    return this.#resyncBatch(dependents.slice(half));
   }
 
   #scheduleResync(): void {

@@ -1,6 +1,7 @@
+import { callListener } from '../base/call-listener.js';
 import type { Signal } from '../base/cancellation.js';
 import { report } from '../base/diagnostics.js';
-import { SessionLostError, type SessionLostReason } from '../base/errors.js';
+import { isConclaveError, SessionLostError, type SessionLostReason } from '../base/errors.js';
 import { receiptPrefix, sessionKey } from '../base/keys.js';
 import { type Link, LinkedList } from '../base/linked-list.js';
 import { PublicAbortController } from '../base/outside-callbacks.js';
@@ -381,25 +382,34 @@ export class Session {
     this.#controller.abort(error);
     for (const dependent of this.#dependents.links()) {
       this.forget(dependent);
-      dependent.value.sessionLost(error);
+      callListener(() => dependent.value.sessionLost(error));
     }
     for (const wake of this.#renewalWaiters.splice(0)) wake();
     report('conclave:session-lost', () => ({ leaseId: this.leaseId, reason }));
-    if (reason === 'expired' || reason === 'stalled') this.#revokeLater();
+    if (reason !== 'closed') void this.#revokeLater();
   }
 
   /**
-   * Revokes the lease of a session that missed its local deadline, so that waiters are not delayed if a
-   * leader change extended the lease. Waits until the lease would have expired anyway, because code running
-   * under the session needs the safety margin (see `Deadline`) to stop.
+   * Revokes the lease of a lost session. The lease may outlive the session even if the session key is gone, and
+   * every etcd election restarts it, so this retries until etcd responds or the client is closed. It first waits
+   * until the lease would have expired anyway, because code running under the session needs the safety margin
+   * (see `Deadline`) to stop. Never rejects.
    */
-  #revokeLater(): void {
+  async #revokeLater(): Promise<void> {
     const delayMs = this.#deadline.at + this.#deadline.marginMs - this.#runtime.now();
-    const sleepOptions = { background: true, signal: this.#closed };
-    sleep(this.#runtime, Math.max(0, delayMs), sleepOptions).then(
-      () => this.#revoke(),
-      () => {}, // the client was closed; the lease expires on its own
-    );
+    const signal = this.#closed;
+    const revoke = (): Promise<unknown> =>
+      this.store.lease.revoke(this.leaseId, { timeoutMs: this.requestTimeoutMs, signal });
+    try {
+      await sleep(this.#runtime, Math.max(0, delayMs), { background: true, signal });
+      await retry(this.#runtime, revoke, {
+        signal,
+        isBackground: true,
+        shouldRetry: (error) => isUnavailableOrUnknown(error) || isConclaveError(error, 'AUTH'),
+      });
+    } catch {
+      // The lease no longer exists, or the client was closed and the lease expires on its own.
+    }
   }
 
   /**

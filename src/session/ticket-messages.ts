@@ -1,7 +1,6 @@
 import { Cancellation } from '../base/cancellation.js';
 import { ConflictError } from '../base/errors.js';
 import { type MessageKind, ticketNameIn } from '../base/keys.js';
-import { whenAborted } from '../base/when-aborted.js';
 import type { KeyValue } from '../store/model/results.js';
 import { ForcedRelease, type ReleaseMessage, readMessage, ReleaseRequest } from './release-message.js';
 
@@ -43,11 +42,6 @@ export class TicketMessages {
       if (message.kind === 'ask') this.releaseRequest.abort(new ReleaseRequest(this.#title, message.content));
       else this.#force(message);
     }
-  }
-
-  /** Forwards release requests from `next`, the ticket that replaced this one. */
-  forwardFrom(next: TicketMessages): void {
-    whenAborted(next.releaseRequest, () => this.releaseRequest.abort(next.releaseRequest.reason));
   }
 
   /** Returns the error that explains why a waiter's ticket is gone. */

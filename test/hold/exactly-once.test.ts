@@ -320,7 +320,9 @@ describe('a transaction whose session passes its deadline while its outcome is u
     world.partition(at.peer, { refuses: true });
     await world.advance(9_000);
     world.leaderChange(); // the lease lives until 21 s
-    await world.advance(8_000); // too late for the revocation
+    await world.advance(8_000);
+    for (let nth = 1; nth <= 20; nth++)
+      world.dropRequest(at.peer, { method: 'leaseRevoke', isSilent: true, nth });
     world.heal(at.peer);
 
     await world.advance(3_000);

@@ -1,6 +1,7 @@
 // These tests measure the heap, so they need a process of their own.
 import { queryObjects } from 'node:v8';
 import { expect, it } from 'vitest';
+import { Cancellation } from '../../src/base/cancellation.js';
 import type { Conclave } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import { opened } from '../lock/lines.js';
@@ -79,4 +80,21 @@ it('a task that waits for a lock held by its own process uses about 3 kB', async
   stop.abort('enough');
   await Promise.all([...first, ...others]);
   await hold.release();
+});
+
+it('a callback that keeps upgrading and downgrading its hold leaks nothing', async () => {
+  await using world = await World.open({ trace: false });
+  const client = await opened(world);
+  await client.rwLock('l').read.run(async (first) => {
+    let reader = first;
+    const cycle = async (): Promise<void> => {
+      for (let i = 0; i < calls; i++) reader = await (await reader.tryUpgrade())!.downgrade();
+    };
+    const signals = (): number => queryObjects(Cancellation, { format: 'count' });
+    await cycle();
+    const [promises, cancellations] = [living(), signals()];
+    await cycle();
+    expect(living() - promises).toBeLessThan(calls / 10);
+    expect(signals() - cancellations).toBeLessThan(calls / 10);
+  });
 });

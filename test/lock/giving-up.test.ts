@@ -153,3 +153,23 @@ it('a process whose tasks have short timeouts still gets a turn in every round',
   await world.run(Promise.all([...requests, ...others]));
   expect(mine).toBeGreaterThanOrEqual(theirs / 3 - 1);
 });
+
+// guarantees.md: lock-fifo
+it('a task without a ticket does not overtake earlier tasks when an even earlier one gives up #inherit-in-order', async () => {
+  await using world = await World.open();
+  const semaphore = (await world.client()).semaphore('s', { limit: 1 });
+  const hold = await semaphore.acquire();
+  const caller = new AbortController();
+  const first = outcome(semaphore.acquire({ signal: caller.signal }));
+  const order: number[] = [];
+  const tasks = Array.from({ length: 20 }, (_, i) => semaphore.run(() => order.push(i)));
+  await world.settle();
+
+  caller.abort();
+  await first;
+  await world.settle();
+  await hold.release();
+  await world.run(Promise.all(tasks));
+
+  expect(order).toEqual(tasks.map((_, i) => i));
+});

@@ -49,7 +49,7 @@ it('200 concurrent readers all succeed with tryAcquire', async () => {
   await world.run(Promise.all(holds.map(async (hold) => hold?.release())));
 });
 
-it('a semaphore task that times out passes its position to a local task that needs as many permits', async () => {
+it('the last semaphore task with a ticket passes its position to the next local task when it times out', async () => {
   await using world = await World.open();
   const [client, other] = [await opened(world, 60_000), await opened(world, 60_000)];
   const taken = await other.semaphore('s', { limit: 2 }).acquire({ permits: 2 });
@@ -58,7 +58,7 @@ it('a semaphore task that times out passes its position to a local task that nee
   const note = (name: string, hold: Promise<Hold>): Promise<unknown> =>
     outcome(hold.then(async (each) => (served.push(name), each.release())));
   const impatient = Array.from({ length: 16 }, (_, i) =>
-    note(`impatient ${i}`, semaphore.acquire({ permits: 2, timeoutMs: 1_000 })),
+    note(`impatient ${i}`, semaphore.acquire({ permits: 2, timeoutMs: 1_000 - i })),
   );
   await world.settle();
   const patient = note('patient', semaphore.acquire({ permits: 2 }));

@@ -39,6 +39,8 @@ export interface RetryOptions {
    * backoff. An attempt in flight is never interrupted, because its result would be lost.
    */
   readonly signal?: Signal | undefined;
+  /** If true, a backoff does not keep the process alive. @default false */
+  readonly isBackground?: boolean;
 }
 
 /**
@@ -110,8 +112,11 @@ export async function retry<T>(
   const backOffOrThrow = async (failures: number): Promise<void> => {
     if (thrown !== tryAgain && !shouldRetry(thrown, failures)) throw thrown;
     const remainingMs = Math.max(0, until - runtime.now());
-    const { signal } = options;
-    await sleep(runtime, Math.min(backoffMs(runtime, failures - 1, backoff), remainingMs), { signal });
+    const { signal, isBackground: background = false } = options;
+    await sleep(runtime, Math.min(backoffMs(runtime, failures - 1, backoff), remainingMs), {
+      signal,
+      background,
+    });
   };
   await backOffOrThrow(1);
   const recording = async (): Promise<T> => {

@@ -2,6 +2,13 @@ import type { Mutant } from './mutant.js';
 
 export const baseMutants: readonly Mutant[] = [
   {
+    name: 'a listener that throws skips the remaining listeners',
+    file: 'src/base/call-listener.ts',
+    find: 'void Promise.reject(error);',
+    replace: 'throw error;',
+    test: 'throwing-listener',
+  },
+  {
     name: 'registry: a name in use is forgotten',
     file: 'src/base/registry.ts',
     find: 'if (--entry.users === 0) this',

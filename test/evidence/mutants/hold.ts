@@ -2,6 +2,13 @@ import type { Mutant } from './mutant.js';
 
 export const holdMutants: readonly Mutant[] = [
   {
+    name: 'a task inherits a ticket that is ahead of earlier tasks',
+    file: 'src/hold/local-queue.ts',
+    find: 'turn === this.#latest && ',
+    replace: '',
+    test: 'inherit-in-order',
+  },
+  {
     name: 'tryAcquire ignores that the enclosing callback holds the lock',
     file: 'src/hold/acquirer.ts',
     find: 'if (held) return held.reentrantGrant && (await this.#join(held.reentrantGrant, wait, make));',
@@ -407,22 +414,29 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'the signal of a hold is not aborted when its successor is lost',
     file: 'src/hold/hold.ts',
-    find: 'whenAborted(next.#stopped, () => this.#stopped.abort(next.#stopped.reason));',
-    replace: '',
+    find: 'replaced ? replaced.#stopped : new Cancellation()',
+    replace: 'new Cancellation()',
     test: 'lock-118',
   },
   {
     name: 'release request: a reader does not see a request sent after its upgrade',
     file: 'src/hold/hold.ts',
-    find: 'this.#messages.forwardFrom(next.#messages);',
+    find: 'whenAborted(own, () => shared.abort(own.reason));',
+    replace: ';',
+    test: 'hold-22',
+  },
+  {
+    name: 'release request: a writer inherits a request sent before its upgrade',
+    file: 'src/hold/hold.ts',
+    find: 'if (shared.aborted) return own;',
     replace: '',
     test: 'hold-22',
   },
   {
     name: 'the successor of an aborted hold is not aborted',
     file: 'src/hold/hold.ts',
-    find: 'if (this.#stopped.aborted) next.requestStop(this.signal.reason);',
-    replace: '',
+    find: 'replaced ? replaced.#stopped : new Cancellation()',
+    replace: 'replaced && !replaced.#stopped.aborted ? replaced.#stopped : new Cancellation()',
     test: 'lock-112',
   },
   {
@@ -435,7 +449,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'run releases the original hold instead of its successor',
     file: 'src/hold/hold.ts',
-    find: 'return this.#successor ? this.#successor.#setBody(body) : this;',
+    find: 'return latest;',
     replace: 'return this;',
     test: 'lock-117',
   },
@@ -463,7 +477,7 @@ export const holdMutants: readonly Mutant[] = [
   {
     name: 'the position of an aborted task is not passed to waiting local tasks',
     file: 'src/hold/local-queue.ts',
-    find: 'left !== undefined && this.canHandOver(left);',
+    find: 'left !== undefined && this.canHandOver(turn, left);',
     replace: 'false;',
     test: 'lock-7',
     simulation: { workload: 'mutex', size: 'micro', seed: 3, rule: 'I11' },

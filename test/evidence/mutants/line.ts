@@ -2,6 +2,41 @@ import type { Mutant } from './mutant.js';
 
 export const lineMutants: readonly Mutant[] = [
   {
+    name: 'a rejected requeue leaves its new ticket behind',
+    file: 'src/line/remove-ticket.ts',
+    find: 'leaveLine(ticket).then(() => removeAbandoned(ticket.request, nextKeys))',
+    replace: 'leaveLine(ticket)',
+    test: 'rejected-requeue',
+  },
+  {
+    name: 'the new ticket of a rejected requeue is removed while it can still be created',
+    file: 'src/line/remove-ticket.ts',
+    find: 'leaveLine(ticket).then(() => removeAbandoned(ticket.request, nextKeys))',
+    replace: 'removeAbandoned(ticket.request, nextKeys)',
+    test: 'late-requeue',
+  },
+  {
+    name: 'a ticket whose outcome cannot be read is left behind',
+    file: 'src/line/take.ts',
+    find: 'session.runInBackground(removeAbandoned(request, keys));',
+    replace: '',
+    test: 'denied-find',
+  },
+  {
+    name: 'the removal of an abandoned ticket is not retried after a rejection',
+    file: 'src/line/abandoned-ticket.ts',
+    find: "!isConclaveError(error, 'CLOSED')",
+    replace: 'false',
+    test: 'denied-find',
+  },
+  {
+    name: 'an upgrade gives up before it knows whether the reader still has its ticket',
+    file: 'src/line/take.ts',
+    find: 'then.length > 0 ? findTicket : findOrAbandon',
+    replace: 'findOrAbandon',
+    test: 'denied-upgrade',
+  },
+  {
     name: 'buffered events are dropped when the gap is filled',
     file: 'src/line/line-view.ts',
     find: '    this.#changed();\n    this.#applyBuffered();\n  }',
@@ -112,7 +147,7 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'a take does not check for a ticket that an earlier duplicate created',
     file: 'src/line/take.ts',
-    find: ': find(request, keys),',
+    find: ': find(),',
     replace: ': undefined,',
     test: 'lock-13',
   },
@@ -389,7 +424,7 @@ export const lineMutants: readonly Mutant[] = [
       'return tryToTake(request, lines.map((each) => each.keyOf(session.nextTicketName(request.title))), options);',
     also: {
       file: 'src/line/take.ts',
-      find: 'const settled = await settle(request, keys, error);',
+      find: 'const settled = await (isSpaceExceeded(error) ? undoOverQuota(request, keys, error) : find());',
       replace: 'const settled = undefined;',
     },
     simulation: { workload: 'mutex', size: 'micro', seed: 76, rule: 'liveness' },
@@ -411,14 +446,14 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'the unknown outcome of a take is not resolved',
     file: 'src/line/take.ts',
-    find: 'const settled = await settle(request, keys, error);',
+    find: 'const settled = await (isSpaceExceeded(error) ? undoOverQuota(request, keys, error) : find());',
     replace: 'const settled = undefined;',
     test: 'lock-28',
     simulation: { workload: 'mutex', size: 'micro', seed: 234, rule: 'liveness' },
   },
   {
     name: 'a take that fails over quota leaves its marker behind',
-    file: 'src/line/take.ts',
+    file: 'src/line/abandoned-ticket.ts',
     find: '[remove(key), ...(lines[i]?.opsToLeave(key) ?? [])]',
     replace: '[remove(key)]',
     test: 'lock-66',

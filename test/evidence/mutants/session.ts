@@ -2,6 +2,41 @@ import type { Mutant } from './mutant.js';
 
 export const sessionMutants: readonly Mutant[] = [
   {
+    name: 'the denied reads of one caller block the fence of all others',
+    file: 'src/session/epoch.ts',
+    find: 'await this.#bump(reads, isUnavailableOrUnknown);',
+    replace: 'await this.#bump(reads, isOpen);',
+    test: 'denied-read-in-fence',
+  },
+  {
+    name: 'a ticket is abandoned before its request is fenced',
+    file: 'src/session/epoch.ts',
+    find: 'await this.#bump([], isOpen);',
+    replace: '',
+    test: 'abandon-after-fence',
+  },
+  {
+    name: 'one denied key hides the loss of the other keys of a session',
+    file: 'src/session/session-monitor.ts',
+    find: 'return this.#resyncPermitted(dependents);',
+    replace: 'return undefined;',
+    test: 'denied-key-in-resync',
+  },
+  {
+    name: 'a lost session gives up revoking its lease while etcd is unavailable',
+    file: 'src/session/session.ts',
+    find: "isUnavailableOrUnknown(error) || isConclaveError(error, 'AUTH')",
+    replace: "isConclaveError(error, 'AUTH')",
+    test: 'revoke-after-outage',
+  },
+  {
+    name: 'a lost session gives up revoking its lease when its login is rejected',
+    file: 'src/session/session.ts',
+    find: "isUnavailableOrUnknown(error) || isConclaveError(error, 'AUTH')",
+    replace: 'isUnavailableOrUnknown(error)',
+    test: 'revoke-after-denial',
+  },
+  {
     name: 'release request: a late duplicate of the request is not fenced',
     file: 'src/session/commit-and-settle.ts',
     find: 'if: [epoch, ...commit.if],',
@@ -278,7 +313,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'the lease of a lost session is never revoked',
     file: 'src/session/session.ts',
-    find: "if (reason === 'expired' || reason === 'stalled') this.#revokeLater();",
+    find: "if (reason !== 'closed') void this.#revokeLater();",
     replace: '',
     test: 'lock-22',
   },
@@ -292,7 +327,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'the revocation of a lost session stays scheduled after close',
     file: 'src/session/session.ts',
-    find: '{ background: true, signal: this.#closed }',
+    find: '{ background: true, signal }',
     replace: '{ background: true }',
     test: 'session-22',
   },
