@@ -1,7 +1,7 @@
 // Type declarations for etcd-versions.js, which the TypeScript tests import.
 
 /** An etcd release series that can be built from the Go module proxy. */
-export type Line = '3.5' | '3.6';
+export type Line = '3.5' | '3.6' | '3.7';
 
 export type Program = 'etcd' | 'etcdctl' | 'etcdutl';
 

@@ -99,6 +99,8 @@ export class Engine {
   readonly forbiddenLeases: Set<bigint> = new Set();
   /** The Raft term in every response header. Increase it to signal a new leader to clients. */
   raftTerm = 2n;
+  /** Simulates etcd's `--max-txn-ops`. */
+  maxTxnOps = 128;
 
   readonly #store: Mvcc;
   readonly #watchers = new WatcherGroup();
@@ -256,12 +258,12 @@ export class Engine {
   };
 
   #get(op: GetOp): Answer<GetResult> {
-    checkRequest(op);
+    checkRequest(op, this.maxTxnOps);
     return { ...read(this.#store, op), header: this.#header() };
   }
 
   #put(op: PutOp): Answer<PutResult> {
-    checkRequest(op);
+    checkRequest(op, this.maxTxnOps);
     if (this.noSpace) throw etcdError('noSpace');
     checkLease(op, (lease) => this.#lessor.has(lease));
     checkKeyExists(this.#store, op);
@@ -269,12 +271,12 @@ export class Engine {
   }
 
   #remove(op: RemoveOp): Answer<RemoveResult> {
-    checkRequest(op);
+    checkRequest(op, this.maxTxnOps);
     return this.#write((write) => runRemove(write, op));
   }
 
   #txn(op: TxnOp): Answer<TxnResult> {
-    checkRequest(op);
+    checkRequest(op, this.maxTxnOps);
     if (this.noSpace && containsPut(op)) throw etcdError('noSpace');
     const plan = planTxn(this.#store, op);
     checkPlan(this.#store, plan, (lease) => this.#lessor.has(lease));

@@ -3,12 +3,6 @@ import { type KeyText, keyText } from '../store/model/key-text.js';
 import { etcdError } from './etcd-error.js';
 
 /**
- * The maximum length of each list (`if`, `then`, `else`) in a transaction. For a nested transaction, the
- * limit is reduced by the length of the longest list of each enclosing transaction.
- */
-const maxOps = 128;
-
-/**
  * etcd's `--max-request-bytes`. Only keys and values are counted here, without the few bytes of encoding
  * overhead.
  */
@@ -17,9 +11,11 @@ const maxBytes = 1.5 * 1024 * 1024;
 /**
  * Rejects the requests that etcd rejects before it accesses its data.
  *
+ * @param maxOps the maximum length of each list (`if`, `then`, `else`) in a transaction. For a nested
+ *   transaction, the limit is reduced by the length of the longest list of each enclosing transaction.
  * @throws TransportError
  */
-export function checkRequest(op: Op): void {
+export function checkRequest(op: Op, maxOps: number): void {
   checkOp(op, maxOps);
   if (mayWrite(op) && sizeOf(op) > maxBytes) throw etcdError('tooLarge');
   // Check for duplicate keys last. The check is expensive on a large request, and the limits above bound the

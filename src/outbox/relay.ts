@@ -7,6 +7,7 @@ import type { Hold } from '../hold/hold.js';
 import { beginSending } from '../queue/enqueue/tracing.js';
 import type { Move } from '../queue/model/batch.js';
 import { toQueues } from '../queue/enqueue/next-job.js';
+import { jobsPerTransaction } from '../queue/model/batch.js';
 import { Queue } from '../queue/queue.js';
 import { SizeLimit } from '../queue/enqueue/size-limit.js';
 import { compare, put } from '../store/model/operations.js';
@@ -92,7 +93,8 @@ export class Relay<T, Id extends OutboxId> {
     const isDrained = batch.length === 0 && rows.length < limit;
     const now = this.#connection.runtime.now();
     const kept = isDrained ? this.#ownership.keepMissing(unverified, now) : unverified;
-    const admitted = await this.#admit(batch, signal);
+    const capacity = this.#connection.store.txnLimit.scale(jobsPerTransaction);
+    const admitted = await this.#admit(batch.slice(0, capacity), signal);
     // With no jobs, this shrinks the checkpoint, so an idle relay leaves no ids for the next leader.
     if (admitted.jobs.length > 0 || kept.length < checkpoint.entries.length)
       return this.#commit(admitted, kept, checkpoint, leadership);

@@ -40,6 +40,7 @@ import type {
   TxnResult,
 } from './model/results.js';
 import { clockWithoutStalls } from './request/stall-timer.js';
+import { TxnLimit } from './request/txn-limit.js';
 import type { Transport } from './transport.js';
 import type { Watch, WatchListener } from './watch/watch.js';
 import { WatchHub } from './watch/watch-hub.js';
@@ -121,6 +122,8 @@ export class Store {
   readonly runtime: Runtime;
   /** @internal */
   readonly context: StoreContext;
+  /** @internal */
+  readonly txnLimit: TxnLimit;
   readonly #caller: Caller;
   readonly #groups: GroupCommit;
   readonly #hub: WatchHub;
@@ -137,7 +140,8 @@ export class Store {
     const context = { transport, runtime, endpoints: this.#endpoints, highWater: this.#highWater };
     this.context = context;
     this.#caller = new Caller(context, timeoutMs);
-    this.#groups = new GroupCommit(transport, runtime);
+    this.txnLimit = new TxnLimit(transport);
+    this.#groups = new GroupCommit(transport, runtime, this.txnLimit);
     this.#hub = new WatchHub(context, watchHeartbeatMs);
     this.lease = new Leases(this.#caller, new KeepAlive(context), runtime, timeoutMs);
     const admin = new AdminCaller(this.#caller, this.#endpoints, transport.admin);
@@ -228,7 +232,7 @@ export class Store {
     checkOptions(parts, allowedOptions.parts, 'store.txn');
     checkOptions(options, allowedOptions.call, 'store.txn');
     // The transport does not know the types of the branches, but the server returns one result per operation.
-    return (await this.#caller.call('txn', txn(parts), options)) as Answer<TxnResult<Then, Else>>;
+    return (await this.#sendTxn(txn(parts), options)) as Answer<TxnResult<Then, Else>>;
   }
 
   /**
@@ -239,7 +243,13 @@ export class Store {
   async do<O extends Op>(op: O, options: CallOptions = {}): Promise<Answer<ResultOf<O>>> {
     checkOp(op);
     checkOptions(options, allowedOptions.call, 'store.do');
-    return (await this.#caller.call(op.kind, op, options)) as Answer<ResultOf<O>>;
+    const response = op.kind === 'txn' ? this.#sendTxn(op, options) : this.#caller.call(op.kind, op, options);
+    return (await response) as Answer<ResultOf<O>>;
+  }
+
+  #sendTxn(op: TxnOp, options: CallOptions): Promise<Answer<TxnResult>> {
+    const request = requestOf('txn', op, (endpoint, unary) => this.txnLimit.send(endpoint, op, unary));
+    return this.#caller.make(request, options);
   }
 
   /**

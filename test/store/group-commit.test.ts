@@ -244,6 +244,33 @@ describe('an internal transaction', () => {
     },
   );
 
+  it.each([
+    { isChecked: true, requests: 1 },
+    { isChecked: false, requests: 2 },
+  ])(
+    'tests nested permissions once if etcd reports its version only to root: $isChecked #status-denied',
+    async ({ isChecked, requests }) => {
+      const denied = new TransportError('permission-denied', 'etcdserver: permission denied');
+      Object.assign(transport, { hasUser: true });
+      const first = store.commit(writing('a'));
+      transport.calls[0]!.fail(denied);
+      answer(transport.calls[1]);
+      await first;
+      await settled();
+      if (isChecked) transport.calls[2]!.fail(denied);
+      else answer(transport.calls[2]);
+      await settled();
+
+      transport.calls.length = 0;
+      const others = [store.commit(writing('b')), store.commit(writing('c'))];
+      await settled();
+      expect(transport.calls.map(({ method }) => method)).toEqual(Array(requests).fill('txn'));
+      await answerAll();
+      await answerAll();
+      await Promise.all(others);
+    },
+  );
+
   it('requests the etcd version again if the first request failed', async () => {
     Object.assign(transport, { hasUser: true });
     for (let i = 0; i < 2; i++) {

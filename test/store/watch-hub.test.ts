@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { AuthError, ClosedError, CompactedError, type ConclaveError } from '../../src/base/errors.js';
 import { Endpoints } from '../../src/store/request/endpoints.js';
 import { HighWater } from '../../src/store/request/high-water.js';
-import { toRange } from '../../src/store/model/operations.js';
+import { prefix, toRange } from '../../src/store/model/operations.js';
 import type { StoreEvent } from '../../src/store/model/results.js';
 import type { Watch } from '../../src/store/watch/watch.js';
 import { WatchHub } from '../../src/store/watch/watch-hub.js';
@@ -143,7 +143,7 @@ describe('a watch', () => {
     stream().created('k', 10n);
     stream().say({
       watchId: stream().idOf('k'),
-      events: Array.from({ length: 200_000 }, () => put('k1', 11n)),
+      events: Array.from({ length: 200_000 }, () => put('k', 11n)),
     });
     expect(log).toEqual(['created 10', 11n]);
     expect(events).toHaveLength(200_000);
@@ -651,7 +651,7 @@ it('carries 10,000 watches and moves them all to a new stream', async () => {
   all[9_999]!.watch.cancel(); // before it is re-created
   for (let answered = 0; answered < 9_999; answered++) {
     const { watchId } = stream().commands[answered] as WatchRequest;
-    stream().say({ watchId, created: true, events: [put('k', 2n)] });
+    stream().say({ watchId, created: true, events: [put(`k${answered}`, 2n)] });
   }
   expect(stream().commands).toHaveLength(9_999);
   expect(all.slice(0, -1).every(({ log }) => log.length === 2)).toBe(true);
@@ -685,6 +685,16 @@ describe('a watch that was idle while other keys were written', () => {
     },
   );
 
+  it('resumes from the reported progress if etcd reports its version only to root', async () => {
+    transport.onCall = (call) => call.fail(new TransportError('permission-denied', 'permission denied'));
+    watch('k');
+    stream().created('k', 10n);
+    saysItIsAt(20_000n);
+    await runtime.advance(1_000);
+    saysItIsAt(20_000n);
+    expect(await startOf('k')).toBe(20_001n);
+  });
+
   it('keeps its start revision if the progress notification may predate its creation #store-63', async () => {
     versionIs('3.6.0');
     watch('old');
@@ -714,5 +724,75 @@ describe('a watch that was idle while other keys were written', () => {
     }
     expect(questions()).toBe(1);
     expect(transport.calls.map(({ method }) => method)).toEqual(['status']);
+  });
+});
+
+it('drops events outside the watched range, without skipping their revision #watch-range', () => {
+  const seen = watch('b');
+  const keys: string[] = [];
+  hub.open(
+    { range: toRange(prefix('b')), startRevision: 0n, prevKv: false, exclude: [] },
+    { created() {}, ended() {}, events: (_, events) => keys.push(...events.map(({ kv }) => toText(kv.key))) },
+  );
+  for (const { watchId } of stream().creates) {
+    stream().say({ watchId, created: true });
+    stream().say({ watchId, events: [put('a', 9n), put('c', 9n)] });
+    stream().say({ watchId, events: [put('b', 5n), put('b1', 6n)] });
+  }
+  expect(seen.log).toEqual(['created 1', 5n]);
+  expect(keys).toEqual(['b', 'b1']);
+});
+
+describe('with a server that assigns its own watch ids', () => {
+  /** Lets the server respond to the second creation first, and waits for the next stream. */
+  async function revealed(): Promise<void> {
+    stream().say({ watchId: 1n, created: true });
+    stream().say({ watchId: 0n, created: true });
+    await runtime.advance(100);
+  }
+
+  it('each watch receives its own events #server-watch-ids', async () => {
+    const [a, b] = [watch('a'), watch('b')];
+    await revealed();
+    expect(stream().creates).toHaveLength(1);
+    stream().say({ watchId: 0n, created: true, header: header(3n) });
+    stream().say({ watchId: 1n, created: true, header: header(4n) });
+    stream().say({ watchId: 1n, events: [put('b', 5n)] });
+    stream().say({ watchId: 0n, events: [put('a', 6n)] });
+    expect([a.log, b.log]).toEqual([
+      ['created 3', 6n],
+      ['created 4', 5n],
+    ]);
+  });
+
+  it("a watch is canceled by the server's id, even while its creation is in flight", async () => {
+    const [a, b] = [watch('a'), watch('b')];
+    await revealed();
+    a.watch.cancel();
+    stream().say({ watchId: 0n, created: true });
+    stream().say({ watchId: 1n, created: true });
+    stream().say({ watchId: 0n, canceled: true });
+    expect(stream().commands.at(-1)).toEqual({ kind: 'cancel', watchId: 0n });
+    expect([a.log, b.log]).toEqual([[], ['created 1']]);
+  });
+
+  it('a rejected creation fails only its own watch', async () => {
+    const [a, b] = [watch('a'), watch('b')];
+    await revealed();
+    for (let attempt = 0; attempt < 2; attempt++) {
+      stream().refuse('etcdserver: permission denied');
+      stream().say({ watchId: 0n, created: true });
+      await runtime.advance(100);
+    }
+    expect(a.error).toBeInstanceOf(AuthError);
+    expect(b.log).toEqual(['created 1']);
+  });
+
+  it('a header that the server made up does not raise the known revision #made-up-header', async () => {
+    highWater.observe(header(7n));
+    watch('a', 8n);
+    await revealed();
+    stream().say({ watchId: 0n, created: true, header: header(8n, 0n) });
+    expect(highWater.latest.revision).toBe(7n);
   });
 });

@@ -75,7 +75,8 @@ export class JobCreator {
   /** Returns how many jobs a transaction may have if it includes these. */
   capacityFor(jobs: readonly PreparedJob[]): number {
     // The size limit of every release assumes that a transaction adds at most `jobsPerTransaction` jobs.
-    return !this.#limit && jobs.every(isPlain) ? plainJobsPerTransaction : jobsPerTransaction;
+    const capacity = !this.#limit && jobs.every(isPlain) ? plainJobsPerTransaction : jobsPerTransaction;
+    return this.#context.connection.store.txnLimit.scale(capacity);
   }
 
   /** Settles every request, and never rejects. The jobs must fit in one transaction. */
@@ -106,13 +107,14 @@ export class JobCreator {
         const jobs = jobsOf(admitted);
         const room = (size && this.#limit?.guard(size, jobs)) ?? noMove;
         const readFloors = seen && floorsIn(lanes, seen.results, seen.revision);
-        const isFlat = conflicts <= flatAttempts && jobs.every(isPlain);
+        let isFlat = conflicts <= flatAttempts && jobs.every(isPlain);
         let targets: readonly Target[] = [];
         let witness: Witness | undefined;
         const request = (reached: bigint, latest: Witness | undefined): ExactlyOnceParts => {
           witness = !seen && source === 'witness' && latest && latest.revision > reached ? latest : undefined;
           const floors = readFloors ?? assumedFloors(layout, bodies, witness?.revision ?? reached);
           targets = this.#targets(jobs, floors);
+          isFlat &&= jobs.length <= store.txnLimit.scale(plainJobsPerTransaction); // one comparison per job
           const move = this.#move(jobs, targets, [floors, room, proofBy(witness)], isFlat);
           const otherwise = witness ? [...reads, get(witness.key, { keysOnly: true })] : reads;
           return {
@@ -123,7 +125,9 @@ export class JobCreator {
             unordered: prefix(layout.ready.prefix),
           };
         };
-        const result = await commitExactlyOnceAcrossSessions(connection, request, signal);
+        const result = await store.txnLimit.adapt(() =>
+          commitExactlyOnceAcrossSessions(connection, request, signal),
+        );
         if (result.isDone) {
           if (!seen) this.#contention.onCommit();
           const existing = isFlat ? [] : await this.#existing(jobs, result);

@@ -34,7 +34,9 @@ export async function moveJobs(
   const conflicts = new Set<string>();
   const commitOrSplit = async (batch: readonly PlannedMove[]): Promise<void> => {
     const suspect = batch.length === 1 ? `job ${JSON.stringify(batch[0]?.id)}` : 'a batch of jobs';
-    const outcomes = await commit(context, batch).catch(skipBadJob(context, suspect));
+    const outcomes = await context.connection.store.txnLimit
+      .adapt(() => commit(context, batch))
+      .catch(skipBadJob(context, suspect));
     if (outcomes?.length !== batch.length && batch.length > 1) {
       for (const half of chunks(batch, Math.ceil(batch.length / 2))) await commitOrSplit(half);
     } else if (outcomes) {

@@ -69,10 +69,13 @@ export class GroupPromotion {
   async #fill(group: string, search: Search, signal: AbortSignal): Promise<void> {
     let concurrency = this.#concurrency;
     let conflicts = 0;
+    const { txnLimit } = this.#context.connection.store;
     while (conflicts < maxConflicts) {
-      const { promoted, holders } = await tryToPromote(this.#context, search, { group, concurrency }, signal);
+      const { promoted, holders } = await txnLimit.adapt(() =>
+        tryToPromote(this.#context, search, { group, concurrency }, signal),
+      );
       if (promoted === 0) conflicts++;
-      else if (promoted === maxPromoted) conflicts = 0;
+      else if (promoted !== undefined && promoted >= txnLimit.scale(maxPromoted)) conflicts = 0;
       else if (promoted !== undefined || holders.length === 0 || this.isWorker) return;
       else {
         const slots = await slotsOfWorkers(this.#context, holders, signal);
@@ -97,7 +100,8 @@ async function tryToPromote(
   signal: AbortSignal,
 ): Promise<Promotion> {
   const slots = get(prefix(layout.slotsOf(group)));
-  const { revision, jobs, others } = await search.first(Math.min(concurrency, maxPromoted), signal, [slots]);
+  const count = Math.min(concurrency, connection.store.txnLimit.scale(maxPromoted));
+  const { revision, jobs, others } = await search.first(count, signal, [slots]);
   const taken = others[0]?.kvs ?? [];
   const occupied = new Set(taken.map(({ key }) => toText(key)));
   const free: number[] = [];

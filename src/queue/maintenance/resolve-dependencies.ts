@@ -142,7 +142,8 @@ function release(
         to,
         body: nextRun.body,
       });
-    const areFinished = { if: guarded.flatMap((other) => isFinished(layout, other)), then: [] };
+    const compared = guarded.slice(0, connection.store.txnLimit.scale(maxGuarded));
+    const areFinished = { if: compared.flatMap((other) => isFinished(layout, other)), then: [] };
     return atomically([areFinished, transition(layout, { cause: 'unblock', from: location, to })]);
   };
   const bytes = guarded.length > maxGuardedInBatch ? Infinity : bytesOf(nextRun && record, guarded, guarded);

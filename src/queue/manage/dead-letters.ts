@@ -8,6 +8,7 @@ import { withStoreTimeout } from '../../hold/with-store-timeout.js';
 import { get, prefix } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
+import { hasTooManyOps } from '../../store/request/rejections.js';
 import { scan } from '../../store/read/scan.js';
 import { atomically, splitForTransactions } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
@@ -117,7 +118,9 @@ export class DeadLetters {
         return { ...dead, bytes: kv.value.length + overheadBytes(layout, dead.id, dead.letter.body.group) };
       });
       for (const batch of splitForTransactions(jobs)) {
-        const isDone = await this.#withStoreTimeout('retryAll', (signal) => this.#retry(batch, signal));
+        const isDone = await this.#withStoreTimeout('retryAll', (signal) =>
+          this.#retry(batch, signal).catch(unlessTooLarge),
+        );
         count += isDone ? batch.length : await oneByOne(batch, ({ id }) => this.retry(id));
       }
     }
@@ -159,7 +162,9 @@ export class DeadLetters {
     for await (const page of this.#pages()) {
       const old = page.map(leniently).filter(({ letter }) => (letter?.at ?? Infinity) <= latest);
       if (old.length === 0) continue;
-      count += (await drop(old)) ? old.length : await oneByOne(old, (job) => drop([job]));
+      count += (await drop(old).catch(unlessTooLarge))
+        ? old.length
+        : await oneByOne(old, (job) => drop([job]));
     }
     return count;
   }
@@ -244,6 +249,12 @@ function leniently(kv: KeyValue): DeadLocation {
     if (!isConclaveError(error, 'CONFLICT')) throw error;
     return { id: idIn(toText(kv.key)), state: 'dead', modRevision: kv.modRevision, letter: undefined };
   }
+}
+
+/** Treats a batch that exceeds a low `--max-txn-ops` like a batch in which a job has changed. */
+function unlessTooLarge(error: unknown): false {
+  if (hasTooManyOps(error)) return false;
+  throw error;
 }
 
 /** The fallback for a batch in which a job has changed. @returns the number of jobs for which `act` succeeded */

@@ -21,6 +21,9 @@ import { transition } from '../model/transition.js';
 import { allOrNone, type ClaimMove, type FoundClaim, jobByJob, readsIn } from './claim-plan.js';
 import type { OwnedJob } from './settle.js';
 
+/** The maximum number of jobs that one transaction claims. */
+export const maxClaims = 50;
+
 /** A job that this session has claimed, before its body is decoded. */
 export interface ClaimedJob extends Omit<OwnedJob, 'body'> {
   /** Undefined if another application deleted it. */
@@ -76,7 +79,8 @@ export async function claim(
   });
   let found: readonly FoundClaim<Candidate>[] = [];
   try {
-    const attempt = (): Promise<typeof found> => claimOnce(request, candidates);
+    const attempt = (): Promise<typeof found> =>
+      session.store.txnLimit.adapt(() => claimOnce(request, candidates));
     found = await retry(session.options.runtime, attempt, { backoff: fastBackoff });
     const last = found.at(-1);
     if (last) session.latestClaim = { key: last.candidate.key, revision: last.revision };
@@ -103,10 +107,11 @@ async function claimOnce(
   candidates: readonly Candidate[],
 ): Promise<readonly FoundClaim<Candidate>[]> {
   const { session, layout, ahead, opsToLeave } = request;
-  const moves = movesOf(request, candidates);
-  const plan = request.isContended
-    ? jobByJob(moves, request.count, opsToLeave)
-    : allOrNone(moves, opsToLeave);
+  // Each candidate adds comparisons, and a partial round of `jobByJob` adds as many as a full one.
+  const maxCandidates = session.store.txnLimit.scale(maxClaims);
+  const count = Math.min(request.count, maxCandidates);
+  const moves = movesOf(request, candidates.slice(0, maxCandidates - (maxCandidates % count)));
+  const plan = request.isContended ? jobByJob(moves, count, opsToLeave) : allOrNone(moves, opsToLeave);
   const readAhead = ({ responses, revision }: CommitResponse): void =>
     request.onAhead({ revision, results: responses.slice(responses.length - ahead.length) as GetResult[] });
   const found = await commitAndSettle<readonly FoundClaim<Candidate>[] | 'duplicate'>(session, {

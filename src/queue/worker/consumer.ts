@@ -11,7 +11,7 @@ import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
 import type { QueueContext } from '../model/context.js';
 import type { CheckedQueueOptions } from '../model/options.js';
 import type { Search } from '../model/search.js';
-import { claim, type ClaimedJob, type ClaimRequest } from './claim.js';
+import { claim, type ClaimedJob, type ClaimRequest, maxClaims } from './claim.js';
 import { Delivery } from './delivery.js';
 import { FairShare } from './fair-share.js';
 import { type Candidates, IdleWorker } from './idle-worker.js';
@@ -19,8 +19,6 @@ import { Quarantine } from './quarantine.js';
 import { type ReadJob, readJob } from './read-job.js';
 import { noteRetry, type ReceiveCall } from './receive-call.js';
 
-/** The maximum number of jobs that one transaction claims. */
-const maxClaims = 50;
 /** Each permit adds a comparison, and etcd limits their number. */
 const maxClaimsWithPermits = 16;
 /** Floors move once per this many claims, at random, so that the rate holds across all processes. */
@@ -58,7 +56,6 @@ export class Consumer {
   readonly #listener: ConsumerListener;
   readonly #fairShare: FairShare;
   readonly #quarantine: Quarantine;
-  readonly #maxClaims: number;
   #pending: PendingReceive[] = [];
   #isRunning = false;
   /** The transient error of the latest search or claim, if it failed. */
@@ -90,7 +87,6 @@ export class Consumer {
     this.#listener = listener;
     this.#fairShare = new FairShare(() => context.connection.runtime.now());
     this.#quarantine = new Quarantine(context, options.maxCrashes);
-    this.#maxClaims = options.maxRunning < Infinity ? maxClaimsWithPermits : maxClaims;
   }
 
   /**
@@ -297,6 +293,11 @@ export class Consumer {
       untrack();
       this.#pending.unshift(...receives.filter(({ wait }) => !wait.ended.aborted));
     }
+  }
+
+  get #maxClaims(): number {
+    const { txnLimit } = this.#context.connection.store;
+    return txnLimit.scale(this.#options.maxRunning < Infinity ? maxClaimsWithPermits : maxClaims);
   }
 
   #claim(

@@ -32,7 +32,7 @@ export function settleTogether(session: Session, move: Move): Promise<boolean> {
   let batch = openBatches.get(session);
   if (
     !batch ||
-    batch.compares.length + move.if.length > maxCompares ||
+    batch.compares.length + move.if.length > session.store.txnLimit.scale(maxCompares) ||
     batch.valueBytes + valueBytes > maxValueBytes
   )
     batch = open(session);

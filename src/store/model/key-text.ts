@@ -1,4 +1,4 @@
-import { toText } from '../../base/bytes.js';
+import { compareBytes, toText } from '../../base/bytes.js';
 import type { KeyRange } from './operations.js';
 
 /**
@@ -32,6 +32,13 @@ export function spanOf({ key, end }: KeyRange): Span {
 
 export function contains(span: Span, key: KeyText): boolean {
   return span.first <= key && (span.end === undefined || key < span.end);
+}
+
+/** Like `contains`, for a single check, which is faster without converting the keys. */
+export function includesKey({ key: first, end }: KeyRange, key: Uint8Array): boolean {
+  const order = compareBytes(first, key);
+  if (end === undefined || end.length === 0) return order === 0;
+  return order <= 0 && (isUnbounded(end) || compareBytes(key, end) < 0);
 }
 
 function isUnbounded(end: Uint8Array): boolean {

@@ -1,13 +1,15 @@
 import { Cancellation } from '../../base/cancellation.js';
-import { fixedIn, isAtLeast } from '../../base/etcd-versions.js';
 import { type Link, LinkedList } from '../../base/linked-list.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { Footprint } from './footprint.js';
-import { type KeyRange, type Op, put, type PutOp, txn, type TxnOp } from '../model/operations.js';
+import type { KeyRange, TxnOp } from '../model/operations.js';
+import { NestedPermissions } from './nested-permissions.js';
+import { combine, firstPut, hiddenPut } from './nesting.js';
 import { isSpaceExceeded, outcomeOf } from './outcome.js';
 import type { Answer, TxnResult } from '../model/results.js';
 import { type Transport, TransportError, type UnaryOptions } from '../transport.js';
+import type { TxnLimit } from './txn-limit.js';
 
 /** Key ranges, such as wait queues, that no other transaction in the same batch may read or write. */
 export type Apart = readonly { readonly range: KeyRange }[];
@@ -68,11 +70,6 @@ const maxBatchDelayMs = 20;
  * request, so a higher limit would have a noticeable cost.
  */
 const maxUrgent = 4;
-/**
- * etcd's `--max-txn-ops`, which limits the operations at one nesting level plus those of the enclosing
- * levels.
- */
-const maxDepth = 128;
 /** A third of etcd's `--max-request-bytes`, because footprints do not count every byte. */
 const maxBytes = 512 * 1024;
 /**
@@ -94,6 +91,8 @@ const maxPerTurn = 256;
 export class GroupCommit {
   readonly #transport: Transport;
   readonly #runtime: Runtime;
+  readonly #limit: TxnLimit;
+  readonly #nestedPermissions: NestedPermissions;
   /**
    * The requests that new transactions wait for. If undefined, nothing is in flight and nothing is waiting.
    */
@@ -103,16 +102,14 @@ export class GroupCommit {
   readonly #expected: (() => void)[] = [];
   #timer: Timer | undefined;
   #urgent = 0;
-  /**
-   * Whether each endpoint checks the user's permissions inside a batch as it does for a single transaction.
-   */
-  readonly #isChecked = new Map<string, boolean>();
   /** Whether the latest put failed because etcd is over quota. */
   #isOverQuota = false;
 
-  constructor(transport: Transport, runtime: Runtime) {
+  constructor(transport: Transport, runtime: Runtime, limit: TxnLimit) {
     this.#transport = transport;
     this.#runtime = runtime;
+    this.#limit = limit;
+    this.#nestedPermissions = new NestedPermissions(transport);
   }
 
   /** Sends a transaction like `Transport.unary`, possibly in a batch. See `CommitOptions` for the options. */
@@ -122,7 +119,7 @@ export class GroupCommit {
     options: UnaryOptions,
     { apart = [], withTurn = false, unordered }: GroupOptions = {},
   ): Promise<Answer<TxnResult>> {
-    if (this.#transport.hasUser && !this.#checksPermissions(endpoint))
+    if (this.#transport.hasUser && !this.#nestedPermissions.areChecked(endpoint))
       return this.#sendAlone(endpoint, op, options);
     if (!this.#inFlight && withTurn) this.#gather();
     if (!this.#inFlight) return this.#whileOthersWait(this.#sendAlone(endpoint, op, options));
@@ -173,23 +170,6 @@ export class GroupCommit {
 
   get #isNothingWaiting(): boolean {
     return this.#waiting.isEmpty && this.#expected.length === 0;
-  }
-
-  #checksPermissions(endpoint: string): boolean {
-    const isChecked = this.#isChecked.get(endpoint);
-    if (isChecked === undefined) void this.#fetchVersion(endpoint);
-    return isChecked ?? false;
-  }
-
-  async #fetchVersion(endpoint: string): Promise<void> {
-    this.#isChecked.set(endpoint, false);
-    const options = { signal: new Cancellation(), requireLeader: false };
-    try {
-      const { version } = await this.#transport.unary(endpoint, 'status', {}, options);
-      this.#isChecked.set(endpoint, isAtLeast(version, fixedIn.uncheckedNestedTxns));
-    } catch {
-      this.#isChecked.delete(endpoint); // query the version again next time
-    }
   }
 
   /** Fails a transaction whose caller aborted it. */
@@ -298,7 +278,7 @@ export class GroupCommit {
       this.#transport.isConnected?.(endpoint) !== false &&
       // Over quota, only deletes succeed, and a put in the same batch would make them fail.
       (!this.#isOverQuota || (firstPut([op]) === undefined) === (firstPut([first.op]) === undefined)) &&
-      members.length + 1 + Math.max(footprint.depth, others.depth) <= maxDepth &&
+      members.length + 1 + Math.max(footprint.depth, others.depth) <= this.#limit.maxOps &&
       footprint.bytes + others.bytes <= maxBytes
     );
   }
@@ -342,7 +322,7 @@ export class GroupCommit {
     const hidden = hiddenPut(op);
     try {
       const sent = hidden ? combine([op], hidden) : op;
-      const response = await this.#transport.unary(endpoint, 'txn', sent, options);
+      const response = await this.#limit.send(endpoint, sent, options);
       if (this.#isOverQuota && firstPut([op])) this.#isOverQuota = false;
       return hidden ? { ...(response.responses[0] as TxnResult), header: response.header } : response;
     } catch (error) {
@@ -350,34 +330,4 @@ export class GroupCommit {
       throw error;
     }
   }
-}
-
-/**
- * Combines transactions into one. Older servers check only top-level puts against the quota; nested puts
- * succeed even during a `NOSPACE` alarm (measured on 3.4.23). To enforce the quota, the combined transaction
- * also has a top-level put, in a branch that never runs. That put uses the key of `probe`, which is one of
- * the nested puts.
- */
-function combine(ops: readonly TxnOp[], probe: PutOp | undefined): TxnOp {
-  return txn({ then: ops, else: probe ? [put(probe.key, '')] : [] });
-}
-
-/** Returns the first nested put of a transaction that has no top-level put. */
-function hiddenPut(op: TxnOp): PutOp | undefined {
-  let hidden: PutOp | undefined;
-  for (const branch of [op.then, op.else])
-    for (const each of branch) {
-      if (each.kind === 'put') return undefined;
-      if (each.kind === 'txn') hidden ??= firstPut([each]);
-    }
-  return hidden;
-}
-
-function firstPut(ops: readonly Op[]): PutOp | undefined {
-  for (const op of ops) {
-    if (op.kind === 'put') return op;
-    const found = op.kind === 'txn' ? (firstPut(op.then) ?? firstPut(op.else)) : undefined;
-    if (found) return found;
-  }
-  return undefined;
 }

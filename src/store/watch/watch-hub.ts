@@ -6,9 +6,16 @@ import type { StoreContext } from '../request/context.js';
 import type { Endpoints } from '../request/endpoints.js';
 import { outcomeOf, toConclaveError } from '../request/outcome.js';
 import { backoffMs, defaultBackoff } from '../request/retry.js';
+import { firstWatchId, hasServerAssignedId, TranslatedWatchStream } from './server-assigned-ids.js';
 import { WatchLink } from './watch-link.js';
 import { Watch, type WatchListener, type WatchSpec } from './watch.js';
-import { type Transport, TransportError, type WatchMessage, type WatchRequest } from '../transport.js';
+import {
+  type StreamListener,
+  type Transport,
+  TransportError,
+  type WatchMessage,
+  type WatchRequest,
+} from '../transport.js';
 
 /** The id in a message that refers to no watch, or to a watch whose creation was rejected. */
 const noWatchId = -1n;
@@ -37,7 +44,9 @@ export class WatchHub {
    * of activity.
    */
   #probeTimeoutMs: number;
-  #lastId = 0n;
+  #lastId = firstWatchId - 1n;
+  /** Whether a server has ignored the requested watch ids. */
+  #translatesIds = false;
   #closed = false;
 
   /**
@@ -120,14 +129,17 @@ export class WatchHub {
       onSilence: (silentMs) => this.#silent(link, silentMs),
     });
     this.#link = link;
-    link.stream = this.#transport.watchStream(endpoint, {
+    const listener: StreamListener<WatchMessage> = {
       message: (message) => {
         if (this.#link === link) this.#message(link, message);
       },
       ended: (error) => {
         if (this.#link === link) this.#broken(link, error);
       },
-    });
+    };
+    link.stream = this.#translatesIds
+      ? new TranslatedWatchStream(this.#context, endpoint, listener)
+      : this.#transport.watchStream(endpoint, listener);
     const watches = [...this.#watches.values()];
     this.#watches.clear();
     for (const watch of watches) this.#attach(watch);
@@ -184,7 +196,15 @@ export class WatchHub {
     this.#reconnect = this.#runtime.setTimer(delayMs, () => this.#connect(), { background: true });
   }
 
+  /** Replaces the stream, because it is unknown which watch each of its ids belongs to. */
+  #startTranslatingIds(): void {
+    this.#translatesIds = true;
+    this.#unlink();
+    this.#scheduleReconnect(0);
+  }
+
   #message(link: WatchLink, message: WatchMessage): void {
+    if (!this.#translatesIds && hasServerAssignedId(message)) return this.#startTranslatingIds();
     const { revision } = message.header;
     // A creation response does not count as activity, because etcd sends it before it looks up the missed
     // events.

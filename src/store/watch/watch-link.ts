@@ -1,6 +1,7 @@
 import { fixedIn, isAtLeast } from '../../base/etcd-versions.js';
 import type { Runtime, Timer } from '../../base/runtime.js';
 import type { StoreContext } from '../request/context.js';
+import { isDenied } from '../request/rejections.js';
 import type { Header } from '../model/results.js';
 import type { Stream, WatchCommand, WatchMessage, WatchRequest } from '../transport.js';
 import type { Watch } from './watch.js';
@@ -228,8 +229,9 @@ export class WatchLink {
   async #fetchVersion(): Promise<void> {
     this.#isInOrder = false;
     const options = { signal: this.#closed.signal, requireLeader: false };
-    const status = this.#context.transport.unary(this.endpoint, 'status', {}, options);
-    const { version } = await status.catch(() => ({ version: '' }));
-    this.#isInOrder = isAtLeast(version, fixedIn.progressOvertakesEvents);
+    this.#isInOrder = await this.#context.transport.unary(this.endpoint, 'status', {}, options).then(
+      ({ version }) => isAtLeast(version, fixedIn.progressOvertakesEvents),
+      isDenied, // every release that reports its version only to root has the fix
+    );
   }
 }

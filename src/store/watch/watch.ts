@@ -1,4 +1,5 @@
 import type { ConclaveError } from '../../base/errors.js';
+import { includesKey } from '../model/key-text.js';
 import type { StoreEvent } from '../model/results.js';
 import type { WatchRequest } from '../transport.js';
 
@@ -77,7 +78,9 @@ export class Watch {
     this.#listener.created(revision);
   }
 
-  receive(events: readonly StoreEvent[]): void {
+  /** Delivers the events that are in the watched range. Only a faulty server or proxy sends others. */
+  receive(received: readonly StoreEvent[]): void {
+    const events = received.filter(({ kv }) => includesKey(this.spec.range, kv.key));
     let from = 0;
     while (from < events.length) {
       const revision = events[from]?.kv.modRevision ?? 0n;

@@ -576,7 +576,7 @@ export const queueMutants: readonly Mutant[] = [
     replace: 'job.satisfied.size >= 0',
     also: {
       file: 'src/queue/maintenance/resolve-dependencies.ts',
-      find: 'guarded.flatMap((other) => isFinished(layout, other))',
+      find: 'compared.flatMap((other) => isFinished(layout, other))',
       replace: '[]',
     },
     test: 'queue-39',
@@ -599,7 +599,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue: a release does not compare that the dependencies are still finished',
     file: 'src/queue/maintenance/resolve-dependencies.ts',
-    find: 'guarded.flatMap((other) => isFinished(layout, other))',
+    find: 'compared.flatMap((other) => isFinished(layout, other))',
     replace: '[]',
     test: 'queue-rerun-race',
   },

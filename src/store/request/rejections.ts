@@ -1,0 +1,18 @@
+import { TransportError } from '../transport.js';
+
+/** Returns whether etcd rejected a request because the user's roles do not allow it. */
+export function isDenied(error: unknown): boolean {
+  return detailOf(error).includes('permission denied');
+}
+
+/** Returns whether etcd rejected a transaction for exceeding `--max-txn-ops`. Nothing was applied. */
+export function hasTooManyOps(error: unknown): boolean {
+  return detailOf(error).includes('too many operations');
+}
+
+/** Returns etcd's message from the error or from one of its causes. */
+function detailOf(error: unknown): string {
+  for (let each = error; each instanceof Error; each = each.cause)
+    if (each instanceof TransportError) return each.detail;
+  return '';
+}

@@ -1,0 +1,129 @@
+import { describe, expect, it, vi } from 'vitest';
+import { compare, get, InvalidRequestError, put, remove, txn } from '../../src/index.js';
+import { regroup } from '../../src/store/request/nesting.js';
+import { World } from '../../src/testing/index.js';
+
+const times = <T>(length: number, make: (i: number) => T): T[] => Array.from({ length }, (_, i) => make(i));
+
+async function worldWith(maxTxnOps: number): Promise<World> {
+  const world = await World.open();
+  world.engine.maxTxnOps = maxTxnOps;
+  return world;
+}
+
+it('keeps a top-level put when it nests puts, because older servers check only those #regrouped-quota', () => {
+  const { op } = regroup(txn({ then: times(100, (i) => put(`k${i}`, '')) }));
+  expect([...op.then, ...op.else].map(({ kind }) => kind)).toContain('put');
+});
+
+it('does not lower the estimate for a transaction that exceeds the default limit', async () => {
+  await using world = await World.open();
+  const { store } = await world.client();
+  await expect(store.txn({ then: times(129, (i) => get(`k${i}`)) })).rejects.toThrow(InvalidRequestError);
+  expect(store.txnLimit.maxOps).toBe(128);
+});
+
+describe.each([100, 64, 32])('with --max-txn-ops=%i', (limit) => {
+  it.each([true, false])('a long transaction has the same response: succeeded is %s', async (succeeds) => {
+    const inner = txn({ if: [compare.version('k0', '>', 0n)], else: times(9, (i) => put(`n${i}`, 'v')) });
+    const ops = [...times(50, (i) => [put(`k${i}`, `${i}`), get(`k${i}`)]).flat(), inner, remove('x')];
+    const parts = { if: [compare.version('x', succeeds ? '=' : '>', 0n)], then: ops, else: ops.toReversed() };
+    const responses = [];
+    for (const maxTxnOps of [128, limit]) {
+      await using world = await worldWith(maxTxnOps);
+      const { header, ...result } = await (await world.client()).store.txn(parts);
+      responses.push({ revision: header.revision, ...result });
+    }
+    expect(responses[1]).toEqual(responses[0]);
+  });
+
+  it('only the first long transaction is rejected', async () => {
+    await using world = await worldWith(limit);
+    const { store } = await world.client();
+    const execute = vi.spyOn(world.engine, 'execute');
+    for (let i = 0; i < 5; i++) await store.txn({ then: times(120, (key) => get(`k${key}`)) });
+    expect(execute.mock.calls.filter(([method]) => method === 'txn')).toHaveLength(6);
+  });
+
+  it('a transaction with too many comparisons is rejected', async () => {
+    await using world = await worldWith(limit);
+    const { store } = await world.client();
+    const compares = times(limit + 1, (i) => compare.version(`k${i}`, '=', 0n));
+    await expect(store.txn({ if: compares })).rejects.toThrow(InvalidRequestError);
+  });
+
+  it('many concurrent waits for locks succeed', async () => {
+    await using world = await worldWith(limit);
+    const [first, second] = [await world.client(), await world.client()];
+    const holds = await Promise.all(times(150, (i) => first.mutex(`m${i}`).acquire()));
+    const waits = Promise.all(times(150, (i) => second.mutex(`m${i}`).run(() => i)));
+    await world.advance(30_000);
+    await Promise.all(holds.map((hold) => hold.release()));
+    expect(await waits).toHaveLength(150);
+  });
+
+  it.each([
+    { name: 'plain jobs', job: () => ({}), options: {} },
+    {
+      name: 'jobs with ids and priorities',
+      job: (i: number) => ({ id: `j${i}`, priority: i % 10 }),
+      options: {},
+    },
+    { name: 'delayed jobs', job: () => ({ delayMs: 1_000 }), options: {} },
+    { name: 'jobs of one group', job: () => ({ group: 'g' }), options: { groupConcurrency: 40 } },
+    { name: 'jobs of several groups', job: (i: number) => ({ group: `g${i % 6}` }), options: {} },
+    { name: 'jobs under maxRunning', job: () => ({}), options: { maxRunning: 60 } },
+  ])('$name run once each on competing workers', async ({ job, options }) => {
+    await using world = await worldWith(limit);
+    const queue = async () => (await world.client()).queue<number>('q', options);
+    const values = times(120, (i) => i);
+    const done: number[] = [];
+    const errors: unknown[] = [];
+    await (await queue()).enqueueAll(values.map((value) => ({ value, ...job(value) })));
+    for (const each of [await queue(), await queue()])
+      void each.work(({ value }) => void done.push(value), {
+        concurrency: 60,
+        onError: (error) => void errors.push(error),
+      });
+    await world.advance(5_000);
+    expect(errors).toEqual([]);
+    expect(done.sort((a, b) => a - b)).toEqual(values);
+  });
+
+  it('a job with many dependencies runs after them', async () => {
+    await using world = await worldWith(limit);
+    const queue = (await world.client()).queue<string>('q');
+    const ids = times(60, (i) => `j${i}`);
+    const done: string[] = [];
+    await queue.enqueueFlow([
+      ...ids.map((id) => ({ id, value: id })),
+      { id: 'last', value: 'last', after: ids },
+    ]);
+    void queue.work(({ value }) => void done.push(value));
+    await world.advance(5_000);
+    expect(done).toEqual([...ids, 'last']);
+  });
+
+  it('dead letters can be retried and dropped, and the queue can be cleared', async () => {
+    await using world = await worldWith(limit);
+    const queue = async () => (await world.client()).queue<number>('q', { attempts: 1 });
+    const failAll = async (): Promise<void> => {
+      const stop = new AbortController();
+      const working = (await queue()).work(() => Promise.reject(new Error('no')), {
+        signal: stop.signal,
+        onError() {},
+      });
+      await world.advance(1_000);
+      stop.abort();
+      await working;
+    };
+    const jobs = times(50, (value) => ({ value, priority: value % 10 }));
+    await (await queue()).enqueueAll(jobs);
+    await failAll();
+    expect(await (await queue()).deadLetters.retryAll()).toBe(50);
+    await failAll();
+    expect(await (await queue()).deadLetters.dropAll()).toBe(50);
+    await (await queue()).enqueueAll(jobs);
+    expect(await (await queue()).clear()).toBe(50);
+  });
+});
