@@ -45,6 +45,15 @@ describe('a cron expression', () => {
       expect(await following(timing, between, 1)).toEqual(['2026-10-26T01:30:00.000Z']);
   });
 
+  it.each(['@hourly', '@Hourly', '0 ? * * *', '0 0 */1 * * *', '0 0-11,12-23 * * *'])(
+    '%s fires in the hour that Berlin repeats',
+    async (cron) => {
+      expect(await following({ cron, timeZone: 'Europe/Berlin' }, '2026-10-24T23:30:00Z', 3)).toEqual(
+        [0, 1, 2].map((hour) => `2026-10-25T0${hour}:00:00.000Z`),
+      );
+    },
+  );
+
   it('for every half hour in Berlin keeps firing every half hour across DST changes', async () => {
     const timing = { cron: '*/30 * * * *', timeZone: 'Europe/Berlin' };
     for (const day of ['2026-03-29', '2026-10-25']) {

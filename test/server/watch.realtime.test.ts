@@ -3,6 +3,7 @@ import { Readable } from 'node:stream';
 import { expect, it } from 'vitest';
 import { put } from '../../src/store/model/operations.js';
 import { type DevServer, devServer } from '../../src/testing/index.js';
+import { manualTimers } from '../etcd/fixture.js';
 
 interface Told {
   readonly header: { readonly revision: string };
@@ -58,6 +59,23 @@ it('sends progress notifications to an idle watch', async () => {
   let last = await next(told);
   while (last.header.revision !== '2') last = await next(told);
   expect(last.events).toBeUndefined();
+  await told.return(undefined);
+});
+
+it('sends a progress notification after the first interval, and skips one only after an event', async () => {
+  const { runtime, clock } = manualTimers();
+  await using server = await devServer({ runtime, progressNotifyMs: 1_000 });
+  const told = watch(server, { create_request: { key: 'YQ==', progress_notify: true } });
+  expect(await next(told)).toMatchObject({ created: true });
+  await clock.advance(1_000);
+  server.engine.execute('put', put('a', ''));
+  expect((await next(told)).events).toBeUndefined();
+  expect((await next(told)).events).toHaveLength(1);
+
+  await clock.advance(1_000);
+  server.engine.execute('put', put('b', ''));
+  await clock.advance(1_000);
+  expect(await next(told)).toMatchObject({ header: { revision: '3' } });
   await told.return(undefined);
 });
 

@@ -19,8 +19,8 @@ export interface CronTiming {
    * If the expression specifies hours, each matching time fires once per day, even across a daylight saving
    * change. A skipped time fires right after the change, and a repeated time fires only the first time. With
    * a step, such as every second hour, the gap between two occurrences can therefore be an hour longer or
-   * shorter. If the hour field is `*`, the schedule fires whenever the local time matches, for example every
-   * hour or every ten minutes.
+   * shorter. If the expression matches every hour, the schedule fires whenever the local time matches, for
+   * example every hour or every ten minutes.
    *
    * @default 'UTC'
    */
@@ -124,11 +124,12 @@ async function cronCalendar(
   { cron, timeZone }: { readonly cron: string; readonly timeZone: string },
   label: string,
 ): Promise<Calendar> {
-  const { Cron } = await import('croner');
+  const { Cron, CronPattern } = await import('croner');
+  const mode = '5-or-6-parts';
   const parse = (): InstanceType<typeof Cron> => {
     try {
       // The parser only finds matching local times. `TimeZone` handles daylight saving changes.
-      return new Cron(cron, { paused: true, utcOffset: 0, mode: '5-or-6-parts' });
+      return new Cron(cron, { paused: true, utcOffset: 0, mode });
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       throw new RangeError(`${label}: cron ${JSON.stringify(cron)}: ${reason}`, { cause: error });
@@ -137,7 +138,8 @@ async function cronCalendar(
   const parsed = parse();
   const zone = new TimeZone(timeZone);
   const nextLocal = (after: number): number | undefined => parsed.nextRun(toDate(after))?.getTime();
-  const next = isEveryHour(cron) ? nextEveryHour(zone, nextLocal) : nextOncePerDay(zone, nextLocal);
+  const isEveryHour = new CronPattern(cron, undefined, { mode }).hour.every(Boolean);
+  const next = isEveryHour ? nextEveryHour(zone, nextLocal) : nextOncePerDay(zone, nextLocal);
   const between = (after: number, until: number): readonly number[] => {
     const occurrences: number[] = [];
     for (let at = next(after); at !== undefined && at <= until; at = next(at)) occurrences.push(at);
@@ -153,12 +155,6 @@ async function cronCalendar(
       }
     },
   };
-}
-
-/** @param cron an expression normalized by `checkCron` */
-function isEveryHour(cron: string): boolean {
-  const hour = cron.split(' ').at(-4);
-  return cron === '@hourly' || (hour !== undefined && /^([*?]|0-23)(\/1)?$/.test(hour));
 }
 
 /** Returns the first matching time after the given time. */

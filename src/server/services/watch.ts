@@ -64,7 +64,7 @@ interface OpenWatch {
   readonly startRevision: bigint;
   readonly allowsFragments: boolean;
   wantsProgress: boolean;
-  /** Whether nothing was sent since the last progress interval. */
+  /** Whether no event was sent since the last progress interval. */
   isIdle: boolean;
 }
 
@@ -98,16 +98,18 @@ class Watches implements Requests<Request> {
   readonly #stream: ReturnType<Engine['watchStream']>;
   readonly #open = new Map<bigint, OpenWatch>();
   #nextId = 0n;
-  #progress: Timer | undefined;
+  /** As in etcd, the progress interval starts with the stream, not with its first watch. */
+  #progress: Timer;
 
   constructor(engine: Engine, settings: WatchSettings, caller: RpcCaller<Response>) {
     this.#engine = engine;
     this.#settings = settings;
     this.#caller = caller;
+    this.#progress = this.#scheduleProgress();
     this.#stream = engine.watchStream({
       message: (message) => this.#forward(message),
       ended: (error) => {
-        this.#progress?.cancel();
+        this.#progress.cancel();
         caller.end(error);
       },
     });
@@ -137,7 +139,6 @@ class Watches implements Requests<Request> {
         wantsProgress: request.progress_notify,
         isIdle: true,
       });
-    if (request.progress_notify) this.#progress ??= this.#scheduleProgress();
     this.#stream.send({
       kind: 'create',
       watchId,
@@ -156,7 +157,7 @@ class Watches implements Requests<Request> {
   #forward(message: WatchMessage): void {
     const watch = this.#open.get(message.watchId);
     if (watch) {
-      watch.isIdle = false;
+      watch.isIdle &&= message.events.length === 0;
       watch.wantsProgress &&= !message.canceled;
     }
     const fragments = watch?.allowsFragments ? this.#fragments(message.events) : [message.events];
@@ -206,7 +207,7 @@ class Watches implements Requests<Request> {
   }
 
   #close(): void {
-    this.#progress?.cancel();
+    this.#progress.cancel();
     this.#stream.close();
   }
 }
