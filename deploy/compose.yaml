@@ -18,6 +18,8 @@ x-settings: &settings # Compact history after one hour. Conclave does not need o
   ETCD_INITIAL_CLUSTER: etcd-0=https://etcd-0:2380,etcd-1=https://etcd-1:2380,etcd-2=https://etcd-2:2380
   ETCD_LISTEN_PEER_URLS: https://0.0.0.0:2380
   ETCD_LISTEN_CLIENT_URLS: https://0.0.0.0:2379
+  # Serve only gRPC on port 2379. On a TLS port that also serves HTTP, heavy reads can starve watches.
+  ETCD_LISTEN_CLIENT_HTTP_URLS: https://0.0.0.0:2382
   # Reject clients and peers that have no certificate signed by the CA.
   ETCD_CLIENT_CERT_AUTH: 'true'
   ETCD_TRUSTED_CA_FILE: /certificates/ca.crt

@@ -48,6 +48,7 @@ spec:
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
+          minDomains: 3 # With fewer nodes, a member stays pending. Otherwise one node would run a majority.
           whenUnsatisfiable: DoNotSchedule
           labelSelector: { matchLabels: { app: etcd } }
         - topologyKey: topology.kubernetes.io/zone
@@ -66,6 +67,8 @@ spec:
             - --advertise-client-urls=https://$(POD_NAME).etcd:2379
             - --listen-peer-urls=https://0.0.0.0:2380
             - --listen-client-urls=https://0.0.0.0:2379
+            # Serve only gRPC on port 2379. On a TLS port that also serves HTTP, heavy reads can starve watches.
+            - --listen-client-http-urls=https://127.0.0.1:2382
             - --listen-metrics-urls=http://0.0.0.0:2381
             # Compact history after one hour. Conclave does not need old revisions.
             - --auto-compaction-mode=periodic

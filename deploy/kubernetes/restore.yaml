@@ -1,4 +1,5 @@
-# A StatefulSet patch that restores members with empty disks from a snapshot. Replace NAME.db with its file name.
+# A StatefulSet patch that restores members with empty disks from a snapshot. See ../README.md, whose commands
+# replace NAME.db and BUMP.
 spec:
   replicas: 3
   template:
@@ -15,8 +16,8 @@ spec:
             - --name=$(POD_NAME)
             - --initial-cluster=etcd-0=https://etcd-0.etcd:2380,etcd-1=https://etcd-1.etcd:2380,etcd-2=https://etcd-2.etcd:2380
             - --initial-advertise-peer-urls=https://$(POD_NAME).etcd:2380
-            # Keep new fencing tokens higher than every token issued before the restore.
-            - --bump-revision=1000000000
+            # Keep new fencing tokens higher than every token issued before the restore. See ../revision-bump.sh.
+            - --bump-revision=BUMP
             - --mark-compacted
           env:
             - name: POD_NAME

@@ -8,6 +8,7 @@ spec:
     matchLabels: { app: conclave-ui }
   endpoints:
     - port: http
+      honorLabels: true # Otherwise the pod's Kubernetes namespace replaces the `namespace` label of Conclave's metrics.
       authorization:
         credentials: { name: conclave-ui, key: token }
 ---

@@ -9,6 +9,7 @@ import { lacks } from '../support/rig/etcd-version.js';
 import { CommandLine } from './command-line.js';
 import { containerOf, documentedCommands, services } from './compose.js';
 import { Hosts, type Running } from './hosts.js';
+import { revisionBump } from './revision-bump.js';
 
 const lacking = lacksTool('netns') ?? lacks('3.6');
 const names = Object.keys(services);
@@ -71,14 +72,20 @@ it('the doctor finds no problems in the cluster that compose.yaml starts', async
   await conclave.expectHealthy();
 });
 
-it('the restore procedure in the README recovers the data, and fencing tokens keep increasing', async () => {
+it('the restore procedure in the README recovers the data, and fencing tokens keep increasing if it is repeated', async () => {
   await conclave.run('queue', 'push', 'receipts', 'to print');
   await follow('save');
-  const before = await conclave.token();
-
   const [snapshot = ''] = readdirSync(join(folder, 'snapshots'));
-  await follow('restore', { SNAPSHOT: snapshot });
+  const status = ['etcdutl', 'snapshot', 'status', '--write-out=json', `/snapshots/${snapshot}`];
+  let latest = await conclave.token();
 
-  expect(await conclave.run('queue', 'jobs', 'receipts')).toContain('to print');
-  expect(await conclave.token()).toBeGreaterThan(before);
+  for (let restores = 0; restores < 2; restores++) {
+    const bump = await revisionBump(await hosts.start(0, containerOf('etcd-0', folder, status)).done());
+    await follow('restore', { SNAPSHOT: snapshot, BUMP: bump });
+
+    expect(await conclave.run('queue', 'jobs', 'receipts')).toContain('to print');
+    const token = await conclave.token();
+    expect(token).toBeGreaterThan(latest);
+    latest = await conclave.token();
+  }
 });

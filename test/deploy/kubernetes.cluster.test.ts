@@ -9,6 +9,7 @@ import { lacks } from '../support/rig/etcd-version.js';
 import { CommandLine } from './command-line.js';
 import { Hosts, type Running } from './hosts.js';
 import { type CronJob, manifest, patched, Pod, type PodSpec, type StatefulSet } from './kubernetes.js';
+import { revisionBump } from './revision-bump.js';
 
 const lacking = lacksTool('netns') ?? lacks('3.6');
 const { spec } = manifest('etcd.yaml', 'StatefulSet') as StatefulSet;
@@ -97,14 +98,16 @@ it('restoring a snapshot from the CronJob recovers the data, and fencing tokens 
   expect(await hosts.start(outside, containers[0]!).done()).toContain('etcd-snapshot-1.db');
   const before = await conclave.token();
 
+  const filledIn = (pod: PodSpec, bump = ''): PodSpec =>
+    JSON.parse(JSON.stringify(pod).replace('NAME.db', 'etcd-snapshot-1.db').replace('BUMP', bump)) as PodSpec;
+  const status = (manifest('snapshot-status.yaml', 'Pod') as { readonly spec: PodSpec }).spec;
+  const [reader] = new Pod(filledIn(status), { folder, fields: {} }).containers;
+  const bump = await revisionBump(await hosts.start(outside, reader!).done());
+
   await Promise.all(members.map((member) => member.kill()));
   for (const name of names) rmSync(join(folder, 'disks', `data-${name}`), { recursive: true });
   const restore = (manifest('restore.yaml') as StatefulSet).spec.template.spec;
-  const text = JSON.stringify(patched(spec.template.spec, restore)).replace(
-    '/NAME.db',
-    '/etcd-snapshot-1.db',
-  );
-  members = await start(JSON.parse(text) as PodSpec);
+  members = await start(filledIn(patched(spec.template.spec, restore), bump));
 
   expect(await conclave.run('queue', 'jobs', 'receipts')).toContain('to print');
   expect(await conclave.token()).toBeGreaterThan(before);

@@ -73,7 +73,7 @@ it('after a restore, a released lock is held again until its lease ends, and tok
 it('after a restore with --bump-revision, new tokens exceed all earlier ones', async (context) => {
   const reason = lacks('3.5');
   if (reason !== undefined) context.skip(reason);
-  const flags = ['--bump-revision=1000000000', '--mark-compacted'];
+  const flags = ['--bump-revision=180000000000000', '--mark-compacted'];
   await restored({ version: '3.5', flags }, async (conclave) => {
     await conclave.store.lease.revoke(lease);
     const next = await conclave.mutex('m').acquire({ timeoutMs: 30_000 });
