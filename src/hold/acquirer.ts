@@ -16,7 +16,8 @@ import { untilLockDelaysPass } from './until-lock-delays-pass.js';
 import { heldInContext } from './callback-context.js';
 import type { Session } from '../session/session.js';
 import { sessionForWait } from './session-for-wait.js';
-import { takeIfAdmitted, takeTicket } from '../line/take.js';
+import { takeTicket } from '../line/take.js';
+import { takeUnlessDelayed } from '../line/take-unless-delayed.js';
 import { type Blockers, readsOf, type TicketRequest, statesOf, type Ticket } from '../line/ticket.js';
 
 export interface AcquirerOptions {
@@ -223,7 +224,7 @@ export class Acquirer {
     turn: LocalTurn,
   ): Promise<Ticket | undefined> {
     const request = this.#request(session, spec);
-    const taking = takeIfAdmitted(request, wait.ended);
+    const taking = takeUnlessDelayed(request, wait.ended);
     try {
       return await wait.race(taking);
     } catch (error) {
@@ -314,7 +315,7 @@ export class Acquirer {
       .some(({ grant }) => grant.ticket.isInAnyOf(connection.store, lines));
     if (!isHolder) connection.closing.throwIfAborted();
     const [only, ...others] = lines;
-    if (only && others.length === 0) {
+    if (only && !only.delay && others.length === 0) {
       const { header, kvs } = await connection.store.get(prefix(only.prefix));
       return [only.stateOf(header.revision, kvs)];
     }

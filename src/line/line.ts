@@ -186,6 +186,11 @@ export class Line {
     return [compare.createRevision(this.#tickets, '=', 0n), ...(this.delay ? [this.delay.isUnmarked()] : [])];
   }
 
+  /** Returns a condition that is true if no existing ticket was created after `revision`. */
+  hasNoTicketAfter(revision: bigint): Compare {
+    return compare.createRevision(this.#tickets, '<', revision + 1n);
+  }
+
   /** Returns conditions that are true if the wait queue contains no other ticket. */
   isOnly(ticketKey: string): readonly Compare[] {
     const { key, end } = this.#tickets;
@@ -202,7 +207,7 @@ export class Line {
    * first.
    */
   wouldAdmit(rule: Rule | RuleBySettings, value: Uint8Array, state: LineState): boolean {
-    if (this.delay?.isMarkedIn(state.settings)) return false;
+    if (this.delay?.markerIn(state.settings)) return false;
     const next = state.revision + 1n;
     const mine = {
       key: this.#tickets.key,

@@ -8,6 +8,7 @@ import {
   get,
   type GetOp,
   type KeyRange,
+  type Op,
   put,
   remove,
   txn,
@@ -34,10 +35,14 @@ export interface AdmittedTicket {
  * lock-delay in Chubby and Consul.
  *
  * Each holder writes a marker that contains its ticket's key and has no lease. A release removes the marker,
- * but a crash does not. A successor that finds the marker of a vanished ticket waits for the delay and then
- * overwrites the marker. The delay is measured on the successor's clock, from when its process first saw the
- * marker. If the lock is free, the marker is written together with the ticket. Otherwise, it costs one more
- * round trip.
+ * but a crash does not. If the lock is free, the marker is written together with the ticket. Otherwise, it
+ * costs one more round trip.
+ *
+ * The delay starts when a contender finds the marker of a vanished ticket, and two timers measure it:
+ *
+ * - The contender's monotonic clock, after which it overwrites or deletes the marker.
+ * - A lease that the contender attaches to the marker, for the case that no process lives long enough. The
+ *   lease alone would not do, because every etcd election restarts it.
  *
  * Only contenders that configure a lock delay honor it.
  */
@@ -62,8 +67,8 @@ export class LockDelay {
     return compare.createRevision(this.key, '=', 0n);
   }
 
-  isMarkedIn(settings: readonly KeyValue[]): boolean {
-    return this.#markerIn(settings) !== undefined;
+  markerIn(settings: readonly KeyValue[]): KeyValue | undefined {
+    return settings.find(({ key }) => toText(key) === this.key);
   }
 
   /**
@@ -89,21 +94,78 @@ export class LockDelay {
    * @throws the signal's reason; ConflictError if another client removed the ticket; ResourceExhaustedError
    */
   async pass(ticket: AdmittedTicket, signal: Signal, onWaiting: (what: string) => void): Promise<void> {
-    if (isMarkerOf(ticket, this.#markerIn(ticket.settings))) return;
+    if (isMarkerOf(ticket, this.markerIn(ticket.settings))) return;
     let marker = await this.#tryMark(ticket, this.isUnmarked(), signal);
     while (!isMarkerOf(ticket, marker)) {
-      const crashed = marker ? toText(marker.value) : 'unknown';
-      this.#runtime.probe('delay.waiting');
-      onWaiting(
-        `; the previous holder (${crashed}) did not release it, and the lock delay is ${this.delayMs} ms`,
-      );
-      const modRevision = marker?.modRevision ?? 0n;
-      const now = this.#runtime.now();
-      const waitedMs = now - this.#delayClock.since(this.key, modRevision, now);
-      await sleep(this.#runtime, Math.max(0, this.delayMs - waitedMs), { signal });
-      marker = await this.#tryMark(ticket, compare.modRevision(this.key, '=', modRevision), signal);
+      if (marker) await this.#waitOut(ticket.session, marker, signal, onWaiting);
+      const unchanged = compare.modRevision(this.key, '=', marker?.modRevision ?? 0n);
+      marker = await this.#tryMark(ticket, unchanged, signal);
     }
     this.#delayClock.forget(this.key);
+  }
+
+  /**
+   * Deletes the marker if the delay has elapsed, and otherwise makes sure that the delay is running.
+   *
+   * @param settings the non-ticket keys, from a revision at which the wait queue was empty
+   * @returns true if the marker is gone
+   */
+  async endIfElapsed(session: Session, settings: readonly KeyValue[]): Promise<boolean> {
+    const marker = this.markerIn(settings);
+    if (marker && this.#remainingMs(marker) > 0) {
+      await this.#attachLease(session, marker);
+      return false;
+    }
+    if (marker && !(await this.#changeMarker(session, marker, remove(this.key)))) return false;
+    this.#delayClock.forget(this.key);
+    return true;
+  }
+
+  async #waitOut(
+    session: Session,
+    marker: KeyValue,
+    signal: Signal,
+    onWaiting: (what: string) => void,
+  ): Promise<void> {
+    const crashed = toText(marker.value);
+    this.#runtime.probe('delay.waiting');
+    onWaiting(
+      `; the previous holder (${crashed}) did not release it, and the lock delay is ${this.delayMs} ms`,
+    );
+    // `close` waits for background work, so the lease is attached even if the caller times out and exits.
+    if (this.#remainingMs(marker) > 0) session.runInBackground(this.#attachLease(session, marker));
+    await sleep(this.#runtime, this.#remainingMs(marker), { signal });
+  }
+
+  /** Call it only for a marker whose ticket is known to be gone, because the first call starts the clock. */
+  #remainingMs(marker: KeyValue): number {
+    const now = this.#runtime.now();
+    return Math.max(0, this.#delayClock.since(this.key, marker, now) + this.delayMs - now);
+  }
+
+  /** Makes etcd delete the marker after the delay. Never rejects, because the next contender tries again. */
+  async #attachLease(session: Session, marker: KeyValue): Promise<void> {
+    if (marker.lease !== 0n) return;
+    const ttlSeconds = Math.ceil(this.delayMs / 1_000);
+    const lease = await session.store.lease
+      .grant({ ttlSeconds }, { timeoutMs: session.requestTimeoutMs })
+      .catch(() => undefined);
+    if (lease) await this.#changeMarker(session, marker, put(this.key, marker.value, { lease: lease.id }));
+  }
+
+  /**
+   * Applies `change` unless the marker has been written since it was read. Never rejects.
+   *
+   * @returns true if the change is known to have been applied
+   */
+  async #changeMarker(session: Session, { modRevision }: KeyValue, change: Op): Promise<boolean> {
+    const isAsRead = compare.modRevision(this.key, '=', modRevision);
+    return session.store
+      .txn({ if: [isAsRead], then: [change] }, { timeoutMs: session.requestTimeoutMs })
+      .then(
+        ({ succeeded }) => succeeded,
+        () => false,
+      );
   }
 
   /**
@@ -138,10 +200,6 @@ export class LockDelay {
       throw session.messages.of(key).goneError(key);
     }
     return marker;
-  }
-
-  #markerIn(settings: readonly KeyValue[]): KeyValue | undefined {
-    return settings.find(({ key }) => toText(key) === this.key);
   }
 }
 

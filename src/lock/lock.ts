@@ -46,7 +46,7 @@ export class Lock<H extends Hold> {
   /**
    * Acquires the lock only if it is available immediately. It never jumps ahead of a waiter in this or any
    * other process, and a failed attempt leaves nothing in etcd. A crashed holder counts as a holder until its
-   * lease expires.
+   * lease expires. With `lockDelayMs`, the first attempt after that starts the delay.
    *
    * @returns the hold, or undefined if the lock is unavailable. That includes a non-reentrant lock held by
    *   the calling callback.

@@ -4,6 +4,7 @@ import type { Grant } from '../hold/grant.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { Hold } from '../hold/hold.js';
 import { Lock } from './lock.js';
+import type { Line } from '../line/line.js';
 import { exclusive } from '../line/ticket-spec.js';
 import { lockLine, mutexState, type MutexState } from './mutex.js';
 import type { LockOptions } from './options.js';
@@ -33,7 +34,7 @@ export type MultiLockState = ReadonlyMap<string, MutexState>;
  * each of them.
  */
 export class MultiLock extends Lock<MultiHold> {
-  readonly #names: readonly string[];
+  readonly #mutexes: readonly { readonly name: string; readonly line: Line }[];
 
   /** @internal Performs no I/O. @throws TypeError, RangeError for invalid names or options */
   constructor(connection: ClientContext, places: readonly Place[], options: LockOptions = {}) {
@@ -64,7 +65,7 @@ export class MultiLock extends Lock<MultiHold> {
       isReentrant: options.reentrant ?? false,
     });
     super(acquirer, exclusive, (grant) => new MultiHold(grant));
-    this.#names = names;
+    this.#mutexes = lines;
   }
 
   /**
@@ -74,7 +75,7 @@ export class MultiLock extends Lock<MultiHold> {
    */
   async inspect(): Promise<MultiLockState> {
     const states = await this.acquirer.read();
-    return new Map(states.map((state, i) => [this.#names[i] ?? '', mutexState(state)]));
+    return new Map(this.#mutexes.map(({ name, line }, i) => [name, mutexState(line, states[i])]));
   }
 }
 

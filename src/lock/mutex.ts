@@ -1,10 +1,11 @@
+import { toText } from '../base/bytes.js';
 import { delayKey, type Place, placeName } from '../base/keys.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { ClientContext } from '../hold/client-context.js';
 import type { Grant } from '../hold/grant.js';
 import { exclusive } from '../line/ticket-spec.js';
 import { Hold } from '../hold/hold.js';
-import type { Line, LineState } from '../line/line.js';
+import { type Line, type LineState, unread } from '../line/line.js';
 import { lineOf } from '../line/line-kinds.js';
 import { LockDelay } from '../line/lock-delay.js';
 import { readTicket, type TicketInfo } from '../line/ticket-value.js';
@@ -20,6 +21,19 @@ export interface MutexState {
    * within a process queue locally.
    */
   readonly waiters: readonly TicketInfo[];
+  /**
+   * Present if a holder crashed and its lock delay has not been ended yet. `holder` is then the contender that
+   * is waiting out the delay, if any. Only a lock that sets `lockDelayMs` reports it.
+   */
+  readonly lockDelay?: LockDelayInfo;
+}
+
+/** A lock delay that keeps a mutex unavailable after a crash. */
+export interface LockDelayInfo {
+  /** The ticket key of the holder that did not release the lock. */
+  readonly previousKey: string;
+  /** True if etcd is counting down the delay, which starts with the first attempt to acquire the lock. */
+  readonly isRunning: boolean;
 }
 
 /**
@@ -44,6 +58,8 @@ export interface MutexState {
  * difference is that a waiter whose ticket is gone is never granted the lock (etcd #11456).
  */
 export class Mutex extends Lock<Hold> {
+  readonly #line: Line;
+
   /** @internal Performs no I/O. @throws TypeError, RangeError for an invalid name or option */
   constructor(connection: ClientContext, place: Place, options: LockOptions = {}) {
     const line = lockLine(connection, place, options);
@@ -56,27 +72,29 @@ export class Mutex extends Lock<Hold> {
       isReentrant: reentrant,
     });
     super(acquirer, exclusive, holdOf);
+    this.#line = line;
   }
 
   /**
-   * Returns the holder and the waiters, in order. Takes one read.
+   * Returns the holder, the waiters in order, and any lock delay. Takes one read.
    *
    * @throws ConflictError if a ticket was written by a newer version of Conclave
    */
   async inspect(): Promise<MutexState> {
     const [state] = await this.acquirer.read();
-    return mutexState(state);
+    return mutexState(this.#line, state);
   }
 }
 
 const holdOf = (grant: Grant): Hold => new Hold(grant);
 
-export function mutexState({ revision, tickets }: LineState = emptyLine): MutexState {
+export function mutexState({ delay }: Line, { revision, tickets, settings }: LineState = unread): MutexState {
   const [holder, ...waiters] = tickets.map(readTicket);
-  return { revision, holder, waiters };
+  const marker = delay?.markerIn(settings);
+  if (!marker || toText(marker.value) === holder?.key) return { revision, holder, waiters };
+  const lockDelay = { previousKey: toText(marker.value), isRunning: marker.lease !== 0n };
+  return { revision, holder, waiters, lockDelay };
 }
-
-const emptyLine: LineState = { revision: 0n, tickets: [], settings: [] };
 
 /**
  * Returns the wait queue of a mutex, which multi-locks also use.

@@ -1,15 +1,17 @@
 import { toText } from '../base/bytes.js';
 import { ClosedError } from '../base/errors.js';
-import { checkOptions, raceSignal, settledWithin } from '../base/wait.js';
+import { checkOptions, raceSignal, settledWithin, Wait } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
 import { Hold } from '../hold/hold.js';
+import { isTransient } from '../hold/is-transient.js';
 import { readTicket, type TicketInfo } from '../line/ticket-value.js';
 import { checkWheneverHeld, wheneverHeld, type WheneverHeldOptions } from '../hold/whenever-held.js';
 import { get, prefix } from '../store/model/operations.js';
 import { readTogether } from '../store/read/read-together.js';
+import { restartBackoff, retry } from '../store/request/retry.js';
 import { candidateSpec, ShardCountMismatchError, plan } from './planner.js';
 import { readPlan, shardsOf } from './plan.js';
 import { PlanWatch } from './plan-watch.js';
@@ -152,13 +154,26 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     return { revision, shards: states };
   }
 
-  /** @returns undefined if the signal aborted before this process joined */
+  /**
+   * Joins the group, and retries through outages and lost sessions, as a member does when it re-registers.
+   *
+   * @returns undefined if the signal aborted before this process joined
+   */
   async #joinUnless(signal: AbortSignal | undefined): Promise<Membership | undefined> {
+    const connection = this.#connection;
+    const wait = Wait.start(connection.runtime, { signal }, this.#layout.title);
+    wait.abortOn(connection.closing);
     try {
-      return await this.#join(signal);
+      return await retry(connection.runtime, () => this.#join(signal), {
+        signal: wait.ended,
+        backoff: restartBackoff,
+        shouldRetry: (error) => isTransient(connection, error, 'CONFLICT'),
+      });
     } catch (error) {
       if (signal?.aborted && error === signal.reason) return undefined;
       throw error;
+    } finally {
+      wait.end();
     }
   }
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { refusingEndpoint } from '../support/rig/ports.js';
+import { eventually } from '../support/eventually.js';
 import { mentioning } from '../support/mentioning.js';
 import { conclave, type ConclaveProgram, type Ended, until } from './conclave-program.js';
 import { commandLine } from './fixture.js';
@@ -61,6 +62,20 @@ describe('conclave lock', () => {
     holder.feed('\n');
     expect((await holder.ended).status).toBe(0);
     expect(await run(['--try'], 'echo', 'ran')).toMatchObject({ status: 0, stdout: 'ran\n' });
+  });
+
+  it('honors --lock-delay after a crash, and ends the delay although every run exits', async () => {
+    const hold = await cli.other.mutex(cli.name, { lockDelayMs: 2_000 }).acquire();
+    await cli.other.store.remove(hold.key); // leaves the marker, as a crash does
+    const inspected = await cli.run('inspect', cli.name, '--json');
+    expect(JSON.parse(inspected.stdout)).toMatchObject({ lockDelay: { previousKey: hold.key } });
+
+    const options = ['--lock-delay', '2s', '--try'];
+    expect(await run(options, 'echo', 'ran')).toMatchObject({ status: 75, stdout: '' });
+
+    await eventually(async () => expect(await cli.keys('conclave/delay/')).toEqual([]));
+    expect(await run(options, 'echo', 'ran')).toMatchObject({ status: 0, stdout: 'ran\n' });
+    await cli.revokeLeaseOf(hold.key);
   });
 
   it('gives up after --timeout, names the lock and leaves the wait queue', async () => {

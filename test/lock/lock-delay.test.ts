@@ -203,10 +203,9 @@ describe('a lock delay', () => {
   });
 
   it.each(['a signal', 'close', 'the end of the session', 'a removal of the ticket'])(
-    'is interrupted by %s, leaving only the crash marker #lock-64',
+    'is interrupted by %s, leaving only the crash marker, which then expires #lock-64',
     async (cause) => {
       await using world = await World.open();
-      world.allowKeys(delayOf('m'));
       const { key } = await crashed(world);
       const client = await opened(world);
       const caller = new AbortController();
@@ -218,12 +217,14 @@ describe('a lock delay', () => {
       if (cause === 'close') await client.close();
       if (cause === 'the end of the session') await world.expireSession(client);
       if (cause === 'a removal of the ticket') await world.store.remove(mine ?? '');
+      await world.advance(lockDelayMs - 1_001);
+      expect(await marker(world)).toBe(key);
       await world.advance(lockDelayMs);
 
       const codes = ['enough', 'CLOSED', 'SESSION_LOST', 'CONFLICT'];
       expect(codes).toContain(((await waiting) as { code: string }).code);
       expect(await tickets(world)).toEqual([]);
-      expect(await marker(world)).toBe(key);
+      expect(await marker(world)).toBeUndefined();
     },
   );
 
@@ -275,6 +276,102 @@ describe('a lock delay', () => {
   });
 });
 
+describe('a lock delay that no caller waits out', () => {
+  const attempts = {
+    tryAcquire: (client: Conclave) => mutex(client).tryAcquire(),
+    'a timeout of 0': (client: Conclave) => outcome(mutex(client).acquire({ timeoutMs: 0 })),
+    'a short timeout': (client: Conclave) => outcome(mutex(client).acquire({ timeoutMs: 10 })),
+    'a multi-lock': (client: Conclave) => client.multiLock(['other', 'm'], { lockDelayMs }).tryAcquire(),
+  };
+
+  // guarantees.md: lock-delay
+  it.each(Object.entries(attempts))(
+    'ends on time for a process that uses %s, although elections restart leases #delay-own-clock',
+    async (_, attempt) => {
+      await using world = await World.open();
+      await crashed(world);
+      await world.advance(60_000);
+      const client = await opened(world);
+      const endsAt = world.now() + lockDelayMs;
+      expect(await world.run(attempt(client))).not.toBeInstanceOf(Hold);
+      await world.advance(endsAt - world.now() - 20);
+      world.leaderChange();
+      expect(await world.run(attempt(client))).not.toBeInstanceOf(Hold);
+      await world.advance(endsAt - world.now());
+
+      await using hold = (await world.run(attempt(client))) as Hold;
+
+      expect(hold.isHeld()).toBe(true);
+      await world.advance(3 * lockDelayMs); // the lease of the old marker expires
+      expect(await marker(world)).toContain(mutexLine('m'));
+    },
+  );
+
+  // guarantees.md: lock-delay
+  it.each(Object.entries(attempts))(
+    'ends for processes that exit after one attempt with %s #delay-lease',
+    async (_, attempt) => {
+      await using world = await World.open();
+      await crashed(world);
+      const granted: boolean[] = [];
+      for (let run = 0; run < 4; run++) {
+        const client = await world.client();
+        granted.push((await world.run(attempt(client))) instanceof Hold);
+        await world.run(client.close());
+        await world.advance(0.4 * lockDelayMs);
+      }
+      expect(granted).toEqual([false, false, false, true]);
+    },
+  );
+
+  it('does not start while the holder is alive #delay-live-holder', async () => {
+    await using world = await World.open();
+    const [holder, client] = [await opened(world), await opened(world)];
+    const hold = await mutex(holder).acquire();
+    expect(await mutex(client).tryAcquire()).toBeUndefined();
+    await world.advance(2 * lockDelayMs);
+    expect(await marker(world)).toBe(hold.key);
+    await world.expireSession(holder);
+
+    expect(await mutex(client).tryAcquire()).toBeUndefined();
+
+    await (await world.run(mutex(client).acquire())).release();
+  });
+
+  it("leaves the next holder's marker alone if its requests arrive late #delay-late-change", async () => {
+    await using world = await World.open();
+    await crashed(world);
+    const [slow, next] = [await opened(world, 60_000), await opened(world, 60_000)];
+    const fault = world.repeatRequest(slow, { method: 'txn', where: isMark, ms: lockDelayMs - 100 });
+    await world.run(mutex(slow).tryAcquire());
+
+    await using hold = await world.run(next.mutex('m', { lockDelayMs: 100 }).acquire());
+    await world.advance(3 * lockDelayMs);
+
+    expect(fault.hasFired).toBe(true);
+    expect(await marker(world)).toBe(hold.key);
+  });
+
+  it('is reported by inspect until it ends', async () => {
+    await using world = await World.open();
+    const { key: previousKey } = await crashed(world);
+    const client = await opened(world);
+    expect((await mutex(client).inspect()).lockDelay).toEqual({ previousKey, isRunning: false });
+    const acquiring = mutex(client).acquire();
+    await world.advance(100);
+    const states = await client.multiLock(['m', 'other'], { lockDelayMs }).inspect();
+    expect([...states.values()].map(({ lockDelay }) => lockDelay)).toEqual([
+      { previousKey, isRunning: true },
+      undefined,
+    ]);
+
+    await using hold = await world.run(acquiring);
+
+    expect(await mutex(client).inspect()).toMatchObject({ holder: { key: hold.key } });
+    expect(await mutex(client).inspect()).not.toHaveProperty('lockDelay');
+  });
+});
+
 describe.each(fates)('with a lock delay, a ticket creation %s', (_, strike) => {
   it.each(['acquire', 'tryAcquire'] as const)(
     'succeeds or times out in %s, and never leaves keys behind',
@@ -310,9 +407,9 @@ describe.each(fates)('with a lock delay, a ticket creation %s', (_, strike) => {
     const tried = await world.run(outcome(mutex(client).tryAcquire()));
     if (tried !== undefined) expect(tried).toMatchObject({ code: 'UNAVAILABLE' });
 
+    expect(await marker(world)).toBe(key);
     await world.advance(30_000);
     expect(await tickets(world)).toEqual([]);
-    expect(await marker(world)).toBe(key);
   });
 });
 

@@ -15,6 +15,27 @@ const all = (...workers: Worker[]): number[] => workers.flatMap(({ owned }) => o
 const eight = [0, 1, 2, 3, 4, 5, 6, 7];
 
 describe('shards', () => {
+  it.each(['an outage that outlasts the session', 'a time over quota'])(
+    'are assigned to a run that started during %s #shards-join-retry',
+    async (trouble) => {
+      const client = await world.client();
+      await client.mutex('opens the session').run(() => {});
+      if (trouble === 'a time over quota') world.engine.noSpace = true;
+      else world.partition(client);
+      const stop = new AbortController();
+      const worked = new Set<number>();
+      const shards = client.group('g').shards(2);
+      const running = outcome(shards.run((shard) => worked.add(shard), { signal: stop.signal }));
+      await world.advance(60_000);
+      world.engine.noSpace = false;
+      world.heal(client);
+      await world.advance(60_000);
+      stop.abort();
+      expect(await world.run(running)).toBeUndefined();
+      expect(worked).toEqual(new Set([0, 1]));
+    },
+  );
+
   it('are all assigned to a single worker, and are unowned after it stops #membership-20', async () => {
     const one = await Worker.start(world);
     await world.advance(1_000);

@@ -1,4 +1,11 @@
-import type { Candidate, TicketInfo } from '../../index.js';
+import {
+  type Candidate,
+  type Conclave,
+  isConclaveError,
+  type LockDelayInfo,
+  type Place,
+  type TicketInfo,
+} from '../../index.js';
 import { type Command, command } from '../command.js';
 import { inspectKind, isInUse, type KindInUse, kindOption, kindsInUse, wordFor } from './kinds.js';
 import { lookAlikesOf } from '../hints/similar-names.js';
@@ -30,19 +37,38 @@ queue, so for a holder it can be earlier than the acquisition. On a terminal, HE
     // under it.
     const only = kind ?? (typeof place === 'string' ? undefined : 'mutex');
     const shown = only ? [await inspectKind(conclave, only, place)] : await kindsInUse(conclave, place);
+    const lockDelay = (only ?? 'mutex') === 'mutex' ? await lockDelayOf(conclave, place) : undefined;
     if (isJson) {
       const named = typeof place === 'string' ? { name: place } : place;
-      for (const { kind: each, ...state } of shown) printJson({ kind: wordFor(each), ...named, ...state });
-      if (shown.length === 0) printJson({ ...named, holders: [], waiters: [] });
+      const delay = lockDelay && { lockDelay };
+      for (const { kind: each, ...state } of shown)
+        printJson({ kind: wordFor(each), ...named, ...state, ...(each === 'mutex' && delay) });
+      if (shown.length === 0) printJson({ ...named, holders: [], waiters: [], ...delay });
     } else {
       for (const each of shown) printKind(each, nameOf(place));
       if (shown.length === 0) printLine('free');
     }
+    if (lockDelay) warn(describeLockDelay(lockDelay));
     if (typeof place !== 'string') return;
     (await lookAlikesOf(conclave, place)).forEach(warn);
     if (!shown.some(isInUse)) await reportEmpty(`no holders or waiters for ${JSON.stringify(place)}`);
   },
 });
+
+async function lockDelayOf(conclave: Conclave, place: Place): Promise<LockDelayInfo | undefined> {
+  try {
+    return (await conclave.mutex(place, { lockDelayMs: 0 }).inspect()).lockDelay;
+  } catch (error) {
+    // A role that uses no lock delay needs no access to the markers.
+    if (isConclaveError(error, 'AUTH')) return undefined;
+    throw error;
+  }
+}
+
+function describeLockDelay({ previousKey, isRunning }: LockDelayInfo): string {
+  const state = isRunning ? 'is running' : 'starts with their next attempt';
+  return `the previous holder (${previousKey}) did not release the lock. For clients that set a lock delay, the delay ${state}`;
+}
 
 function printKind(state: KindInUse, name: string): void {
   printLine(`${wordFor(state.kind)} ${name}${describePermits(state)}`);

@@ -1,7 +1,9 @@
+import type { MutexState } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { usageError } from '../failure.js';
 import { childHelp, holding, holdOptions, runHolding, tokenHelp } from '../exec/hold.js';
 import { pathOption } from '../args/option.js';
+import { parseDuration } from '../args/option-values.js';
 import { nameOf } from '../io/printing.js';
 
 export const lock: Command = command({
@@ -22,7 +24,16 @@ ${tokenHelp}`,
   ],
   operands: ['NAME...'],
   ...holding,
-  options: { ...holdOptions, path: pathOption },
+  options: {
+    ...holdOptions,
+    'lock-delay': {
+      value: 'DURATION',
+      description:
+        'time to wait after a holder crashed; every user of the lock must set it (default: no delay)',
+      parse: parseDuration,
+    },
+    path: pathOption,
+  },
   prepare(args) {
     const [places] = args.operands;
     // Without the "--", `conclave lock a make` would hold two locks and never run make.
@@ -35,17 +46,20 @@ ${tokenHelp}`,
   run(conclave, args, context) {
     const [places] = args.operands;
     const [place, ...others] = places;
-    const wanted = others.length > 0 ? conclave.multiLock(places) : conclave.mutex(place);
+    const { 'lock-delay': lockDelayMs } = args.options;
+    const options = lockDelayMs === undefined ? {} : { lockDelayMs };
+    const wanted = others.length > 0 ? conclave.multiLock(places, options) : conclave.mutex(place, options);
+    // A multi-lock uses the wait queues of the individual mutexes.
+    const inspect = (): Promise<MutexState[]> =>
+      Promise.all(places.map((each) => conclave.mutex(each, options).inspect()));
     return runHolding(
       {
         name: places.map(nameOf).join(', '),
         noun: 'lock',
         acquire: (wait) => wanted.acquire(wait),
-        // A multi-lock uses the wait queues of the individual mutexes.
-        holders: async () => {
-          const states = await Promise.all(places.map((each) => conclave.mutex(each).inspect()));
-          return states.flatMap(({ holder }) => holder ?? []);
-        },
+        holders: async () => (await inspect()).flatMap(({ holder }) => holder ?? []),
+        isDelayed: async () =>
+          lockDelayMs !== undefined && (await inspect()).some(({ lockDelay }) => lockDelay),
       },
       args,
       context,

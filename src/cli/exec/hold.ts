@@ -59,6 +59,8 @@ export interface Resource {
   readonly acquire: (options: WaitOptions) => Promise<Hold>;
   /** Returns the current holders. */
   readonly holders: () => Promise<readonly TicketInfo[]>;
+  /** Checks whether a lock delay keeps the resource unavailable. @default it has no lock delay */
+  readonly isDelayed?: () => Promise<boolean>;
 }
 
 export interface HoldArguments {
@@ -137,7 +139,9 @@ async function acquire(resource: Resource, wait: WaitOptions): Promise<Hold> {
   }
 }
 
-async function describeHolders({ name, holders }: Resource): Promise<string> {
+async function describeHolders({ name, holders, isDelayed }: Resource): Promise<string> {
+  if (await isDelayed?.())
+    return `${JSON.stringify(name)} is in its lock delay, because the previous holder did not release it`;
   const [first, ...others] = await holders();
   // The holder may have released the resource in the meantime.
   const who = first ? ` by ${describeHolder(first.holder)}${first.since ? ` since ${first.since}` : ''}` : '';

@@ -341,6 +341,13 @@ export const membershipMutants: readonly Mutant[] = [
     test: 'membership-23',
   },
   {
+    name: 'shards: a run gives up if its first attempt to join fails',
+    file: 'src/membership/shards.ts',
+    find: "isTransient(connection, error, 'CONFLICT')",
+    replace: 'false',
+    test: 'shards-join-retry',
+  },
+  {
     name: 'shards: handlers start after the run was aborted',
     file: 'src/membership/shards.ts',
     find: 'if (signal.aborted) return;\n        workers',
