@@ -15,6 +15,7 @@ import type { LineKind } from './line/line-kinds.js';
 import { type ListEntry, listLines, type ListOptions } from './hold/list-lines.js';
 import { type KeepAliveOptions, maxStallOf } from './session/keep-alive-options.js';
 import { KeepAliveThread } from './session/keep-alive-thread.js';
+import { keysPerLeaseWithUser } from './session/lease-pool.js';
 import type { StartThread } from './session/thread-protocol.js';
 import type { Session } from './session/session.js';
 import type { TicketInfo } from './line/ticket-value.js';
@@ -62,6 +63,8 @@ export interface FoundationOptions extends ConclaveOptions {
   readonly process?: { readonly host: string; readonly pid: number };
   /** Starts the thread for `keepAlive: 'thread'`. @internal */
   readonly startThread?: StartThread | undefined;
+  /** Overrides the number of keys at which a lease is full, even without a user. For tests. @internal */
+  readonly keysPerLease?: number | undefined;
 }
 
 /**
@@ -101,7 +104,9 @@ export class Conclave extends Primitives implements AsyncDisposable {
     const holder = { name, host, pid, ns: namespace };
     const thread = threadFor(store, options, watchHeartbeatMs);
     thread?.start();
-    const connection = new ClientContext(store, { runtime, namespace, ttlMs: sessionTtlMs, holder, thread });
+    const { keysPerLease = transport.hasUser ? keysPerLeaseWithUser : undefined } = options;
+    const sessionOptions = { runtime, namespace, ttlMs: sessionTtlMs, holder, thread, keysPerLease };
+    const connection = new ClientContext(store, sessionOptions);
     const processKeepAlive = options.keepsAlive ? keepProcessAlive(runtime) : undefined;
     return new Conclave(connection, async () => {
       if (thread) await thread.close();

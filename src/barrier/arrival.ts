@@ -8,6 +8,7 @@ import { withWait } from '../hold/with-wait.js';
 import { leaveLine } from '../line/remove-ticket.js';
 import { takeTicket } from '../line/take.js';
 import type { Ticket } from '../line/ticket.js';
+import { withRoom } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
 import { prefix } from '../store/model/operations.js';
 import {
@@ -133,10 +134,10 @@ export class Arrival {
         removeAllIf(keys, lineItself.isOnly(ticketKey)),
       ],
     });
-    const request = line.request(session, { parties: rules.parties }, wait);
-    const taking = takeTicket(request, { signal: wait.ended, retriesUnavailable: true }).finally(
-      () => (isTaken = true),
-    );
+    const options = { keys: 1, signal: wait.ended, retriesUnavailable: true };
+    const taking = withRoom(session, options, (owner) =>
+      takeTicket(line.request(owner, { parties: rules.parties }, wait), options),
+    ).finally(() => (isTaken = true));
     try {
       wait.waitReason = '; etcd has not responded yet';
       const ticket = await wait.race(taking);

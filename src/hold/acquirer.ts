@@ -14,6 +14,7 @@ import { soloTurn, type LocalQueue, type LocalTurn, type LocalWait } from './loc
 import { describeBlockers, hintFor, noResponse } from './wait-messages.js';
 import { untilLockDelaysPass } from './until-lock-delays-pass.js';
 import { heldInContext } from './callback-context.js';
+import { withRoom } from '../session/lease-pool.js';
 import type { Session } from '../session/session.js';
 import { sessionForWait } from './session-for-wait.js';
 import { takeTicket } from '../line/take.js';
@@ -197,11 +198,11 @@ export class Acquirer {
   }
 
   async #enter(session: Session, spec: TicketSpec, wait: Wait, turn: LocalTurn): Promise<Ticket> {
-    const request = this.#request(session, spec);
     const admission: Admission = this.#options.admission ?? ((ticket) => untilRuleAdmits(ticket, wait, turn));
+    const options = { keys: this.#options.lines.length, signal: wait.ended, retriesUnavailable: true };
     let taking = turn.ticket
       ? Promise.resolve(turn.ticket)
-      : takeTicket(request, { signal: wait.ended, retriesUnavailable: true });
+      : withRoom(session, options, (owner) => takeTicket(this.#request(owner, spec), options));
     try {
       while (true) {
         wait.waitReason = noResponse;
@@ -223,8 +224,10 @@ export class Acquirer {
     wait: Wait,
     turn: LocalTurn,
   ): Promise<Ticket | undefined> {
-    const request = this.#request(session, spec);
-    const taking = takeUnlessDelayed(request, wait.ended);
+    const room = { keys: this.#options.lines.length, signal: wait.ended };
+    const taking = withRoom(session, room, (owner) =>
+      takeUnlessDelayed(this.#request(owner, spec), wait.ended),
+    );
     try {
       return await wait.race(taking);
     } catch (error) {

@@ -123,7 +123,9 @@ export class ClientContext {
       // Calls made while another attempt was in flight share the session from that attempt.
       if (this.#session?.isAlive()) return this.#session;
       this.closing.throwIfAborted();
-      this.#session = await Session.open(this.store, this.options, this.closed);
+      // The ID of a single session's lease is public, so all keys have to be attached to it.
+      const options = this.isForOneSession ? { ...this.options, keysPerLease: undefined } : this.options;
+      this.#session = await Session.open(this.store, options, this.closed);
       return this.#session;
     });
     return this.#nextOpening;

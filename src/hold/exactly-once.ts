@@ -7,6 +7,7 @@ import { type KeyValue, kvsOf, type OpResult } from '../store/model/results.js';
 import { fastBackoff, retry } from '../store/request/retry.js';
 import type { ClientContext } from './client-context.js';
 import { commitAndSettle, type SettledCommit } from '../session/commit-and-settle.js';
+import { withRoom } from '../session/lease-pool.js';
 import { readFinalValue } from '../session/read-final-value.js';
 import { type Receipt, staleSlot, type Witness } from '../session/receipts.js';
 import type { Session } from '../session/session.js';
@@ -98,7 +99,9 @@ async function commitAcrossSessions(
   for (;;) {
     const session = await raceSignal(connection.session(), signal);
     try {
-      return await commitExactlyOnce(session, request, signal);
+      return await withRoom(session, { keys: 1, signal }, (owner) =>
+        commitExactlyOnce(owner, request, signal),
+      );
     } catch (error) {
       // After a session loss, nothing was applied, and no duplicate request can be applied later.
       if (!isConclaveError(error, 'SESSION_LOST')) throw error;

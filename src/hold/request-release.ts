@@ -1,6 +1,6 @@
 import { toText } from '../base/bytes.js';
 import { checkInt64 } from '../base/numbers.js';
-import { UnsupportedError } from '../base/errors.js';
+import { isConclaveError, UnsupportedError } from '../base/errors.js';
 import { messageKey, type Place, sessionKey, ticketNameIn } from '../base/keys.js';
 import { checkOptions, checkTimeout, type Wait } from '../base/wait.js';
 import { compare, type Op, prefix, put, remove } from '../store/model/operations.js';
@@ -10,6 +10,7 @@ import type { ClientContext } from './client-context.js';
 import type { Line, LineState } from '../line/line.js';
 import { checkKind, type LineKind, lineKinds, lineOf } from '../line/line-kinds.js';
 import { commitExactlyOnce } from './exactly-once.js';
+import { withRoom } from '../session/lease-pool.js';
 import { encodeMessage, type ReleaseMessage } from '../session/release-message.js';
 import { readContent, readTicket, type TicketInfo } from '../line/ticket-value.js';
 
@@ -130,11 +131,14 @@ async function commitIfTicketExists(
       [put(notice.key, encodeMessage(notice.message), { lease: session.leaseId })]
     : [];
   const exists = compare.createRevision(key, '=', createRevision);
-  const { isDone } = await commitExactlyOnce(
-    session,
-    { if: [exists], then: [...removals, ...puts] },
-    wait.signal,
-  );
+  const request = { if: [exists], then: [...removals, ...puts] };
+  const { isDone } = await withRoom(session, { keys: 1, signal: wait.ended }, (owner) =>
+    commitExactlyOnce(owner, request, wait.signal),
+  ).catch((error: unknown) => {
+    if (!isConclaveError(error, 'NOT_FOUND')) throw error;
+    session.gone(); // the missing lease is the one of the notice
+    throw session.signal.reason;
+  });
   return isDone;
 }
 

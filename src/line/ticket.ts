@@ -130,8 +130,7 @@ export class Ticket {
     this.key = entries[0]?.key ?? '';
     this.entries = entries;
     this.createRevision = createRevision;
-    this.messages = request.session.messages.of(this.key);
-    this.messages.setCreateRevision(createRevision);
+    this.messages = request.session.messages.created(this.key, createRevision, entries.length);
     this.#gotResponse = gotResponse;
     this.#takenAt = request.session.options.runtime.now();
   }

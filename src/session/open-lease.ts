@@ -1,6 +1,7 @@
 import { isConclaveError, NotFoundError, UnavailableError } from '../base/errors.js';
 import { sessionKey } from '../base/keys.js';
 import type { Runtime } from '../base/runtime.js';
+import type { Renewal } from '../store/lease/keep-alive.js';
 import type { Lease } from '../store/lease/lease.js';
 import { compare, get, put } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
@@ -16,6 +17,8 @@ export interface SessionOptions {
   readonly ttlMs: number;
   /** Identifies this process to others as a holder or waiter. */
   readonly holder: Holder;
+  /** The number of keys at which a lease is full. See `withRoom`. @default no limit */
+  readonly keysPerLease?: number | undefined;
   /** Keeps the session alive while the event loop is blocked. @internal */
   readonly thread?: KeepAliveThread | undefined;
 }
@@ -48,6 +51,31 @@ export async function openLease(
       shouldRetry: (error) => isConclaveError(error, 'OUTCOME_UNKNOWN') && runtime.now() < deadline,
     });
     return { lease, kv };
+  } catch (error) {
+    store.lease.revoke(lease.id).catch(() => {}); // if this fails, the lease expires after one TTL
+    throw asUnavailable(error);
+  }
+}
+
+/**
+ * Opens a lease like `openLease`, and renews it first if that took so long that a renewal is already due. An
+ * extension that started close to its deadline could expire and take a healthy session with it.
+ *
+ * @throws the same errors as `openLease`
+ */
+export async function openFreshLease(
+  store: Store,
+  options: SessionOptions,
+): Promise<{ lease: Lease; kv: Origin }> {
+  const { lease, kv } = await openLease(store, options);
+  const isFresh = ({ sentAt }: Renewal): boolean => options.runtime.now() - sentAt <= options.ttlMs / 3;
+  if (isFresh(lease)) return { lease, kv };
+  try {
+    const renewal = await store.lease.keepAliveOnce(lease.id);
+    if (isFresh(renewal)) return { lease: { ...lease, ...renewal }, kv };
+    throw new UnavailableError(
+      'failed to open a session: etcd took over a third of the TTL to renew its lease',
+    );
   } catch (error) {
     store.lease.revoke(lease.id).catch(() => {}); // if this fails, the lease expires after one TTL
     throw asUnavailable(error);

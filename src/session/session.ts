@@ -12,7 +12,7 @@ import type { KeptLease, Renewal } from '../store/lease/keep-alive.js';
 import type { Store } from '../store/store.js';
 import { Deadline } from './deadline.js';
 import { Epoch } from './epoch.js';
-import { openLease, type Origin, type SessionOptions } from './open-lease.js';
+import { openFreshLease, openLease, type Origin, type SessionOptions } from './open-lease.js';
 import type { SessionInThread, ThreadRenewal } from './session-in-thread.js';
 import { type Dependent, SessionMonitor } from './session-monitor.js';
 import { SessionMessages } from './ticket-messages.js';
@@ -37,6 +37,16 @@ interface SessionParts {
   readonly store: Store;
   readonly options: SessionOptions;
   readonly closed: AbortSignal;
+  readonly group: SessionGroup;
+}
+
+/** The state that a session shares with its extensions. */
+class SessionGroup {
+  /** The session, followed by its extensions. */
+  readonly members: Set<Session> = new Set();
+  readonly backgroundWork: Set<Promise<void>> = new Set();
+  /** The dependents that `close` is waiting for. */
+  readonly stopping: Set<Promise<void>> = new Set();
 }
 
 /**
@@ -69,9 +79,10 @@ export class Session {
   readonly #deadline: Deadline;
   readonly #controller = new PublicAbortController();
   readonly #dependents = new LinkedList<Dependent>();
-  readonly #backgroundWork = new Set<Promise<void>>();
-  /** The dependents that `close` is waiting for. */
-  readonly #stopping = new Set<Promise<void>>();
+  readonly #group: SessionGroup;
+  readonly #isExtension: boolean;
+  readonly #backgroundWork: Set<Promise<void>>;
+  readonly #stopping: Set<Promise<void>>;
   readonly #kept: KeptLease;
   readonly #monitor: SessionMonitor;
   readonly #inThread: SessionInThread | undefined;
@@ -96,11 +107,16 @@ export class Session {
    */
   static async open(store: Store, options: SessionOptions, closed: AbortSignal): Promise<Session> {
     const { lease, kv } = await openLease(store, options);
-    return new Session({ store, options, closed }, lease.id, kv, new Deadline(options.runtime, lease));
+    const parts = { store, options, closed, group: new SessionGroup() };
+    return new Session(parts, lease.id, kv, new Deadline(options.runtime, lease));
   }
 
   private constructor(parts: SessionParts, leaseId: bigint, kv: Origin, deadline: Deadline) {
-    const { store, options } = parts;
+    const { store, options, group } = parts;
+    this.#group = group;
+    this.#isExtension = group.members.size > 0;
+    this.#backgroundWork = group.backgroundWork;
+    this.#stopping = group.stopping;
     this.store = store;
     this.options = options;
     this.leaseId = leaseId;
@@ -151,7 +167,45 @@ export class Session {
         ),
     });
     this.#scheduleDeadline();
-    report('conclave:session-opened', () => ({ leaseId, ttlMs: deadline.ttlMs }));
+    group.members.add(this);
+    if (!this.#isExtension) report('conclave:session-opened', () => ({ leaseId, ttlMs: deadline.ttlMs }));
+  }
+
+  /**
+   * Opens an extension, which holds keys that do not fit on this session's lease. It has its own lease,
+   * session key and epoch, so other clients cannot tell it from a session. Within this process, a session and
+   * its extensions are lost and closed together, and are reported as one session.
+   *
+   * @throws the same errors as `open`; SessionLostError
+   */
+  extend(): Promise<Session> {
+    const extending = this.#extend();
+    this.runInBackground(
+      extending.then(
+        () => {},
+        () => {},
+      ),
+    );
+    return extending;
+  }
+
+  async #extend(): Promise<Session> {
+    const { store, options } = this;
+    this.assertAlive();
+    const { lease, kv } = await openFreshLease(store, options);
+    if (!this.isAlive()) {
+      await store.lease.revoke(lease.id).catch(() => {}); // if this fails, the lease expires after one TTL
+      throw this.signal.reason;
+    }
+    const parts = { store, options, closed: this.#closed, group: this.#group };
+    return new Session(parts, lease.id, kv, new Deadline(options.runtime, lease));
+  }
+
+  /** Closes an extension that has no tickets, without affecting the session. */
+  retire(): void {
+    this.#group.members.delete(this);
+    this.#end(this.#lossError('closed'));
+    this.runInBackground(this.#revoke());
   }
 
   get ttlMs(): number {
@@ -171,7 +225,10 @@ export class Session {
    */
   get remainingMs(): number {
     this.options.thread?.catchUp();
-    return this.signal.aborted ? 0 : Math.max(0, this.#deadline.at - this.#runtime.now());
+    if (this.signal.aborted) return 0;
+    let earliest = Infinity;
+    for (const member of this.#group.members) earliest = Math.min(earliest, member.#deadline.at);
+    return Math.max(0, earliest - this.#runtime.now());
   }
 
   /**
@@ -281,16 +338,18 @@ export class Session {
    */
   async close(reason: Error, drainTimeoutMs: number): Promise<void> {
     if (!this.isAlive()) return;
-    for (const dependent of [...this.#dependents.links()]) this.trackStop(dependent.value.stop(reason));
+    const { members } = this.#group;
+    const dependents = [...members].flatMap((member) => member.#dependents.links());
+    for (const dependent of dependents) this.trackStop(dependent.value.stop(reason));
     const drained = this.#drain();
     await settledWithin(this.#runtime, drained, drainTimeoutMs);
     // Check `#stopping`, not `#dependents`, which is cleared when the session is lost. Callbacks may still be
     // running then, and revoking the lease would take away the safety margin that they need to stop.
     if (this.#stopping.size > 0) {
-      this.#abandon();
+      for (const member of members) member.#abandon();
     } else {
       this.#lose('closed');
-      await this.#revoke();
+      await Promise.all([...members].map((member) => member.#revoke()));
     }
   }
 
@@ -368,13 +427,28 @@ export class Session {
     );
   }
 
-  #lose(reason: SessionLostReason, why: string = lossDescriptions[reason]): void {
+  #lose(reason: SessionLostReason, why?: string): void {
     if (this.signal.aborted) return;
-    const error = new SessionLostError(
+    const error = this.#lossError(reason, why);
+    for (const member of this.#group.members) {
+      if (member.signal.aborted) continue; // a listener noticed the loss first
+      member.#end(error);
+      // The other leases may be healthy, so they are revoked as soon as their holders have had time to stop.
+      const { at } = member.#deadline;
+      const lostAt = member === this ? at : Math.min(at, this.#runtime.now());
+      if (reason !== 'closed') void member.#revokeLater(lostAt);
+    }
+  }
+
+  #lossError(reason: SessionLostReason, why: string = lossDescriptions[reason]): SessionLostError {
+    return new SessionLostError(
       `session ${this.key} (TTL ${this.ttlMs} ms) ended: ${why}`,
       reason,
       ...(this.#renewalError ? [{ cause: this.#renewalError }] : []),
     );
+  }
+
+  #end(error: SessionLostError): void {
     this.#kept.stop();
     this.#monitor.stop();
     this.#deadlineTimer?.cancel();
@@ -385,8 +459,8 @@ export class Session {
       callListener(() => dependent.value.sessionLost(error));
     }
     for (const wake of this.#renewalWaiters.splice(0)) wake();
-    report('conclave:session-lost', () => ({ leaseId: this.leaseId, reason }));
-    if (reason !== 'closed') void this.#revokeLater();
+    if (!this.#isExtension)
+      report('conclave:session-lost', () => ({ leaseId: this.leaseId, reason: error.reason }));
   }
 
   /**
@@ -394,9 +468,11 @@ export class Session {
    * every etcd election restarts it, so this retries until etcd responds or the client is closed. It first waits
    * until the lease would have expired anyway, because code running under the session needs the safety margin
    * (see `Deadline`) to stop. Never rejects.
+   *
+   * @param lostAt when the safety margin starts
    */
-  async #revokeLater(): Promise<void> {
-    const delayMs = this.#deadline.at + this.#deadline.marginMs - this.#runtime.now();
+  async #revokeLater(lostAt: number): Promise<void> {
+    const delayMs = lostAt + this.#deadline.marginMs - this.#runtime.now();
     const signal = this.#closed;
     const revoke = (): Promise<unknown> =>
       this.store.lease.revoke(this.leaseId, { timeoutMs: this.requestTimeoutMs, signal });

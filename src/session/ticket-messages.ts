@@ -15,6 +15,8 @@ export class TicketMessages {
    * Called with the revision at which the ticket was force-released. Set by the waiter that owns the ticket.
    */
   onForced: ((revision: bigint) => void) | undefined;
+  /** The number of keys of the ticket, or 0 until it is known to exist. */
+  keyCount = 0;
   /** The create revision of the ticket, or undefined until it is known. */
   #createRevision: bigint | undefined;
   /** Messages received before the create revision was known. */
@@ -72,6 +74,17 @@ export interface Message {
  */
 export class SessionMessages {
   readonly #tickets = new Map<string, TicketMessages>();
+  #keyCount = 0;
+
+  /** True if no ticket exists or is being created. */
+  get isEmpty(): boolean {
+    return this.#tickets.size === 0;
+  }
+
+  /** The number of keys of the tickets that are known to exist. */
+  get keyCount(): number {
+    return this.#keyCount;
+  }
 
   /**
    * Starts collecting messages for a ticket.
@@ -84,12 +97,28 @@ export class SessionMessages {
   }
 
   /**
+   * Records that a ticket exists. Idempotent.
+   *
+   * @param key one of the ticket's keys
+   */
+  created(key: string, createRevision: bigint, keyCount: number): TicketMessages {
+    const messages = this.#tickets.get(ticketNameIn(key));
+    if (!messages) return new TicketMessages("the ticket's resource");
+    this.#keyCount += keyCount - messages.keyCount;
+    messages.keyCount = keyCount;
+    messages.setCreateRevision(createRevision);
+    return messages;
+  }
+
+  /**
    * Stops collecting messages for a ticket.
    *
    * @param key one of the ticket's keys, or its name
    */
   end(key: string): void {
-    this.#tickets.delete(ticketNameIn(key));
+    const name = ticketNameIn(key);
+    this.#keyCount -= this.#tickets.get(name)?.keyCount ?? 0;
+    this.#tickets.delete(name);
   }
 
   /** @param key one of the ticket's keys */

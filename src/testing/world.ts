@@ -77,7 +77,14 @@ export interface PeerSettings {
   readonly hasThread?: boolean;
 }
 
-export interface ClientOptions extends Omit<ConclaveOptions, 'runtime'>, PeerSettings {}
+export interface ClientOptions extends Omit<ConclaveOptions, 'runtime'>, PeerSettings {
+  /**
+   * The number of keys at which a lease is full, as for a client that is logged in.
+   *
+   * @internal
+   */
+  readonly keysPerLease?: number | undefined;
+}
 
 /** The default time limit of `run`. */
 const defaultLimitMs = 60_000;

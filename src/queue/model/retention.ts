@@ -1,14 +1,14 @@
 import type { ClientContext } from '../../hold/client-context.js';
 
 /** etcd blocks all writes while it deletes the keys of an expired lease. */
-const keysPerLease = 1_000;
+const maxKeysPerLease = 1_000;
 
 /** The retentions of each client, by `keepMs`. */
 const retentions = new WeakMap<ClientContext, Map<number, Retention>>();
 
 /**
- * Provides the leases that retain the outcomes of jobs. Leases are expensive, so up to `keysPerLease` jobs that
- * finish within a tenth of `keepMs` share one, even across queues.
+ * Provides the leases that retain the outcomes of jobs. Leases are expensive, so jobs that finish within a
+ * tenth of `keepMs` share one until it is full, even across queues.
  */
 export class Retention {
   readonly keepMs: number;
@@ -42,7 +42,8 @@ export class Retention {
 
   /** Returns a lease for one key, with at least `keepMs` left and at most a tenth more. */
   lease(): Promise<bigint> {
-    const { runtime, store } = this.#connection;
+    const { runtime, store, options } = this.#connection;
+    const { keysPerLease = maxKeysPerLease } = options;
     const now = runtime.now();
     const wallNow = runtime.wallNow();
     const ageMs = Math.max(now - this.#grantedAt, Math.abs(wallNow - this.#grantedAtWall));

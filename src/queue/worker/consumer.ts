@@ -5,6 +5,7 @@ import { raceSignal } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import type { Hold } from '../../hold/hold.js';
 import { isTransient } from '../../hold/is-transient.js';
+import { withRoom } from '../../session/lease-pool.js';
 import type { Session } from '../../session/session.js';
 import { compare, get, type GetOp, prefix } from '../../store/model/operations.js';
 import { backoffMs, defaultBackoff } from '../../store/request/retry.js';
@@ -149,7 +150,7 @@ export class Consumer {
     // A claim without a search would be sent no earlier, and would miss the calls that arrive until then.
     if (this.#readAhead) await connection.store.untilNextBatch();
     const session = await raceSignal(connection.session(), signal);
-    if (this.#idleWorker?.session !== session) this.#leaveWaitQueue();
+    if (this.#idleWorker?.session.signal.aborted) this.#leaveWaitQueue();
     this.#changed = new Cancellation();
     // With `maxRunning`, further calls acquire permits only after a search has found jobs for them.
     const wanted = Math.min(this.#pending.length, this.#maxClaims);
@@ -306,8 +307,7 @@ export class Consumer {
     candidates: Candidates,
   ): Promise<readonly ClaimedJob[]> {
     const { connection, layout } = this.#context;
-    return claim(connection, {
-      session,
+    const request = {
       layout,
       jobs: candidates.jobs.slice(0, this.#fairShare.candidatesFor(receives.length)),
       count: receives.length,
@@ -319,9 +319,12 @@ export class Consumer {
         ...receives.flatMap(({ permit }) => permit?.guard() ?? []),
       ],
       opsToLeave: this.#idleWorker?.opsToLeave() ?? [],
-      onOverQuota: (error) => this.#setFailure(error, receives),
+      onOverQuota: (error: unknown) => this.#setFailure(error, receives),
       ...this.#planReadAhead(session, receives.length + this.#pending.length),
-    });
+    };
+    return withRoom(session, { keys: receives.length, signal: session.signal }, (owner) =>
+      claim(connection, { ...request, session: owner }),
+    );
   }
 
   /**

@@ -6,6 +6,7 @@ import { noOlderTicket } from '../../line/rules.js';
 import { takeTicket } from '../../line/take.js';
 import { ticketSpec } from '../../line/ticket-spec.js';
 import type { Ticket, TicketRequest } from '../../line/ticket.js';
+import { withRoom } from '../../session/lease-pool.js';
 import type { Session } from '../../session/session.js';
 import { compare, type Compare, put, remove, type RemoveOp } from '../../store/model/operations.js';
 import type { QueueContext } from '../model/context.js';
@@ -64,15 +65,17 @@ export class IdleWorker {
   ): Promise<IdleWorker> {
     const { connection, layout } = context;
     const line = new Line({ prefix: layout.workers, ticketPrefix: layout.waiting, title: layout.title });
-    const request: TicketRequest = {
-      session,
+    const request: Omit<TicketRequest, 'session'> = {
       lines: [line],
       title: `worker of ${layout.title}`,
       spec: workerSpec,
       views: connection.idleViews,
       reads: 'short line',
     };
-    return new IdleWorker(context, search, line, await takeTicket(request, { signal }));
+    const ticket = await withRoom(session, { keys: 1, signal }, (owner) =>
+      takeTicket({ ...request, session: owner }, { signal }),
+    );
+    return new IdleWorker(context, search, line, ticket);
   }
 
   private constructor(context: QueueContext, search: Search, line: Line, ticket: Ticket) {

@@ -4,6 +4,7 @@ import { configMutants } from './config.js';
 import { counterMutants } from './counter.js';
 import { electionMutants } from './election.js';
 import { holdMutants } from './hold.js';
+import { leasePoolMutants } from './lease-pool.js';
 import { lineMutants } from './line.js';
 import { lockMutants } from './lock.js';
 import { membershipMutants } from './membership.js';
@@ -23,6 +24,7 @@ export const mutants: readonly Mutant[] = [
   ...memoryMutants,
   ...storeMutants,
   ...sessionMutants,
+  ...leasePoolMutants,
   ...threadMutants,
   ...lineMutants,
   ...holdMutants,

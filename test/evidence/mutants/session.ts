@@ -294,8 +294,8 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'close revokes the lease even though a callback has not stopped',
     file: 'src/session/session.ts',
-    find: 'if (this.#stopping.size > 0) {\n      this.#abandon();',
-    replace: 'if (this.#stopping.size < 0) {\n      this.#abandon();',
+    find: 'if (this.#stopping.size > 0) {',
+    replace: 'if (this.#stopping.size < 0) {',
     test: 'lock-58',
   },
   {
@@ -313,14 +313,14 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'the lease of a lost session is never revoked',
     file: 'src/session/session.ts',
-    find: "if (reason !== 'closed') void this.#revokeLater();",
+    find: "if (reason !== 'closed') void member.#revokeLater(lostAt);",
     replace: '',
     test: 'lock-22',
   },
   {
     name: 'the lease of a lost session is revoked within its margin',
     file: 'src/session/session.ts',
-    find: 'const delayMs = this.#deadline.at + this.#deadline.marginMs - this.#runtime.now();',
+    find: 'const delayMs = lostAt + this.#deadline.marginMs - this.#runtime.now();',
     replace: 'const delayMs = 0;',
     test: 'lock-22',
   },

@@ -1,0 +1,81 @@
+import type { Mutant } from './mutant.js';
+
+export const leasePoolMutants: readonly Mutant[] = [
+  {
+    name: 'lease pool: a multi-lock counts as one key',
+    file: 'src/line/ticket.ts',
+    find: 'createRevision, entries.length)',
+    replace: 'createRevision, 1)',
+    test: 'pool-held',
+  },
+  {
+    name: 'lease pool: released tickets still take up room',
+    file: 'src/session/ticket-messages.ts',
+    find: 'this.#keyCount -= this.#tickets.get(name)?.keyCount ?? 0;',
+    replace: '',
+    test: 'pool-released',
+  },
+  {
+    name: 'lease pool: withSession spreads its keys over several leases',
+    file: 'src/hold/client-context.ts',
+    find: '{ ...this.options, keysPerLease: undefined }',
+    replace: 'this.options',
+    test: 'pool-with-session',
+  },
+  {
+    name: 'lease pool: a loss does not reach the other leases',
+    file: 'src/session/session.ts',
+    find: 'if (member.signal.aborted) continue;',
+    replace: 'if (member !== this) continue;',
+    test: 'pool-lost-together',
+  },
+  {
+    name: 'lease pool: healthy leases are revoked without a safety margin',
+    file: 'src/session/session.ts',
+    find: 'Math.min(at, this.#runtime.now())',
+    replace: '-Infinity',
+    test: 'pool-margin',
+  },
+  {
+    name: 'lease pool: health ignores the deadlines of extensions',
+    file: 'src/session/session.ts',
+    find: 'Math.min(earliest, member.#deadline.at)',
+    replace: 'Math.min(earliest, this.#deadline.at)',
+    test: 'pool-health',
+  },
+  {
+    name: 'lease pool: close does not wait for the holds of extensions',
+    file: 'src/session/session.ts',
+    find: 'flatMap((member) => member.#dependents.links())',
+    replace: 'flatMap(() => this.#dependents.links())',
+    test: 'pool-close',
+  },
+  {
+    name: 'lease pool: an extension outlives a session that was lost while it was being opened',
+    file: 'src/session/session.ts',
+    find: 'if (!this.isAlive()) {\n      await store',
+    replace: 'if (false as boolean) {\n      await store',
+    test: 'pool-orphan',
+  },
+  {
+    name: 'lease pool: an extension with tickets is closed',
+    file: 'src/session/lease-pool.ts',
+    find: 'reserved > 0 || !session.messages.isEmpty',
+    replace: 'reserved > 0',
+    test: 'pool-retire',
+  },
+  {
+    name: 'lease pool: an extension with reserved room is closed',
+    file: 'src/session/lease-pool.ts',
+    find: 'reserved > 0 || !session.messages.isEmpty',
+    replace: '!session.messages.isEmpty',
+    test: 'pool-reserved',
+  },
+  {
+    name: 'lease pool: an extension starts close to its deadline',
+    file: 'src/session/open-lease.ts',
+    find: 'if (isFresh(lease)) return',
+    replace: 'if (true as boolean) return',
+    test: 'pool-fresh',
+  },
+];
