@@ -11,6 +11,7 @@ import type { StoreEvent } from '../store/model/results.js';
 import type { Store } from '../store/store.js';
 import type { Watch } from '../store/watch/watch.js';
 import { ConcurrencyLimit } from './concurrency-limit.js';
+import { IdleWatches } from './idle-watches.js';
 import { type Line, type LineState, maxShortLineKeys, unread } from './line.js';
 import { LineReplica } from './line-replica.js';
 import { type ResyncRead, PeriodicResync, type PeriodicResyncOptions, type Resyncable } from './resync.js';
@@ -263,6 +264,7 @@ const maxTakesInFlight = 32;
 export class LineViews {
   readonly resync: PeriodicResync;
   readonly reads: ReadBatcher;
+  readonly idleWatches: IdleWatches;
   /** Limits the in-flight takes, by the prefix of their wait queue. */
   readonly takes: ConcurrencyLimit = new ConcurrencyLimit(maxTakesInFlight);
   readonly #store: Store;
@@ -273,6 +275,7 @@ export class LineViews {
   constructor(store: Store, runtime: Runtime, options: PeriodicResyncOptions = {}) {
     this.resync = new PeriodicResync(store, runtime, options);
     this.reads = new ReadBatcher(store, runtime);
+    this.idleWatches = new IdleWatches(runtime);
     this.#store = store;
   }
 

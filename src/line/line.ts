@@ -144,6 +144,11 @@ export class Line {
     return get(this.#tickets, { limit: 1, sort: ['create', 'ascend'] });
   }
 
+  /** Returns a read of the `limit` newest tickets, newest first. Its `count` is the number of all tickets. */
+  findsNewest(limit: number): GetOp {
+    return get(this.#tickets, { limit, keysOnly: true, sort: ['create', 'descend'] });
+  }
+
   /** Returns a read of the newest ticket that is older than `createRevision`. */
   findsBefore(createRevision: bigint): GetOp {
     const older = { maxCreateRevision: createRevision - 1n };

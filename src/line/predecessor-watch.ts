@@ -1,16 +1,24 @@
 import { equalBytes } from '../base/bytes.js';
 import type { Signal } from '../base/cancellation.js';
-import { CompactedError, type ConclaveError } from '../base/errors.js';
 import type { Link } from '../base/linked-list.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { get } from '../store/model/operations.js';
-import type { KeyValue } from '../store/model/results.js';
-import type { Watch, WatchListener } from '../store/watch/watch.js';
+import { type DeletionListener, DeletionWatch } from './deletion-watch.js';
+import type { Line } from './line.js';
 import type { ResyncRead, PeriodicResync, Resyncable } from './resync.js';
 import type { Ticket } from './ticket.js';
 
-/** Identifies an observed ticket. The key alone is not enough, because a later ticket may reuse it. */
-export type SeenTicket = Pick<KeyValue, 'key' | 'createRevision'>;
+/** Identifies the ticket ahead. The key alone is not enough, because a later ticket may reuse it. */
+export interface Predecessor {
+  readonly line: Line;
+  readonly key: Uint8Array;
+  readonly createRevision: bigint;
+}
+
+interface Watched {
+  readonly ticket: Predecessor;
+  readonly watch: DeletionWatch;
+}
 
 interface Waiting {
   /** The revision up to which the caller already knows the state. */
@@ -23,11 +31,11 @@ interface Waiting {
  * Watches the predecessors of a waiting ticket until they are removed. It keeps little state, because
  * thousands may exist at a time.
  */
-export class PredecessorWatch implements Resyncable {
+export class PredecessorWatch implements Resyncable, DeletionListener {
   readonly ticket: Ticket;
   readonly #resync: PeriodicResync;
   readonly #link: Link<Resyncable>;
-  #watches: readonly TicketWatch[] = [];
+  #watches: readonly Watched[] = [];
   /** A revision at which the waiter must recheck, regardless of its predecessors. */
   #recheckAt = 0n;
   #failure: { readonly reason: unknown } | undefined;
@@ -48,23 +56,30 @@ export class PredecessorWatch implements Resyncable {
    * @returns a revision that reflects the change
    * @throws AuthError or ClosedError if the watch fails permanently; the signal's reason
    */
-  untilGone(tickets: readonly SeenTicket[], revision: bigint): Promise<bigint> {
+  untilGone(tickets: readonly Predecessor[], revision: bigint): Promise<bigint> {
     const before = this.#watches;
     this.#watches = tickets.map(
-      (ticket) => before.find((each) => each.isOf(ticket)) ?? new TicketWatch(this, ticket, revision),
+      (ticket) => before.find((each) => isSame(each.ticket, ticket)) ?? this.#watch(ticket, revision),
     );
-    for (const each of before) if (!this.#watches.includes(each)) each.end();
+    for (const each of before) if (!this.#watches.includes(each)) each.watch.end();
     return new Promise((resolve, reject) => {
       this.#waiting = { revision, resolve, reject };
       this.wake();
     });
   }
 
+  #watch(ticket: Predecessor, seenAt: bigint): Watched {
+    const { request, session } = this.ticket;
+    const idle = request.views.idleWatches.take(ticket.line, ticket.key);
+    if (idle) idle.listener = this;
+    return { ticket, watch: idle ?? new DeletionWatch(session.store, ticket.key, seenAt, this) };
+  }
+
   /** Settles the pending wait if the watched tickets may have changed. */
   wake(): void {
     if (!this.#waiting) return;
     const { revision, resolve, reject } = this.#waiting;
-    const changes = this.#watches.map(({ changedAt }) => changedAt);
+    const changes = this.#watches.map(({ watch }) => watch.changedAt);
     if (this.#failure) reject(this.#failure.reason);
     else if (this.#recheckAt > revision) resolve(this.#recheckAt);
     else if (changes.every((at) => at > revision))
@@ -98,71 +113,27 @@ export class PredecessorWatch implements Resyncable {
         const exists = (ticket: { readonly createRevision: bigint }, i: number): boolean =>
           results[i]?.kvs[0]?.createRevision === ticket.createRevision;
         if (!tickets.every(exists)) this.recheck(revision);
-        else for (const each of watches) each.confirmExistsAt(revision);
+        else for (const { watch } of watches) watch.confirmExistsAt(revision);
       },
     };
   }
 
+  /**
+   * Leaves the watches open for this client's next ticket. Call it only once the ticket is admitted. The
+   * events that `confirmExistsAt` skipped are then about tickets that no later ticket can wait for.
+   */
+  keepWatches(): void {
+    const { idleWatches } = this.ticket.request.views;
+    for (const { ticket, watch } of this.#watches) idleWatches.keep(ticket.line, watch);
+    this.#watches = [];
+  }
+
   end(): void {
-    for (const each of this.#watches) each.end();
+    for (const { watch } of this.#watches) watch.end();
     this.#resync.remove(this.#link);
   }
 }
 
-class TicketWatch implements WatchListener {
-  readonly ticket: SeenTicket;
-  readonly #owner: PredecessorWatch;
-  readonly #seenAt: bigint;
-  #watch: Watch;
-  /** The ticket may have been removed by this revision. */
-  changedAt = 0n;
-
-  /** @param seenAt a revision at which the ticket existed */
-  constructor(owner: PredecessorWatch, ticket: SeenTicket, seenAt: bigint) {
-    this.ticket = ticket;
-    this.#owner = owner;
-    this.#seenAt = seenAt;
-    this.#watch = this.#open();
-  }
-
-  isOf({ key, createRevision }: SeenTicket): boolean {
-    return createRevision === this.ticket.createRevision && equalBytes(key, this.ticket.key);
-  }
-
-  /** Records that the ticket existed at `revision`, so a resumed watch need not request earlier events. */
-  confirmExistsAt(revision: bigint): void {
-    this.#watch.skipThrough(revision);
-  }
-
-  end(): void {
-    this.#watch.cancel();
-  }
-
-  created(revision: bigint): void {
-    const { runtime } = this.#owner.ticket.session.options;
-    runtime.probe('line.watching');
-    if (revision > this.#seenAt) runtime.probe('line.filled');
-    this.events(revision);
-  }
-
-  events(revision: bigint): void {
-    this.changedAt = revision;
-    this.#owner.wake();
-  }
-
-  ended(error: ConclaveError): void {
-    if (!(error instanceof CompactedError)) return this.#owner.fail(error);
-    this.#owner.ticket.session.options.runtime.probe('line.compacted');
-    this.#watch = this.#open();
-  }
-
-  /**
-   * Watches without a start revision, because etcd delays a watch that starts at or before the current
-   * revision. The waiter must therefore re-read to detect a deletion that happened before the watch started.
-   */
-  #open(): Watch {
-    return this.#owner.ticket.session.store.listen(this.ticket, deletions, this);
-  }
+function isSame(a: Predecessor, b: Predecessor): boolean {
+  return a.createRevision === b.createRevision && equalBytes(a.key, b.key);
 }
-
-const deletions = { exclude: ['put'] } as const;

@@ -30,7 +30,11 @@ export interface ReadStrategy {
 export function readStrategyOf({ spec, reads, lines, views }: TicketRequest): ReadStrategy {
   if (reads === 'short line') return shortRead;
   if (reads === 'nothing') return noRead;
-  if (spec.watches === 'predecessor' || reads === 'place') return positionRead;
+  if (spec.watches === 'predecessor') {
+    const [line] = lines;
+    return line && lines.length === 1 && views.idleWatches.has(line) ? predecessorRead : positionRead;
+  }
+  if (reads === 'place') return positionRead;
   const canShare = reads === undefined && lines.every((line) => !line.delay && views.isKnown(line));
   return canShare ? sharedRead : fullRead;
 }
@@ -67,6 +71,29 @@ const positionRead: ReadStrategy = {
   },
 
   linesIn: () => [],
+};
+
+/**
+ * Also reads the tickets ahead, which saves the waiter its first check. etcd has to load and sort the wait
+ * queue for that, so this is only for a single wait queue that was short and contended a moment ago.
+ */
+const predecessorRead: ReadStrategy = {
+  ...positionRead,
+  readsOnCreate: (lines) =>
+    lines.flatMap((line) => [
+      line.findsNewest(2),
+      line.findsOldest(),
+      ...(line.delay ? [line.delay.read()] : []),
+    ]),
+
+  ticketFromCreate(seen, request, keys) {
+    const [newest, first] = seen.results as readonly GetResult[];
+    const [predecessor, oldest] = [newest?.kvs[1], first?.kvs[0]];
+    const entries = entriesOf(request, keys, seen, 2, () => newest?.count === 1).map((entry) =>
+      predecessor && oldest ? { ...entry, ahead: { predecessor, oldest } } : entry,
+    );
+    return new Ticket(request, entries, seen.revision, true);
+  },
 };
 
 /** Reads no range, so the transaction does not conflict with the creation of other tickets. */

@@ -79,6 +79,8 @@ export interface TicketEntry {
   readonly taken: LineState;
   /** True if that transaction showed that no ticket is ahead. */
   readonly isFirst: boolean;
+  /** The tickets ahead, if that transaction read them without listing the wait queue. */
+  readonly ahead?: { readonly predecessor: KeyValue; readonly oldest: KeyValue };
 }
 
 /**

@@ -157,7 +157,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
       hold,
     );
     expect(asked).toEqual(['txn', 'txn', 'txn']);
-    expect(watched).toEqual(['create', 'cancel']);
+    expect(watched).toEqual(['create']); // the watch stays open for the next ticket
     await granted.release();
   });
 
