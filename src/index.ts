@@ -91,7 +91,7 @@ export type { CloseGateOptions, Gate } from './barrier/gate.js';
 export type { CountDownLatch, Latch, LatchOptions, LatchProgress } from './barrier/latch.js';
 export type { Counter, CounterState } from './counter/counter.js';
 export type { Ids, IdsOptions } from './counter/ids.js';
-export type { Rate } from './hold/token-supply.js';
+export type { Rate } from './hold/tokens/rate.js';
 export type { RateLimiter, TakeOptions } from './rate/rate-limiter.js';
 export type { Place } from './base/keys.js';
 export type { WaitOptions } from './base/wait.js';

@@ -22,7 +22,7 @@ import { Group, type GroupOptions } from './membership/group.js';
 import { listQueues } from './queue/read/list-queues.js';
 import { Queue } from './queue/queue.js';
 import type { QueueOptions } from './queue/model/options.js';
-import type { Rate } from './hold/token-supply.js';
+import type { Rate } from './hold/tokens/rate.js';
 import { RateLimiter } from './rate/rate-limiter.js';
 import { RecipePriorityQueue } from './queue/go/recipe-priority-queue.js';
 import { RecipeQueue } from './queue/go/recipe-queue.js';

@@ -161,7 +161,7 @@ export class LockDelay {
   async #changeMarker(session: Session, { modRevision }: KeyValue, change: Op): Promise<boolean> {
     const isAsRead = compare.modRevision(this.key, '=', modRevision);
     return session.store
-      .txn({ if: [isAsRead], then: [change] }, { timeoutMs: session.requestTimeoutMs })
+      .commitAlone({ if: [isAsRead], then: [change] }, { timeoutMs: session.requestTimeoutMs })
       .then(
         ({ succeeded }) => succeeded,
         () => false,

@@ -42,6 +42,8 @@ export interface TicketFields {
   readonly mode?: 'read' | 'write';
   /** For a semaphore, the number of permits. */
   readonly weight?: number;
+  /** For a rate limiter, the time after this write at which any client may remove the ticket. */
+  readonly keepMs?: number;
   /** For an election, the candidate's value. */
   readonly value?: string;
   /** For an election, the candidate's priority. Other candidates yield to a higher priority. */
@@ -152,7 +154,8 @@ function parse(bytes: Uint8Array): Content | undefined {
   try {
     const content: unknown = JSON.parse(toText(bytes));
     if (typeof content !== 'object' || content === null) return undefined;
-    const { v, holder, since, heldSince, mode, weight, progress, parties, entered } = content as Fields;
+    const { v, holder, since, heldSince, mode, weight, keepMs, progress, parties, entered } =
+      content as Fields;
     if (typeof v !== 'number') return undefined;
     return {
       v,
@@ -161,6 +164,7 @@ function parse(bytes: Uint8Array): Content | undefined {
       ...(isTime(heldSince) && { heldSince }),
       ...((mode === 'read' || mode === 'write') && { mode }),
       ...(typeof weight === 'number' && weight >= 1 && { weight }),
+      ...(typeof keepMs === 'number' && keepMs >= 0 && { keepMs }),
       ...electionFields(content),
       ...(progress !== undefined && { progress }),
       ...(typeof parties === 'number' && { parties }),

@@ -1,9 +1,10 @@
 import { linePrefix } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
-import { checkOptions, type WaitOptions } from '../base/wait.js';
+import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { keepRecent, type PerConnection, perConnection } from '../hold/per-connection.js';
-import { checkRate, type Rate } from '../hold/token-supply.js';
+import { checkRate, type Rate } from '../hold/tokens/rate.js';
+import { isTransient } from '../hold/is-transient.js';
 import { withWait } from '../hold/with-wait.js';
 import { TokenSource } from './token-source.js';
 
@@ -27,7 +28,7 @@ export const tokenSources: PerConnection<TokenSource> = perConnection(keepRecent
  *   every token.
  *
  * The full rate of `max` may not be reachable. A process can keep reserved tokens that it does not need for
- * up to a fifth of `perMs`. If it crashes, its tokens become available when their lease expires.
+ * up to a fifth of `perMs`. If it crashes, its tokens become available about half a window late.
  *
  * The rate is not stored in etcd, so configure the same rate in every client. While the rates differ, each
  * client enforces its own.
@@ -60,25 +61,38 @@ export class RateLimiter {
    *
    * @throws RangeError if `tokens` exceeds `max`
    * @throws WaitTimeoutError, ClosedError or the signal's reason, in which case no token was taken
-   * @throws AuthError
+   * @throws AuthError; SessionLostError on a Conclave that has only one session
    */
   async take(options: TakeOptions = {}): Promise<void> {
     const { tokens, ...wait } = this.#checked(options, ['tokens', 'timeoutMs', 'signal']);
-    return this.#withSource(({ supply }) =>
-      withWait(this.#connection, wait, this.#title, async (call) => {
-        if (!call.immediate) return supply.take(tokens, call);
-        if (await supply.tryToTake(tokens, call)) return;
-        call.waitReason = '; the rate limit is exhausted';
-        throw call.timeout();
-      }),
+    return this.#withSource((source) =>
+      withWait(this.#connection, wait, this.#title, (call) =>
+        call.immediate ? this.#takeImmediately(source, tokens, call) : source.supply.take(tokens, call),
+      ),
     );
   }
 
+  /** Implements `timeoutMs: 0`, which fails with the same error as a longer timeout. */
+  async #takeImmediately(source: TokenSource, tokens: number, call: Wait): Promise<void> {
+    try {
+      if (await call.race(source.tryTake(tokens, call.ended))) return;
+      call.waitReason = '; the rate limit is exhausted';
+    } catch (error) {
+      call.ended.throwIfAborted();
+      if (!isTransient(this.#connection, error)) throw error;
+      call.waitReason = `; ${String(error)}`;
+    }
+    throw call.timeout();
+  }
+
   /**
-   * Takes a token if one is available and no other caller is waiting.
+   * Takes a token if one is available and no other caller is waiting. Like `take`, it reserves blocks, so most
+   * successful calls need no round trip. A call that returns false costs one read.
    *
    * @returns false if no token is available
-   * @throws UnavailableError if etcd does not respond, and otherwise the same errors as `take`
+   * @throws RangeError if `tokens` exceeds `max`
+   * @throws UnavailableError if etcd does not respond; ResourceExhaustedError if it is over quota
+   * @throws ClosedError; AuthError; SessionLostError on a Conclave that has only one session
    */
   async tryTake(options: Pick<TakeOptions, 'tokens'> = {}): Promise<boolean> {
     const { tokens } = this.#checked(options, ['tokens']);

@@ -1,53 +1,75 @@
 import { type Batched, Batcher } from '../base/batcher.js';
+import type { Signal } from '../base/cancellation.js';
+import { isConclaveError } from '../base/errors.js';
 import type { ClientContext } from '../hold/client-context.js';
-import { type Rate, TokenSupply } from '../hold/token-supply.js';
+import { isTransient } from '../hold/is-transient.js';
+import type { Rate } from '../hold/tokens/rate.js';
+import type { TokenLineSpec } from '../hold/tokens/token-line.js';
+import { TokenSupply } from '../hold/tokens/token-supply.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
+import { retry } from '../store/request/retry.js';
 
-/** A call of `tryTake`. Its input is the number of tokens. */
-type Attempt = Batched<number, boolean>;
+/** A call that takes tokens without waiting. */
+interface Attempt {
+  readonly tokens: number;
+  readonly signal: Signal | undefined;
+}
 
 /** The tokens and the pending calls that the rate limiters of one name and rate share. */
 export class TokenSource {
   readonly supply: TokenSupply;
   readonly #connection: ClientContext;
   readonly #title: string;
-  readonly #max: number;
-  readonly #attempts = new Batcher<number, boolean>(async (batch) => {
-    await this.#serve(batch, Infinity);
-  });
+  readonly #attempts = new Batcher<Attempt, boolean>((batch) => this.#serve(batch));
 
-  constructor(connection: ClientContext, rate: Rate, line: { prefix: string; title: string }) {
+  constructor(connection: ClientContext, rate: Rate, line: TokenLineSpec) {
     this.supply = new TokenSupply(connection, rate, line);
     this.#connection = connection;
     this.#title = line.title;
-    this.#max = rate.max;
-  }
-
-  /** Takes tokens if they are available. Concurrent calls share a ticket. */
-  async tryTake(tokens: number): Promise<boolean> {
-    this.#connection.closing.throwIfAborted();
-    return this.supply.takeReserved(tokens) || this.#attempts.add(tokens);
   }
 
   /**
-   * Takes the tokens of all attempts together. If too few are left, it tries each half in order.
+   * Takes tokens if they are available. Concurrent calls share their requests.
    *
-   * @param tooMany a number of tokens that was unavailable while these attempts were pending
-   * @returns the lowest such number
+   * @param signal once it has aborted, no token is taken for this call
    */
-  async #serve(attempts: readonly Attempt[], tooMany: number): Promise<number> {
-    const tokens = attempts.reduce((sum, { input }) => sum + input, 0);
-    const isTaken = tokens < tooMany && tokens <= this.#max && (await this.#tryToTake(tokens));
-    const lowest = isTaken ? tooMany : Math.min(tooMany, tokens);
-    if (isTaken || attempts.length === 1) {
-      for (const { resolve } of attempts) resolve(isTaken);
-      return lowest;
-    }
-    const half = Math.ceil(attempts.length / 2);
-    return this.#serve(attempts.slice(half), await this.#serve(attempts.slice(0, half), lowest));
+  async tryTake(tokens: number, signal?: Signal): Promise<boolean> {
+    this.#connection.closing.throwIfAborted();
+    return this.supply.takeReserved(tokens) || this.#attempts.add({ tokens, signal });
   }
 
-  #tryToTake(tokens: number): Promise<boolean> {
-    return withStoreTimeout(this.#connection, this.#title, (wait) => this.supply.tryToTake(tokens, wait));
+  async #serve(attempts: readonly Batched<Attempt, boolean>[]): Promise<void> {
+    let wanted = attempts.reduce((sum, { input }) => sum + input.tokens, 0);
+    /** The lowest number of tokens that was unavailable while these attempts were pending. */
+    let tooMany = Infinity;
+    for (const { input, resolve } of attempts) {
+      const { tokens, signal } = input;
+      const isTaken =
+        tokens < tooMany &&
+        !signal?.aborted &&
+        (this.supply.takeReserved(tokens) || (await this.#tryToTake(input, wanted)));
+      if (!isTaken && !signal?.aborted) tooMany = Math.min(tooMany, tokens);
+      wanted -= tokens;
+      resolve(isTaken);
+    }
+  }
+
+  async #tryToTake({ tokens, signal }: Attempt, wanted: number): Promise<boolean> {
+    const connection = this.#connection;
+    try {
+      return await withStoreTimeout(connection, this.#title, (wait) => {
+        if (signal) wait.abortOn(signal);
+        return retry(connection.runtime, () => this.supply.tryToTake(tokens, wanted, wait), {
+          signal: wait.ended,
+          // A lost session, lease, ticket or response spoils only one attempt.
+          shouldRetry: (error) =>
+            isTransient(connection, error, 'CONFLICT', 'NOT_FOUND') &&
+            !isConclaveError(error, 'UNAVAILABLE', 'RESOURCE_EXHAUSTED'),
+        });
+      });
+    } catch (error) {
+      if (signal?.aborted) return false; // the other attempts of the batch continue
+      throw error;
+    }
   }
 }

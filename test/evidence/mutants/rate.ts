@@ -18,7 +18,7 @@ export const rateMutants: readonly Mutant[] = [
   {
     name: 'rate: every refused attempt sends a request',
     file: 'src/rate/token-source.ts',
-    find: 'tokens < tooMany && ',
+    find: 'tokens < tooMany &&',
     replace: '',
     test: 'rate-refusals',
   },

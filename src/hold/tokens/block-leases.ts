@@ -1,0 +1,54 @@
+import type { Store } from '../../store/store.js';
+import { parts } from './rate.js';
+import { Stopwatch } from './stopwatch.js';
+
+/** The minimum extra lifetime of a block's lease, which lets the next block reuse the lease. */
+const minSpareMs = 1_000;
+
+/** A lease that is never renewed. */
+export interface BlockLease {
+  readonly id: bigint;
+  readonly ttlMs: number;
+  /** Started before the lease was requested. */
+  readonly age: Stopwatch;
+  tickets: number;
+}
+
+/** Provides leases that last for the use of a block and one window. Consecutive blocks share a lease. */
+export class BlockLeases {
+  readonly #store: Store;
+  readonly #spareMs: number;
+  readonly #ttlSeconds: number;
+  #latest: BlockLease | undefined;
+
+  constructor(store: Store, perMs: number) {
+    const neededMs = perMs * (1 + 1 / parts);
+    this.#store = store;
+    this.#spareMs = Math.max(minSpareMs, neededMs / 10);
+    this.#ttlSeconds = Math.ceil((neededMs + 2 * this.#spareMs) / 1_000);
+  }
+
+  /** Returns a lease for one more ticket. */
+  async acquire(): Promise<BlockLease> {
+    if (this.#latest && this.#latest.age.elapsedMs() < this.#spareMs) {
+      this.#latest.tickets++;
+      return this.#latest;
+    }
+    const age = new Stopwatch(this.#store.runtime);
+    const { id } = await this.#store.lease.grant({ ttlSeconds: this.#ttlSeconds });
+    this.#latest = { id, ttlMs: this.#ttlSeconds * 1_000, age, tickets: 1 };
+    return this.#latest;
+  }
+
+  /** Stops handing out this lease. */
+  discard(lease: BlockLease): void {
+    if (this.#latest === lease) this.#latest = undefined;
+  }
+
+  /** Records that a ticket no longer needs the lease, and revokes it after the last one. Never rejects. */
+  async release(lease: BlockLease): Promise<void> {
+    if (--lease.tickets > 0) return;
+    this.discard(lease);
+    await this.#store.lease.revoke(lease.id).catch(() => {}); // on failure, the lease expires
+  }
+}

@@ -1,0 +1,136 @@
+import { Cancellation, type Signal } from '../../base/cancellation.js';
+import { raceSignal } from '../../base/wait.js';
+import { isAdmittedImmediately, untilAdmitted } from '../../line/admission.js';
+import { Line, type LineState, unread } from '../../line/line.js';
+import { leaveLine } from '../../line/remove-ticket.js';
+import { totalWeight, withinTotal } from '../../line/rules.js';
+import { takeTicket, takeTicketIf } from '../../line/take.js';
+import { Ticket, type TicketRequest } from '../../line/ticket.js';
+import { ticketSpec } from '../../line/ticket-spec.js';
+import type { ClientContext } from '../client-context.js';
+import { BlockLeases } from './block-leases.js';
+import { KeptTicket } from './kept-ticket.js';
+import { OverdueTickets } from './overdue-tickets.js';
+import type { Rate } from './rate.js';
+
+export interface TokenLineSpec {
+  /** The prefix of the ticket keys. */
+  readonly prefix: string;
+  /** Describes the rate limit in messages. */
+  readonly title: string;
+}
+
+/**
+ * The wait queue of a rate limit. Each ticket is a block of tokens, and its weight is their number. The weights
+ * of the admitted tickets add up to at most `max`.
+ */
+export class TokenLine {
+  readonly #connection: ClientContext;
+  readonly #line: Line;
+  readonly #max: number;
+  readonly #leases: BlockLeases;
+  readonly #overdue: OverdueTickets;
+  /** The free tokens at the last revision that this process saw. Only a newer ticket can reduce them. */
+  #known: { readonly revision: bigint; readonly free: number };
+
+  constructor(connection: ClientContext, { max, perMs }: Rate, { prefix, title }: TokenLineSpec) {
+    this.#connection = connection;
+    this.#line = new Line({ prefix, title, reusesNames: true });
+    this.#max = max;
+    this.#leases = new BlockLeases(connection.store, perMs);
+    this.#overdue = new OverdueTickets(connection.store);
+    this.#known = { revision: unread.revision, free: max };
+  }
+
+  /** The number of tokens that were neither reserved nor requested when this process last saw the wait queue. */
+  get free(): number {
+    return this.#known.free;
+  }
+
+  /** Updates `free`, after removing any overdue tickets. */
+  async refresh(): Promise<void> {
+    do this.#observe(await this.#connection.views.readCurrent(this.#line));
+    while (await this.#overdue.remove());
+  }
+
+  /**
+   * Waits for a block of tokens.
+   *
+   * @param onQueued called when the ticket has been created
+   */
+  async take(weight: number, signal: Signal, onQueued: () => void): Promise<KeptTicket> {
+    const ticket = await takeTicket(await this.#request(weight, signal), {
+      signal,
+      retriesUnavailable: true,
+    });
+    onQueued();
+    try {
+      await this.#untilAdmitted(ticket, signal);
+    } catch (error) {
+      ticket.session.runInBackground(leaveLine(ticket));
+      throw error;
+    }
+    return KeptTicket.keep(this.#connection, ticket, { weight, leases: this.#leases, signal });
+  }
+
+  /**
+   * Takes a block of at most `free` tokens without waiting, and updates `free`.
+   *
+   * @param strategy `if unchanged` writes nothing if another ticket was created since `free` was updated.
+   *   `regardless` creates the ticket, and removes it if it does not fit
+   * @returns undefined if another ticket prevented it
+   */
+  async tryTake(
+    weight: number,
+    strategy: 'if unchanged' | 'regardless',
+    signal: Signal,
+  ): Promise<KeptTicket | undefined> {
+    const conditions = strategy === 'regardless' ? [] : [this.#line.hasNoTicketAfter(this.#known.revision)];
+    const request: TicketRequest = { ...(await this.#request(weight, signal)), reads: 'line' };
+    const taken = await takeTicketIf(request, { signal, if: conditions });
+    if (!(taken instanceof Ticket)) {
+      for (const [, state] of taken) this.#observe(state);
+      return undefined;
+    }
+    for (const { taken: state } of taken.entries) this.#observe(state);
+    if (!signal.aborted && isAdmittedImmediately(taken))
+      return KeptTicket.keep(this.#connection, taken, { weight, leases: this.#leases, signal });
+    await leaveLine(taken);
+    return undefined;
+  }
+
+  async #request(weight: number, signal: Signal): Promise<TicketRequest> {
+    const session = await raceSignal(this.#connection.session(), signal);
+    const spec = ticketSpec(withinTotal(this.#max), { weight });
+    return { lines: [this.#line], title: this.#line.title, session, spec, views: this.#connection.views };
+  }
+
+  /** Waits for admission, and in the meantime removes the tickets that become overdue. */
+  async #untilAdmitted(ticket: Ticket, signal: Signal): Promise<void> {
+    if (isAdmittedImmediately(ticket)) return;
+    const admitted = new Cancellation();
+    let removing: Cancellation | undefined;
+    const onState = (state: LineState): false => {
+      if (!this.#observe(state) && removing) return false;
+      removing?.abort(undefined);
+      removing = new Cancellation();
+      void this.#overdue.keepRemoving(removing);
+      return false;
+    };
+    const view = this.#connection.views.view(this.#line);
+    // `untilAdmitted` shares the view, and reports its errors.
+    view.until(ticket.entries[0]?.taken ?? unread, onState, admitted).catch(() => {});
+    try {
+      await untilAdmitted(ticket, signal, () => {});
+    } finally {
+      admitted.abort(undefined);
+      removing?.abort(undefined);
+    }
+  }
+
+  /** @returns the result of `OverdueTickets.observe` */
+  #observe({ revision, tickets }: LineState): boolean {
+    this.#known = { revision, free: Math.max(0, this.#max - totalWeight(tickets)) };
+    return this.#overdue.observe(tickets);
+  }
+}
