@@ -18,6 +18,7 @@ const { values, positionals } = argumentsOf({
     ttl: { type: 'string', default: '3000' },
     flag: { type: 'string', multiple: true, default: [] },
     fsync: { type: 'boolean', default: false },
+    auth: { type: 'boolean', default: false },
     keep: { type: 'boolean', default: false },
   },
 });
@@ -46,6 +47,7 @@ function chosen(): RunOptions {
     ttlMs: checkTtl(numberOf('ttl', values.ttl), '--ttl'),
     flags: values.flag,
     fsync: values.fsync,
+    auth: values.auth,
     keep: values.keep,
   };
 }

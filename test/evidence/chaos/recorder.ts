@@ -7,6 +7,7 @@ import { Conclave, CompactedError, prefix } from '../../../src/index.js';
 import type { StoreEvent } from '../../../src/store/model/results.js';
 import { type Change, changeOf } from '../history/record.js';
 import { monotonicMs } from './client/paper.js';
+import type { Login } from './role.js';
 
 const endKey = 'recorder/end';
 
@@ -27,10 +28,10 @@ export class Recorder implements AsyncDisposable {
   #upTo = 1;
 
   /** @param endpoints member endpoints that no network fault affects */
-  constructor(endpoints: readonly string[]) {
+  constructor(endpoints: readonly string[], login?: Login) {
     this.#told.setMaxListeners(0);
     this.#loopDelay.enable();
-    this.#feeds = endpoints.map(opened);
+    this.#feeds = endpoints.map((endpoint) => opened(endpoint, login));
     this.#ended = Promise.all(this.#feeds.map((feed) => this.#read(feed)));
   }
 
@@ -135,11 +136,12 @@ export class Recorder implements AsyncDisposable {
   }
 }
 
-function opened(endpoint: string): Conclave {
+function opened(endpoint: string, login: Login | undefined): Conclave {
   const transport = new EtcdTransport({
     endpoints: [endpoint],
     runtime: systemRuntime,
     dialTimeoutMs: 5_000,
+    ...login,
   });
   return Conclave.over(transport, { runtime: systemRuntime, namespace: 'recorder' });
 }

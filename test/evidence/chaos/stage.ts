@@ -11,6 +11,7 @@ import { Player } from './player.js';
 import { Recorder } from './recorder.js';
 import type { Ending } from './rig/launched.js';
 import { type Tier, Rig } from './rig/rig.js';
+import { addClientUser, clientUser, rootUser } from './role.js';
 import { until } from './scenarios/until.js';
 
 export interface StageOptions {
@@ -33,6 +34,11 @@ export interface StageOptions {
   readonly enter?: readonly (readonly string[])[];
   /** The clock rate of the client in each slot. @default 1 */
   readonly clockRates?: readonly number[];
+  /**
+   * Enables authentication, and runs the clients as a non-root user. Faults that call etcd's gateway, such as
+   * a compaction, do not log in and therefore fail. @default false
+   */
+  readonly auth?: boolean;
   /** Triggers that are armed in every process at startup. */
   readonly aims?: readonly Aim[];
 }
@@ -64,7 +70,7 @@ export class Stage implements Scene, AsyncDisposable {
     this.workload = workload;
     this.ttlMs = options.ttlMs ?? 3_000;
     this.rig = rig;
-    this.recorder = new Recorder(rig.endpoints);
+    this.recorder = new Recorder(rig.endpoints, options.auth ? rootUser : undefined);
     this.archive = Archive.create();
     this.#paper = new PaperFile(this.archive.historyOf(nemesis));
     process.once('exit', this.#onExit);
@@ -74,9 +80,11 @@ export class Stage implements Scene, AsyncDisposable {
   static async start(options: StageOptions): Promise<Stage> {
     const workload = await workloadNamed(options.workload);
     const { tier, clients = 3, flags = [], fsync = false, members = 3, enter = [], seed } = options;
-    const rig = await Rig.start({ tier, clients, flags, fsync, members, enter, seed });
+    const auth = options.auth ? { rootPassword: rootUser.password } : {};
+    const rig = await Rig.start({ tier, clients, flags, fsync, members, enter, seed, ...auth });
     const stage = new Stage({ ...options, clients }, workload, rig);
     try {
+      if (options.auth) await addClientUser(rig.cluster, namespace);
       for (let place = 0; place < clients; place++) await stage.revive(place);
       return stage;
     } catch (error) {
@@ -96,6 +104,7 @@ export class Stage implements Scene, AsyncDisposable {
       workload,
       desks,
       endpoints: this.rig.endpointsFor(place),
+      ...(this.#options.auth && { login: clientUser }),
       namespace,
       ttlMs: this.ttlMs,
       dialTimeoutMs: 5_000,

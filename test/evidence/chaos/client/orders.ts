@@ -1,3 +1,5 @@
+import type { Login } from '../role.js';
+
 /** The options of a client process, passed as JSON in its only argument. */
 export interface ClientOptions {
   /** The process name, which is also the prefix of its desks' names. */
@@ -6,6 +8,8 @@ export interface ClientOptions {
   /** The number of clients (desks) in the process. Each has its own connection. */
   readonly desks: number;
   readonly endpoints: readonly string[];
+  /** Set if authentication is enabled. */
+  readonly login?: Login;
   readonly namespace: string;
   readonly ttlMs: number;
   readonly dialTimeoutMs: number;

@@ -37,7 +37,7 @@ export class Seat {
     this.#scribe = new Scribe(name, paper);
     this.#random = new Random(options.seed).split(index);
     // Avoid `connect`, which times out: a client may start while etcd is unreachable.
-    const transport = new EtcdTransport({ endpoints, runtime, dialTimeoutMs });
+    const transport = new EtcdTransport({ endpoints, runtime, dialTimeoutMs, ...options.login });
     this.#conclave = Conclave.over(transport, {
       runtime,
       namespace,

@@ -33,6 +33,8 @@ export interface RigOptions {
   readonly enter?: readonly (readonly string[])[];
   /** @default the installed one */
   readonly version?: NonNullable<ClusterOptions['version']>;
+  /** If set, authentication is enabled. @default disabled */
+  readonly rootPassword?: string;
   /** The seed for random packet delays and duplicates. @default 1 */
   readonly seed?: number;
 }
@@ -78,13 +80,14 @@ export class Rig implements AsyncDisposable {
       fsync = false,
       flags = [],
       enter = [],
+      rootPassword,
     } = options;
     const prepare = tier === 'netns' ? inNamespaces : onLoopback;
     const ground = await prepare({
       members,
       clients,
       seed,
-      cluster: { members, version, fsync, flags, enter },
+      cluster: { members, version, fsync, flags, enter, ...(rootPassword !== undefined && { rootPassword }) },
     });
     try {
       const statuses = await Promise.all(

@@ -19,6 +19,7 @@ import { shutdown } from './shutdown.js';
 import { slowMember } from './slow-member.js';
 import { splitBrain } from './split-brain.js';
 import { firstLooks, staleWrites } from './stopped-holders.js';
+import { withRole } from './with-role.js';
 
 /** All scenarios, ordered by number. */
 export const scenarios: readonly Scenario[] = [
@@ -51,4 +52,5 @@ export const scenarios: readonly Scenario[] = [
   positiveControls,
   multiLocks,
   shardOwners,
+  withRole,
 ];
