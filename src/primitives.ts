@@ -280,7 +280,8 @@ export abstract class Primitives {
    *
    * @throws OutcomeUnknownError only if the outcome could not be determined in time, or if etcd is over quota
    * @throws SessionLostError on a Conclave created by `withSession`
-   * @throws any other error that the `atomically` function throws
+   * @throws ConflictError, WaitTimeoutError, UnavailableError, InvalidRequestError, NotFoundError and any other
+   *   error that the `atomically` function throws
    */
   atomically<T>(body: (txn: Transaction) => T | Promise<T>, options: AtomicOptions = {}): Promise<T> {
     return atomicallyExactlyOnce(this.connection, body, options);

@@ -65,6 +65,8 @@ export class Leadership extends Hold {
    * Gives up leadership. The next candidate becomes the leader without waiting for a TTL. Inside `lead`, this
    * method aborts `signal` to stop the callback and then resolves; the leader resigns when the callback
    * returns. Equivalent to `release`.
+   *
+   * @throws the same errors as `release`
    */
   async resign(): Promise<void> {
     await this.release();

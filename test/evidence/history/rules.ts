@@ -40,9 +40,12 @@ export const rules: Readonly<Record<string, string>> = {
   delay: 'after a loss, no client is admitted before the lock delay has elapsed',
   plan: 'shards are divided evenly, and no more of them move than necessary',
   liveness: 'every client completes a round once the faults stop',
+  available: 'once the faults stop, every lock and every token becomes available, without closing any client',
+  rate: 'at most max tokens are issued in any window of perMs',
   end: 'every client exits on request',
   crash: 'no client exits on its own',
   member: 'no etcd member panics',
-  error: 'only documented errors are thrown, and nothing is left open',
+  documented: 'a public method rejects only with the errors that its doc comment lists',
+  error: 'only errors of the library are thrown, and nothing is left open',
   unhandled: 'there is no unhandled rejection',
 };

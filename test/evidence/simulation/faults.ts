@@ -32,6 +32,19 @@ export type Sudden =
   | 'delayRequest'
   | 'repeat';
 
+/** A fault after which etcd rejects a client's requests, however often the client retries them. */
+export type Rejection = Timed &
+  By &
+  Lasting & {
+    /**
+     * If set, the client first loses the response to its next transaction after this probe. The transaction
+     * is applied, and only the requests that would find that out are rejected.
+     */
+    readonly afterLossAt?: Probe;
+    /** Whether the client gets no error for the lost response. */
+    readonly isSilent: boolean;
+  } & ({ readonly do: 'deny'; readonly prefix: string } | { readonly do: 'rotatePassword' });
+
 /** A fault, described as data. */
 export type Fault = Timed &
   (
@@ -76,9 +89,11 @@ export type Fault = Timed &
       })
     | (Lasting & { readonly do: 'noSpace' })
     | { readonly do: 'compact' | 'leaderChange' }
+    | Rejection
   );
 
-export type Kind = Fault['do'];
+/** The kinds of faults that every workload suffers. */
+export type Kind = Exclude<Fault, Rejection>['do'];
 
 const kinds: readonly Kind[] = [
   'pause',
@@ -201,4 +216,33 @@ export function drawFault(random: Random, { kinds, probes, clients, lengthMs }: 
     case 'leaderChange':
       return { at, do: what };
   }
+}
+
+/** The probes after which a client sends a transaction whose outcome it must know. */
+const beforeWrites: readonly Probe[] = [
+  'ticket.take',
+  'hold.granted',
+  'hold.release',
+  'hold.release',
+  'once.send',
+];
+
+/** @param prefixes the key prefixes that may be denied */
+export function drawRejection(
+  random: Random,
+  { prefixes, clients, lengthMs }: Pick<FaultScope, 'clients' | 'lengthMs'> & { prefixes: readonly string[] },
+): Rejection {
+  const below = (end: number): number => Math.floor(random.between(0, end));
+  const [prefix, afterLossAt] = [
+    prefixes[below(2 * prefixes.length)],
+    beforeWrites[below(beforeWrites.length + 1)],
+  ];
+  return {
+    at: below(lengthMs),
+    by: below(clients),
+    forMs: random.next() < 0.7 ? below(1_500) : below(8_000),
+    isSilent: random.next() < 0.3,
+    ...(afterLossAt && { afterLossAt }),
+    ...(prefix === undefined ? { do: 'rotatePassword' } : { do: 'deny', prefix }),
+  };
 }

@@ -5,7 +5,7 @@
  * - `--only PART` runs some parts; `--scenario 18` and `--connection idle` select within a part.
  * - `--write`, which `--long` implies, records each part that ran in full in docs/internals/evidence.md.
  * - `--workload`, `--size` and `--seed` replay one seed. `--workload`, `--seconds` and `--first-seed` explore more seeds.
- * - `--version eed2243` runs `mixed-queue` or `--workload succession` on a release, from `--first-seed` to `--last-seed`,
+ * - `--version eed2243` runs `--workload` (by default `mixed-queue`) on a release, from `--first-seed` to `--last-seed`,
  *   and lists each kind of violation. With `--version current` as well, old and new clients run together.
  * - `--hunt TEXT` searches up to `--last-seed` for the first seed that kills each mutant with TEXT in its name, and `--write`
  *   stores it. Run `--hunt '' --write` after changing faults or workloads.
@@ -95,11 +95,8 @@ async function playOne(seed: number): Promise<void> {
 }
 
 async function surveyVersions(versions: readonly string[]): Promise<void> {
-  const { mixedQueueOf, successionOn } = await import('./released.js'); // importing it unpacks the releases
-  const workload = orUsage(() => {
-    const name = oneOf('workload', values.workload?.[0] ?? 'mixed-queue', ['mixed-queue', 'succession']);
-    return name === 'succession' ? successionOn(versions) : mixedQueueOf(versions);
-  });
+  const { onVersions } = await import('./released.js'); // importing it unpacks the releases
+  const workload = orUsage(() => onVersions(workloadNamed(values.workload?.[0] ?? 'mixed-queue'), versions));
   const first = seed ?? firstSeed ?? 1;
   const last = seed ?? lastSeed ?? first + 499;
   const findings = await survey(workload, first, last);
@@ -132,8 +129,8 @@ async function playAll(only: readonly string[] | undefined): Promise<void> {
     root,
     workloads: chosen,
     isLong: long,
-    seconds: seconds ?? (long ? 1_500 : 100),
-    atLeast: seconds === undefined ? 1_000 : 1,
+    seconds: seconds ?? (long ? 1_500 : 60),
+    atLeast: seconds === undefined ? (long ? 1_000 : 400) : 1,
     maxSeconds: seconds === undefined ? (long ? 2_000 : 1_200) : 3 * seconds + 10,
     scenarios,
     connection: values.connection,

@@ -1,6 +1,6 @@
 import { Random } from '../../../src/testing/random.js';
 import type { Workload } from '../workload/workload.js';
-import { drawFault, drawKinds, type Fault, type Kind } from './faults.js';
+import { drawFault, drawKinds, drawRejection, type Fault, type Kind } from './faults.js';
 import { probesOf } from './probes.js';
 
 /**
@@ -41,6 +41,12 @@ export interface Plan {
    * @default false
    */
   readonly isHarmless?: boolean;
+  /**
+   * The interval at which etcd keeps electing leaders after the fault phase. Each election restarts all leases.
+   *
+   * @default no elections
+   */
+  readonly electionEveryMs?: number;
 }
 
 /** The ranges for a plan's number of clients, length and number of faults. */
@@ -108,10 +114,39 @@ function drawQuiet(random: Random): number {
 
 /** Generates the plan for a workload and a seed. */
 export function drawFor(workload: Workload, size: Size['name'], seed: number): Plan {
-  const { name, clients = 2, maxStallMs, latencyMs } = workload;
-  const drawn = draw({ workload: name, clients, seed, size: size === 'full' ? full : micro });
-  const plan = latencyMs === undefined ? drawn : withLatency(drawn, latencyMs);
-  return maxStallMs === undefined ? plan : withStalls(plan, maxStallMs);
+  const { name, clients = 2, maxStallMs, latencyMs, deniable, outlastsElections } = workload;
+  // Each addition has its own random stream, so that it leaves the plans of other workloads unchanged.
+  let plan = draw({ workload: name, clients, seed, size: size === 'full' ? full : micro });
+  if (latencyMs !== undefined) plan = withLatency(plan, latencyMs);
+  if (maxStallMs !== undefined) plan = withStalls(plan, maxStallMs);
+  if (deniable) plan = withRejections(plan, deniable);
+  if (outlastsElections) plan = withElections(plan);
+  return plan;
+}
+
+/** Adds denied prefixes and rotated passwords, most of them right after a lost response. */
+function withRejections(plan: Plan, prefixes: readonly string[]): Plan {
+  const random = new Random(plan.seed ^ sumOf('rejections'));
+  const scope = { prefixes, clients: plan.clockRates.length, lengthMs: plan.lengthMs };
+  const added = Array.from({ length: Math.ceil(plan.faults.length / 2) }, () => drawRejection(random, scope));
+  // The fault phase continues, so that the last of them can take effect.
+  const lengthMs = plan.lengthMs + 1_000;
+  return { ...plan, lengthMs, faults: [...plan.faults, ...added].sort((a, b) => a.at - b.at) };
+}
+
+/**
+ * Makes etcd keep electing leaders in half of the plans, so that only a lease as short as a session's can
+ * expire. Also crashes a holder, whose keys are then left to their leases.
+ */
+function withElections(plan: Plan): Plan {
+  const random = new Random(plan.seed ^ sumOf('elections'));
+  const by = Math.floor(random.between(0, plan.clockRates.length));
+  const crash: Fault = { at: 0, by, do: 'ambush', probe: 'hold.granted', sudden: 'crash', forMs: 100 };
+  return {
+    ...plan,
+    faults: random.next() < 0.5 ? [crash, ...plan.faults] : plan.faults,
+    ...(random.next() < 0.5 && { electionEveryMs: plan.ttlMs + 1_500 }),
+  };
 }
 
 /** Slows down most clients from the start, each by a different amount. */

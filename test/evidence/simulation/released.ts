@@ -26,6 +26,18 @@ export function successionOn(versions: readonly string[]): Workload {
   return successionAmong(versions.map((version) => libraryOf(version)));
 }
 
+/**
+ * Returns a workload for clients that run these versions.
+ *
+ * @param versions `current`, or the commit of a release that has the features of the workload
+ * @throws RangeError for an unknown version
+ */
+export function onVersions(workload: Workload, versions: readonly string[]): Workload {
+  if (workload.name === 'mixed-queue') return mixedQueueOf(versions);
+  if (workload.name === 'succession') return successionOn(versions);
+  return { ...workload, libraries: versions.map((version) => libraryOf(version)) };
+}
+
 /** @throws RangeError unless the version is `current` or the commit of a usable release */
 export function libraryOf(version: string, usable: readonly Release[] = releases): Library {
   if (version === 'current') return currentLibrary;

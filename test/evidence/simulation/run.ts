@@ -1,13 +1,15 @@
 import { setMaxListeners } from 'node:events';
+import type { Timer } from '../../../src/base/runtime.js';
 import { World, type WorldOptions } from '../../../src/testing/index.js';
 import { Random } from '../../../src/testing/random.js';
 import type { Change, Entry, Facts, Violation } from '../history/record.js';
 import { judgeReplay } from '../history/replay.js';
 import { currentLibrary } from '../workload/library.js';
-import { nemesis, type Workload } from '../workload/workload.js';
+import { forbiddenPath, nemesis, type Workload } from '../workload/workload.js';
 import { SimulatedClient } from './client.js';
 import { Dump } from './dump.js';
 import type { Plan } from './plan.js';
+import { abandonedTickets } from './abandoned-tickets.js';
 import { judgeHarmless } from './stall-judge.js';
 import { type Scene, strike } from './strike.js';
 
@@ -43,6 +45,8 @@ const sliceMs = 50;
 const defaultCalmLimitMs = 60_000;
 /** A client that is asked to stop must stop within this time. */
 const endLimitMs = 60_000;
+/** After the clients have stopped, their tickets must be gone within this time. It lets leases expire. */
+const availableLimitMs = 30_000;
 /** The remaining work must finish within this time, even if clock jumps have postponed it. */
 const finishLimitMs = 200_000;
 
@@ -74,6 +78,7 @@ class Run {
   readonly #isTrustJudged: boolean;
   readonly #isAwake: boolean;
   #lastMoment = 0;
+  #nextElection: Timer | undefined;
   /** The scheduled actions, unsorted. */
   #agenda: { readonly at: number; readonly act: () => void }[] = [];
 
@@ -104,6 +109,7 @@ class Run {
     world.allowKeys('app/');
     world.allowKeys(`${namespace}/delay/`); // a lost holder's marker stays until the next holder
     world.allowKeys(`${namespace}/shards/`); // shard plans outlive their authors
+    for (const start of workload.leavesKeys ?? []) world.allowKeys(start);
   }
 
   async play(): Promise<Outcome> {
@@ -154,12 +160,13 @@ class Run {
   async #calm(): Promise<void> {
     const world = this.#world;
     const { lasting = [], quietMs = 0 } = this.#plan;
-    world.mend();
+    this.#mend();
     for (const { act } of this.#agenda.splice(0)) act(); // this also replaces crashed clients
-    world.mend();
+    this.#mend();
     for (const fault of lasting) strike(fault, this.#scene);
     this.#agenda = [];
     this.#note('healed', {});
+    this.#keepElecting();
     const end = world.now() + quietMs;
     do await this.#makeHeadway();
     while (world.now() < end && this.#violations.length === 0);
@@ -182,11 +189,13 @@ class Run {
 
   async #end(): Promise<void> {
     const world = this.#world;
-    world.mend();
+    this.#mend();
     this.#stopping.abort(new Error('the run ends'));
     await world.run(Promise.all(this.#seats.map(({ ended }) => ended)), { limitMs: endLimitMs });
     await this.#allArrives();
+    await this.#locksBecomeAvailable();
     await world.run(this.#seat(0).finish(), { limitMs: finishLimitMs });
+    this.#nextElection?.cancel();
     const closed = Promise.all(this.#seats.map((client) => client.close()));
     await world.run(closed, { limitMs: endLimitMs });
     await this.#leasesEnd();
@@ -200,6 +209,43 @@ class Run {
       peer.transport.routes.some(({ isIdle: isQuiet }) => !isQuiet);
     const limit = world.now() + endLimitMs;
     while (this.#all.some(isUnderWay) && world.now() < limit) await world.advance(sliceMs);
+  }
+
+  /**
+   * Checks that every lock becomes available while the clients are still open. Closing them would end their
+   * sessions, and so hide a ticket that they have forgotten.
+   */
+  async #locksBecomeAvailable(): Promise<void> {
+    const world = this.#world;
+    const limit = world.now() + availableLimitMs;
+    while (abandonedTickets(world, namespace).length > 0 && world.now() < limit)
+      await world.advance(5 * sliceMs);
+    for (const key of abandonedTickets(world, namespace))
+      this.#report('available', `${key} still exists ${availableLimitMs} ms after all calls have returned`);
+  }
+
+  /** Clears the faults, but not the permission that the clients never have. */
+  #mend(): void {
+    this.#world.mend();
+    for (const client of this.#seats) this.#restrict(client);
+  }
+
+  #restrict({ peer }: SimulatedClient): void {
+    if (this.#workload.deniable) this.#world.deny(peer, `${forbiddenPath}/`);
+  }
+
+  #keepElecting(): void {
+    const { electionEveryMs } = this.#plan;
+    if (electionEveryMs === undefined) return;
+    const { runtime } = this.#world.peer({ name: 'etcd' });
+    const electLater = (): void => {
+      this.#nextElection = runtime.setTimer(electionEveryMs, () => {
+        this.#note('leaderChange', {});
+        this.#world.leaderChange();
+        electLater();
+      });
+    };
+    electLater();
   }
 
   /** Waits for the leases to expire, which deletes the keys that clients could not release. */
@@ -229,6 +275,7 @@ class Run {
       write: (entry) => this.#entries.push(entry),
       report: (rule, what) => this.#report(rule, what),
     });
+    this.#restrict(client);
     this.#seats[seat] = client;
     this.#all.push(client);
   }

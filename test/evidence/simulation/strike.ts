@@ -2,7 +2,7 @@ import { put } from '../../../src/index.js';
 import type { Method } from '../../../src/store/transport.js';
 import type { Peer, World } from '../../../src/testing/index.js';
 import type { Facts } from '../history/record.js';
-import type { Fault, Sudden } from './faults.js';
+import type { Fault, Rejection, Sudden } from './faults.js';
 
 /** The run into which faults are injected. */
 export interface Scene {
@@ -69,6 +69,9 @@ export function strike(fault: Fault, scene: Scene): void {
     case 'delayRequest':
     case 'delayReply':
       return befall(fault, peer, world);
+    case 'deny':
+    case 'rotatePassword':
+      return rejectAfterLoss(fault, peer, scene);
   }
 }
 
@@ -149,6 +152,38 @@ function befall({ method, nth, isSilent, lateMs, ...fault }: Mishap, peer: Peer,
     const late = { ...aim, method: method satisfies Method, ms: lateMs };
     if (fault.do === 'repeat') world.repeatRequest(peer, late);
     else world.delayRequest(peer, late);
+  }
+}
+
+function rejectAfterLoss(fault: Rejection, peer: Peer, scene: Scene): void {
+  const { world, later } = scene;
+  const { afterLossAt, isSilent } = fault;
+  if (afterLossAt === undefined) return reject(fault, peer, scene);
+  const holdBackError = (): true => {
+    // Otherwise the client would retry before the next time step.
+    world.partition(peer, { blocks: 'replies' });
+    later(0, () => {
+      scene.tell('rejected after a loss', { client: peer.name, probe: afterLossAt });
+      reject(fault, peer, scene);
+      world.heal(peer);
+    });
+    return true;
+  };
+  const arm = (): void => {
+    trap.cancel();
+    world.dropReply(peer, { method: 'txn', isSilent, where: holdBackError });
+  };
+  const trap = world.onProbe(afterLossAt, arm, { client: peer });
+  later(Infinity, () => trap.cancel());
+}
+
+function reject(fault: Rejection, peer: Peer, { world, later }: Scene): void {
+  if (fault.do === 'deny') {
+    world.deny(peer, fault.prefix);
+    later(fault.forMs, () => world.allow(peer, fault.prefix));
+  } else {
+    world.rotatePassword(peer);
+    later(fault.forMs, () => world.updatePassword(peer));
   }
 }
 

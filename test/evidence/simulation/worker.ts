@@ -12,7 +12,7 @@ export interface Job {
   readonly step: number;
   /** The minimum CPU time to use. */
   readonly seconds: number;
-  /** The minimum number of micro runs per workload. */
+  /** The minimum number of micro runs per workload. See `needsMore`. */
   readonly atLeast: number;
   /** The wall-clock limit, which overrides both minimums. */
   readonly maxSeconds: number;
@@ -43,14 +43,9 @@ async function work({ workloads, first, step, seconds, atLeast, maxSeconds }: Jo
   Error.stackTraceLimit = 3; // capturing stacks costs a tenth of the time
   forbidRealTimeAndChance();
   const batches = workloads.map((name) => new Batch(workloadNamed(name)));
-  const isEnough = (): boolean =>
-    used() >= seconds &&
-    batches.every(
-      ({ failure, tally, workload: { weight = 1 } }) =>
-        failure !== undefined || tally.micro * weight >= atLeast,
-    );
-  for (let seed = first; !isEnough() && now() < end; seed += slice * step) {
-    for (const batch of batches) {
+  const unfinished = (): Batch[] => batches.filter((batch) => used() < seconds || needsMore(batch, atLeast));
+  for (let seed = first; unfinished().length > 0 && now() < end; seed += slice * step) {
+    for (const batch of unfinished()) {
       const { weight = 1 } = batch.workload;
       for (let i = 0; i < slice / weight && now() < end; i++) await batch.play(seed + i * step, 'micro');
       if (now() < end) await batch.play(seed, 'full');
@@ -62,4 +57,11 @@ async function work({ workloads, first, step, seconds, atLeast, maxSeconds }: Jo
   }
   process.removeAllListeners('disconnect');
   process.disconnect();
+}
+
+/** Returns whether a batch needs more seeds. It runs up to three times the minimum to reach its rare states. */
+function needsMore({ failure, tally, sometimes, workload }: Batch, atLeast: number): boolean {
+  const { weight = 1, sometimes: states = [] } = workload;
+  const hasReachedAll = states.every((state) => sometimes.counts.has(state));
+  return failure === undefined && tally.micro * weight < (hasReachedAll ? atLeast : 3 * atLeast);
 }

@@ -1,6 +1,7 @@
 import { barrier } from '../workload/barrier.js';
 import { leadCallbacks, runCallbacks } from '../workload/callbacks.js';
 import { config } from '../workload/config.js';
+import { deniedMutex, deniedRwLock } from '../workload/denied.js';
 import { doubleBarrier } from '../workload/double-barrier.js';
 import { election } from '../workload/election.js';
 import { flowQueue } from '../workload/flow-queue.js';
@@ -21,6 +22,7 @@ import { semaphore } from '../workload/semaphore.js';
 import { shards } from '../workload/shards.js';
 import { succession } from '../workload/succession.js';
 import { threadedMutex } from '../workload/threaded-mutex.js';
+import { tryLock } from '../workload/try-lock.js';
 import type { Workload } from '../workload/workload.js';
 
 /** All simulated workloads. */
@@ -49,6 +51,9 @@ export const workloads: readonly Workload[] = [
   runCallbacks,
   recipeQueues,
   mixedQueue,
+  deniedMutex,
+  deniedRwLock,
+  tryLock,
 ];
 
 /** @throws RangeError if no workload has this name */

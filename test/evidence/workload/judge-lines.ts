@@ -12,7 +12,7 @@ import type { LockKind } from '../history/lock-kinds.js';
 import { type Entry, notesOf, type Operation, operationsOf, type Violation } from '../history/record.js';
 import { withOwnNames } from '../history/own-names.js';
 import { Witness } from '../history/witness.js';
-import { healedAt, stallsOf } from './struck.js';
+import { healedAt, isStruck, stallsOf } from './struck.js';
 import type { Evidence } from './workload.js';
 
 /** One lock or election of a workload. */
@@ -55,6 +55,7 @@ export function caseOf(recorded: Evidence): Case {
  */
 export function judgeLines(read: Case, lines: readonly JudgedLine[]): Violation[] {
   const { entries, changes, lives, operations, namespace, ttlMs } = read;
+  const mayBeRejected = isStruck(entries, 'deny', 'rotatePassword');
   return [
     ...lines.flatMap((line) => judgeLine(read, line)),
     ...judgeWitness(operations),
@@ -65,7 +66,7 @@ export function judgeLines(read: Case, lines: readonly JudgedLine[]): Violation[
       mayStay: (key) => isPersistentKey(key) || key.startsWith(`${namespace}/delay/`),
     }),
     ...judgeLosses(entries, lives, lossBounds(read)),
-    ...judgeErrors(operations),
+    ...judgeErrors(operations.filter(({ error }) => error !== 'AUTH' || !mayBeRejected)),
     ...judgeReasons(operations, lives, {
       sessions: `${namespace}/session/`,
       ttlMs,

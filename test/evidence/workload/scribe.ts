@@ -68,8 +68,11 @@ export class Scribe implements Pick<Desk, 'name' | 'call' | 'note' | 'claim'> {
   }
 }
 
-/** After these errors, the call may have taken effect, or may do so at any later time. */
-const unknown: ReadonlySet<string> = new Set(['OUTCOME_UNKNOWN', 'SESSION_LOST', 'CLOSED']);
+/**
+ * After these errors, the call may have taken effect, or may do so at any later time. A release that etcd
+ * rejects with `AUTH` is retried in the background.
+ */
+const unknown: ReadonlySet<string> = new Set(['OUTCOME_UNKNOWN', 'SESSION_LOST', 'CLOSED', 'AUTH']);
 
 /** Returns the outcome of a call that failed with this error. */
 function outcomeOf(error: unknown): Return['outcome'] {

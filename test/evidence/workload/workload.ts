@@ -49,6 +49,9 @@ export interface Desk {
  */
 export const nemesis = 'nemesis';
 
+/** The path that the clients of a workload with `deniable` have no permission for. */
+export const forbiddenPath = '/forbidden';
+
 /** Everything that a run recorded. */
 export interface Evidence {
   /** Sorted by time. */
@@ -102,6 +105,25 @@ export interface Workload {
    * @default no latency, except from a fault
    */
   readonly latencyMs?: number;
+  /**
+   * If set, simulated faults include rotated passwords, and denials of these key prefixes. The clients also
+   * never have permission for `forbiddenPath`.
+   *
+   * @default etcd rejects no client
+   */
+  readonly deniable?: readonly string[];
+  /**
+   * Whether etcd keeps electing leaders in some simulated runs, until `finish` has returned.
+   *
+   * @default false
+   */
+  readonly outlastsElections?: boolean;
+  /**
+   * The prefixes of keys that a simulated run may leave behind, in addition to persistent keys.
+   *
+   * @default none
+   */
+  readonly leavesKeys?: readonly string[];
   /**
    * The number of ordinary micro runs that one micro run of this workload counts as, because it does more.
    *

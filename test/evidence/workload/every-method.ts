@@ -1,0 +1,63 @@
+import { isConclaveError } from '../../../src/index.js';
+import { DocumentedErrors } from '../history/documented-errors.js';
+import { operationsOf } from '../history/record.js';
+import { type Call, methodUses } from './method-uses.js';
+import type { Desk, Workload } from './workload.js';
+
+/** The classes whose asynchronous methods must all be called. */
+const classes = [
+  ...['Conclave', 'Primitives', 'Hold', 'Lock', 'Mutex', 'MultiLock', 'RwLock', 'ReadHold', 'WriteHold'],
+  ...['Semaphore', 'Election', 'Leadership', 'Gate', 'DoubleBarrier', 'BarrierEntry', 'CyclicBarrier'],
+  ...['CountDownLatch', 'Group', 'Membership', 'Shards', 'LiveValue', 'LiveSettings', 'Counter', 'Ids'],
+  ...['RateLimiter', 'Queue', 'Delivery', 'DeadLetters', 'RecipeQueue', 'RecipePriorityQueue'],
+];
+
+let documented: DocumentedErrors | undefined;
+const docs = (): DocumentedErrors => (documented ??= DocumentedErrors.read());
+
+/** Calls every public method of every primitive, and checks its errors against its doc comment. */
+export const everyMethod: Workload = {
+  name: 'every-method',
+  weight: 2,
+  leavesKeys: ['conclave/queue/q/active/'], // no worker is left to reclaim the job of a lost one
+  deniable: ['conclave/session/', 'conclave/did/', 'conclave/'],
+
+  async turn(desk) {
+    const use = methodUses[Math.floor(desk.random.between(0, methodUses.length))];
+    await use?.(callsOf(desk), desk);
+  },
+
+  get sometimes() {
+    return classes.flatMap((each) => docs().methodsOf(each));
+  },
+  reached: ({ entries }) => operationsOf(entries).map(({ call }) => call),
+
+  judge: ({ entries }) => docs().judge(operationsOf(entries)),
+};
+
+function callsOf(desk: Desk): Call {
+  return async (target, name, ...args) => {
+    const owner = target.constructor.name;
+    const method = docs().resolve(owner, name) ?? `${owner}.${name}`;
+    const hasSignal = args.some((arg) => typeof arg === 'object' && arg !== null && 'signal' in arg);
+    const work = (): Promise<unknown> => settle(Reflect.apply(target[name] as () => unknown, target, args));
+    try {
+      return (await desk.call(method, owner, { hasSignal }, work)) as never;
+    } catch (error) {
+      if (!isConclaveError(error) && !isAbortReason(error)) throw error;
+      return undefined;
+    }
+  };
+}
+
+function isAbortReason(error: unknown): boolean {
+  return error instanceof Error && error.name === 'Error';
+}
+
+/** Awaits a promise, or the first few items of an iterator. */
+async function settle(result: unknown): Promise<unknown> {
+  if (typeof result !== 'object' || result === null || !(Symbol.asyncIterator in result)) return result;
+  const items: unknown[] = [];
+  for await (const item of result as AsyncIterable<unknown>) if (items.push(item) === 3) break;
+  return items;
+}
