@@ -101,13 +101,13 @@ function costs({ cpuMs, serverCpuMs, commits, requests }) {
 }
 
 /** @returns {string} an empty string if there are no rows */
-function table([heading, ...rows]) {
+export function table([heading, ...rows]) {
   if (rows.length === 0) return '';
   const line = (cells) => `| ${cells.join(' | ')} |`;
   return [line(heading), line(heading.map(() => '---')), ...rows.map(line)].join('\n');
 }
 
-function machine(versions) {
+export function machine(versions) {
   const programs = [`Node ${process.version}`, ...versions];
   return `${cpus().length} cores (${cpus()[0].model}), Linux ${release()}, ${programs.join(', ')}`;
 }

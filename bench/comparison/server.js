@@ -125,6 +125,11 @@ export class Server {
     return [...metrics.matchAll(pattern)].reduce((sum, [, value]) => sum + Number(value), 0);
   }
 
+  /** @param {NodeJS.Signals} name */
+  signal(name) {
+    process.kill(this.#pid, name);
+  }
+
   async stop() {
     this.#shell.stdin.end();
     await once(this.#shell, 'exit');

@@ -248,8 +248,11 @@ export class Store {
   }
 
   #sendTxn(op: TxnOp, options: CallOptions): Promise<Answer<TxnResult>> {
-    const request = requestOf('txn', op, (endpoint, unary) => this.txnLimit.send(endpoint, op, unary));
-    return this.#caller.make(request, options);
+    return this.#caller.make(this.#txnRequest(op), options);
+  }
+
+  #txnRequest(op: TxnOp): Request<Answer<TxnResult>> {
+    return requestOf('txn', op, (endpoint, unary) => this.txnLimit.send(endpoint, op, unary));
   }
 
   /**
@@ -283,12 +286,8 @@ export class Store {
     parts: TxnParts<Then, Else>,
     options: CallOptions = {},
   ): Promise<Answer<TxnResult<Then, Else>>> {
-    const op = txn(parts);
-    const request = requestOf('txn', op, (endpoint, unaryOptions) =>
-      this.#transport.unary(endpoint, 'txn', op, unaryOptions),
-    );
-    const response = await this.#caller.make({ ...request, isRecoverable: true }, options);
-    return response as Answer<TxnResult<Then, Else>>;
+    const request = { ...this.#txnRequest(txn(parts)), isRecoverable: true };
+    return (await this.#caller.make(request, options)) as Answer<TxnResult<Then, Else>>;
   }
 
   /**

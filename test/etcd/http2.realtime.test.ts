@@ -219,6 +219,20 @@ describe('a connection', () => {
     await vi.waitFor(() => expect(sessions[0]!.destroyed).toBe(true), patience);
   });
 
+  it('is not reused after the connection to another endpoint was reset for its silence', async () => {
+    serve = (stream) => reply(stream);
+    const port = (server.address() as AddressInfo).port;
+    const [endpoint, other] = [`http://127.0.0.1:${port}`, 'http://127.0.0.1:1']; // the other one is never dialed
+    await using etcd = new Client(endpoint, { endpoints: [endpoint, other] });
+    await etcd.call('get', get('k'));
+
+    etcd.transport.reset(other);
+
+    await etcd.call('get', get('k'));
+    expect(sessions).toHaveLength(2);
+    await vi.waitFor(() => expect(sessions[0]!.destroyed).toBe(true), patience);
+  });
+
   it('reports a request as never sent if the server refuses its stream #etcd-4', async () => {
     serve = (stream) => stream.close(constants.NGHTTP2_REFUSED_STREAM);
     await using etcd = client();

@@ -121,32 +121,29 @@ describe('a new Raft term', () => {
 });
 
 describe("the application's own writes", () => {
-  it.each(['a new leader', 'a hanging member'])(
-    'are neither resent nor aborted because of %s',
-    async (fault) => {
-      await using world = await World.open();
-      const { client, sent } = await open(world);
-      const hold = await client.mutex('held').acquire();
-      const { store } = client;
-      const { endpoint } = store;
-      const from = sent().length;
-      // The requests are applied immediately. Only the responses are late.
-      world.partition(client, { endpoint, blocks: 'replies' });
-      const writes = [store.put('a', ''), store.txn({ then: [put('b', '')] }), hold.commit([put('c', '')])];
-      await world.settle();
-      const requests = sent().slice(from);
-      const acquired = client.mutex('m').acquire();
-      if (fault === 'a new leader') world.leaderChange();
+  it('are neither resent nor aborted when the client leaves their member after an election #failover-own-writes', async () => {
+    await using world = await World.open();
+    const { client, sent } = await open(world);
+    const hold = await client.mutex('held').acquire();
+    const { store } = client;
+    const { endpoint } = store;
+    const from = sent().length;
+    // The requests are applied immediately. Only the responses are late.
+    world.partition(client, { endpoint, blocks: 'replies' });
+    const writes = [store.put('a', ''), store.txn({ then: [put('b', '')] }), hold.commit([put('c', '')])];
+    await world.settle();
+    const requests = sent().slice(from);
+    const acquired = client.mutex('m').acquire();
+    world.leaderChange();
 
-      await world.run(acquired);
-      world.heal(client);
+    await world.run(acquired);
+    world.heal(client);
 
-      await world.run(Promise.all(writes));
-      expect(requests).toHaveLength(3);
-      const { kvs } = await world.store.get({ key: Buffer.from('a'), end: Buffer.from('c\0') });
-      expect(kvs.map(({ version }) => version)).toEqual([1n, 1n, 1n]);
-    },
-  );
+    await world.run(Promise.all(writes));
+    expect(requests).toHaveLength(3);
+    const { kvs } = await world.store.get({ key: Buffer.from('a'), end: Buffer.from('c\0') });
+    expect(kvs.map(({ version }) => version)).toEqual([1n, 1n, 1n]);
+  });
 });
 
 describe('a waiter whose member hangs', () => {

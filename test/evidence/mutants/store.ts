@@ -135,6 +135,20 @@ export const storeMutants: readonly Mutant[] = [
     test: 'store-6',
   },
   {
+    name: "failover: the application's own writes are abandoned too",
+    file: 'src/store/request/caller.ts',
+    find: 'isRepeatable || request.isRecoverable === true',
+    replace: 'true',
+    test: 'failover-own-writes',
+  },
+  {
+    name: 'failover: an abandoned write is reported as never sent',
+    file: 'src/store/request/caller.ts',
+    find: 'whyAbandoned, { neverSent: error.neverSent,',
+    replace: 'whyAbandoned, { neverSent: true,',
+    test: 'failover-unknown',
+  },
+  {
     name: 'atomically: a commit with an unknown outcome is treated as not applied',
     file: 'src/store/atomically/commit.ts',
     find: 'isFenced || isDefinitelyNotApplied(change, reads)',
@@ -629,8 +643,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'an idle watch stream is probed only with progress requests',
     file: 'src/store/watch/watch-link.ts',
-    find: 'if (this.#pendingProbe && !wasPaused) this.#probeWithWatch();',
-    replace: 'if (this.#pendingProbe && !wasPaused) {}',
+    find: 'const probe = this.#options.nextProbe();\n    if (!probe) return;',
+    replace: 'const probe = this.#options.nextProbe();\n    if (!probe || probe.watchId > 0n) return;',
     test: 'store-64',
   },
   {

@@ -1,0 +1,17 @@
+import { expect, it } from 'vitest';
+import { memberProbe } from '../../src/store/request/proof.js';
+import { Secured } from '../project/security/fixture.js';
+
+it.each(['installed', '3.6'] as const)(
+  'etcd (%s) reports its Raft term in the member probe of a user whose role covers only a prefix',
+  async (version) => {
+    await using etcd = await Secured.start({ version });
+    await etcd.user('app', { readwrite: ['app/'] });
+    const { store } = await etcd.as('app');
+    const written = await store.put('app/k', '');
+
+    const { header } = await store.txn(memberProbe);
+
+    expect(header.raftTerm).toBe(written.header.raftTerm);
+  },
+);
