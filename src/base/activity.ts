@@ -13,6 +13,8 @@ export interface LockFacts {
 export interface QueueFacts {
   readonly namespace: string;
   readonly queue: string;
+  /** The etcd endpoint in use when the activity started. */
+  readonly endpoint: string;
 }
 
 /** The part of an activity that lets an application callback run inside it. */
@@ -37,6 +39,8 @@ export interface Activities {
    * job.
    */
   enqueue: QueueFacts & { readonly ids: readonly string[]; readonly trace: Record<string, string> };
+  /** Spans a call of `receive`. `hold` is set at the end, to the `hold` of the resulting `delivery`, if any. */
+  receive: QueueFacts & { hold: object | undefined };
   /** Spans from when the application receives a job until the job is settled or lost. */
   delivery: QueueFacts &
     Scope & {
@@ -71,6 +75,7 @@ const starts: Readonly<Record<keyof Activities, Channel>> = {
   wait: channel('conclave:activity:wait'),
   hold: channel('conclave:activity:hold'),
   enqueue: channel('conclave:activity:enqueue'),
+  receive: channel('conclave:activity:receive'),
   delivery: channel('conclave:activity:delivery'),
   settle: channel('conclave:activity:settle'),
 };

@@ -12,8 +12,8 @@ export interface InstrumentOptions {
   /** The provider of the meter. @default the global provider, even if it is registered later */
   readonly meterProvider?: MeterProvider | undefined;
   /**
-   * The maximum number of distinct queue names in metric labels and span names. Further queues are reported
-   * as `_OTHER`.
+   * The maximum number of distinct queue names in metric labels and span names. Further queues have the
+   * label `_OTHER`, and their span names omit the queue.
    *
    * @default 100
    */

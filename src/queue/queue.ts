@@ -47,6 +47,7 @@ import { Search } from './model/search.js';
 import type { QueueContext } from './model/context.js';
 import { waitFor } from './read/wait-for.js';
 import { Maintenance } from './maintenance/maintenance.js';
+import { reportReceiving } from './worker/tracing.js';
 import { type Receive, work, type WorkOptions } from './worker/work.js';
 
 /** A job passed to `enqueueAll`. */
@@ -201,6 +202,10 @@ export class Queue<T = unknown> {
    * @throws AuthError
    */
   async receive(options: WaitOptions = {}): Promise<Delivery<OutputOf<T>>> {
+    return reportReceiving(this.#context, () => this.#receiveShared(options));
+  }
+
+  #receiveShared(options: WaitOptions): Promise<Delivery<OutputOf<T>>> {
     const { schema, ...settings } = this.#options;
     return receivers(this.#connection).use(
       JSON.stringify([this.#context.layout.prefix, settings]),

@@ -54,5 +54,5 @@ it('uses up to maxQueues queue names in metric labels, and all names in span att
     { labels: { [label]: 'a' }, count: 2 },
     { labels: { [label]: '_OTHER' }, count: 2 },
   ]);
-  expect(seen.spans('enqueue _OTHER').map(({ attributes }) => attributes[label])).toEqual(['b', 'c']);
+  expect(seen.spans('enqueue').map(({ attributes }) => attributes[label])).toEqual(['b', 'c']);
 });

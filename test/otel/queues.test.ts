@@ -1,7 +1,7 @@
 import { context, propagation, SpanKind } from '@opentelemetry/api';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { type Delivery, FailJob, toText } from '../../src/index.js';
+import { type Delivery, FailJob, type Queue, toText } from '../../src/index.js';
 import { contextOf } from '../../src/otel/index.js';
 import { relayOutbox } from '../../src/outbox/index.js';
 import { inSpan, Observed } from './observed.js';
@@ -112,8 +112,60 @@ it('the trace continues through receive and next jobs, and records a next job th
   await expect(bill.ack(1, { next: bills.nextJob(3) })).rejects.toMatchObject({ code: 'CONFLICT' });
   expect(seen.traces()).toEqual([
     'enqueue mails(process mails(ack mails, enqueue bills(process bills(release bills))))',
+    'receive mails',
+    'receive bills',
     'enqueue bills!ConflictError',
   ]);
+});
+
+it("a receive span is a child of its caller, links to the job's producer, and fails only on an error", async () => {
+  await using seen = await Observed.open();
+  await seen.queue.enqueue(1, { id: 'x' });
+  await inSpan('poll', async () => {
+    await (await seen.queue.receive()).ack();
+    await expect(seen.world.run(seen.queue.receive({ timeoutMs: 100 }))).rejects.toThrow();
+    await expect(seen.queue.receive({ signal: AbortSignal.abort(new Bounced()) })).rejects.toThrow();
+  });
+  expect(seen.traces()).toContain('poll(receive mails, receive mails, receive mails!Bounced)');
+  const { traceId, spanId } = seen.spans('enqueue mails')[0]!.spanContext();
+  expect(seen.spans('receive mails')).toMatchObject([
+    {
+      kind: SpanKind.CLIENT,
+      attributes: { 'messaging.operation.type': 'receive', 'messaging.message.id': 'x' },
+      links: [{ context: { traceId, spanId } }],
+    },
+    { links: [] },
+    { links: [] },
+  ]);
+  expect(await seen.points('messaging.client.consumed.messages')).toMatchObject([{ count: 1 }]);
+});
+
+it.each<[string, (job: Delivery, queue: Queue, value: number) => Promise<unknown>]>([
+  ['with its acknowledgment', (job, queue, value) => job.ack(undefined, { next: queue.nextJob(value) })],
+  ['in its handler', (_, queue, value) => queue.enqueue(value)],
+])('if each job enqueues the next %s, a linked trace starts after every ten jobs', async (_, enqueueNext) => {
+  await using seen = await Observed.open();
+  await seen.queue.enqueue(1);
+  await seen.work((job) => job.value === 25 || enqueueNext(job, seen.queue, Number(job.value) + 1));
+  const jobsPerTrace = seen.traces().map((trace) => trace.split('process').length - 1);
+  expect(jobsPerTrace).toEqual([10, 10, 5]);
+  for (const { links } of seen.spans('process mails')) expect(links).toHaveLength(1);
+});
+
+it.each([
+  ['https://etcd-0.etcd:2379', { 'server.address': 'etcd-0.etcd', 'server.port': 2379 }],
+  ['http://[fd00::1]:80', { 'server.address': 'fd00::1', 'server.port': 80 }],
+  ['unix:///run/etcd.sock', { 'server.address': '/run/etcd.sock' }],
+  ['memory:a:1', {}],
+])('the spans of a queue at %s have the attributes %j', async (endpoint, expected) => {
+  await using seen = await Observed.open();
+  vi.spyOn(seen.client.store, 'endpoint', 'get').mockReturnValue(endpoint);
+  await seen.queue.enqueue(1);
+  await (await seen.queue.receive()).ack();
+  const servers = seen
+    .spans()
+    .map(({ attributes }) => Object.entries(attributes).filter(([key]) => key.startsWith('server.')));
+  expect(servers).toEqual(Array.from({ length: 4 }, () => Object.entries(expected)));
 });
 
 it('a job continues the trace that replaced it, not a trace that changed it or enqueued a duplicate', async () => {

@@ -11,6 +11,7 @@ export function beginSending(
   return Activity.start('enqueue', connection.runtime, () => ({
     namespace: connection.namespace,
     queue: layout.name,
+    endpoint: connection.store.endpoint,
     ids: jobs.map(({ id }) => id),
     trace: {},
   }));

@@ -1,5 +1,5 @@
-import { type Activities, Activity, within } from '../../base/activity.js';
-import { HoldLostError } from '../../base/errors.js';
+import { type Activities, Activity, type QueueFacts, within } from '../../base/activity.js';
+import { HoldLostError, isConclaveError } from '../../base/errors.js';
 import { attemptOf } from '../model/records.js';
 import type { Disposition } from './disposition.js';
 import type { OwnedJob } from './settle.js';
@@ -10,11 +10,28 @@ export type Processing = Activity<Activities['delivery']>;
 /** The disposition of a job, and the error of its attempt if that failed. */
 export type Verdict = Disposition & { readonly failure?: { readonly error: unknown } };
 
+/** Runs and reports a call of `receive`. A timeout is not a failure: it means that the queue had no job. */
+export function reportReceiving<T extends object>(
+  context: QueueContext,
+  receive: () => Promise<T>,
+): Promise<T> {
+  const facts = (): Activities['receive'] => ({ ...factsOf(context), hold: undefined });
+  const receiving = Activity.start('receive', context.connection.runtime, facts);
+  const received = receive();
+  receiving?.endWith(
+    received.catch((error: unknown) => {
+      if (isConclaveError(error, 'WAIT_TIMEOUT')) return undefined;
+      throw error;
+    }),
+    (delivery) => (receiving.facts.hold = delivery),
+  );
+  return received;
+}
+
 export function beginProcessing(context: QueueContext, job: OwnedJob, hold?: object): Processing | undefined {
   const { id, record, body } = job;
   return Activity.start('delivery', context.connection.runtime, () => ({
-    namespace: context.connection.namespace,
-    queue: context.layout.name,
+    ...factsOf(context),
     hold,
     id,
     attempt: attemptOf(record),
@@ -36,13 +53,24 @@ export function reportSettling(
   if (processing.hasEnded) return;
   if (verdict.failure) processing.fail(verdict.failure.error);
   const { namespace, queue, id } = processing.facts;
-  const facts = (): Activities['settle'] => ({ namespace, queue, id, how: howOf(verdict) });
-  const settling = within(processing, () => Activity.start('settle', ticket.session.options.runtime, facts));
+  const { options, store } = ticket.session;
+  const facts = (): Activities['settle'] => ({
+    namespace,
+    queue,
+    endpoint: store.endpoint,
+    id,
+    how: howOf(verdict),
+  });
+  const settling = within(processing, () => Activity.start('settle', options.runtime, facts));
   settling?.endWith(settled, (wasHeld) => {
     if (wasHeld) return;
     const claim = { key: ticket.key, fencingToken: ticket.createRevision };
     settling.fail(new HoldLostError(`${ticket.title} was not settled because its claim was lost`, claim));
   });
+}
+
+function factsOf({ connection, layout }: QueueContext): QueueFacts {
+  return { namespace: connection.namespace, queue: layout.name, endpoint: connection.store.endpoint };
 }
 
 function howOf({ kind, failure }: Verdict): Activities['settle']['how'] {
