@@ -24,7 +24,7 @@ export function staggeredRace<Candidate, Result>(
     signal.throwIfAborted();
     const waiting = [...candidates];
     const started: AbortController[] = [];
-    const errors: Error[] = [];
+    const errors: unknown[] = [];
     let timer: Timer | undefined;
 
     const stopAllExcept = (winner?: AbortController): void => {
@@ -46,10 +46,10 @@ export function staggeredRace<Candidate, Result>(
           stopAllExcept(controller);
           resolve(result);
         },
-        (error: Error) => {
+        (error: unknown) => {
           errors.push(error);
           if (errors.length < candidates.length) startNext();
-          else reject(errors.length === 1 ? error : new AggregateError(errors));
+          else reject(errors.length === 1 ? (error as Error) : new AggregateError(errors));
         },
       );
     };

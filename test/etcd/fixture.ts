@@ -121,7 +121,7 @@ export function failLookups(): void {
   onTestFinished(() => spy.mockRestore());
 }
 
-/** Makes every name resolve to these addresses for the rest of the test, without using the system resolver. */
+/** Makes every name resolve to these addresses for the rest of the test, without the system resolver. */
 export function resolveTo(addresses: readonly string[]): void {
   const found = (): object[] => addresses.map((address) => ({ address, family: isIP(address) }));
   const lookup = (_host: string, _options: unknown, done: (error: null, all: object[]) => void): void =>
