@@ -305,8 +305,8 @@ export class Hold implements AsyncDisposable {
   /**
    * Makes `next` the latest hold.
    *
-   * @returns the source of its `releaseRequested`. A request that this hold has already received does not apply
-   *   to a new ticket.
+   * @returns the source of its `releaseRequested`. A request that this hold has already received does not
+   *   apply to a new ticket.
    */
   #passOnTo(next: Hold): Cancellation {
     next.#body = this.#body;

@@ -28,8 +28,8 @@ export interface ConditionalTake extends TakeOptions {
  * Creates a ticket at the back of every wait queue, and reads the wait queues in the same transaction.
  *
  * If the response is lost, the outcome is determined before anything else happens. If the call throws, either
- * the session has ended, or no duplicate request can create a ticket later and none remains. If etcd denies the
- * read that would show the outcome, the call throws, and the ticket is removed once etcd allows that.
+ * the session has ended, or no duplicate request can create a ticket later and none remains. If etcd denies
+ * the read that would show the outcome, the call throws, and the ticket is removed once etcd allows that.
  *
  * @throws SessionLostError; UnavailableError if etcd is unreachable; ConflictError if a wait queue rejects
  *   the ticket; the signal's reason

@@ -154,8 +154,9 @@ export class Epoch {
   }
 
   /**
-   * Serves a batch that etcd rejected. If etcd rejects even a fence without reads, no outcome can be resolved,
-   * and every caller has to wait. After that fence, a rejection concerns only the caller whose reads caused it.
+   * Serves a batch that etcd rejected. If etcd rejects even a fence without reads, no outcome can be
+   * resolved, and every caller has to wait. After that fence, a rejection concerns only the caller whose
+   * reads caused it.
    */
   async #serveSeparately(batch: readonly PendingRead[]): Promise<void> {
     await this.#bump([], isOpen);

@@ -464,10 +464,10 @@ export class Session {
   }
 
   /**
-   * Revokes the lease of a lost session. The lease may outlive the session even if the session key is gone, and
-   * every etcd election restarts it, so this retries until etcd responds or the client is closed. It first waits
-   * until the lease would have expired anyway, because code running under the session needs the safety margin
-   * (see `Deadline`) to stop. Never rejects.
+   * Revokes the lease of a lost session. The lease may outlive the session even if the session key is gone,
+   * and every etcd election restarts it, so this retries until etcd responds or the client is closed. It
+   * first waits until the lease would have expired anyway, because code running under the session needs the
+   * safety margin (see `Deadline`) to stop. Never rejects.
    *
    * @param lostAt when the safety margin starts
    */

@@ -72,9 +72,12 @@ describe('a ticket creation without a response', () => {
     await world.advance(60_000);
     expect(await ticketsOf(world, 'm')).toHaveLength(1);
     restore();
+    await (await world.client()).requestRelease('mutex', 'm', { reason: 'stuck' });
     await world.advance(5_000);
 
     expect(await ticketsOf(world, 'm')).toEqual([]);
+    const { kvs } = await world.store.get(prefix('conclave/session/'));
+    expect(kvs.filter(({ key }) => Buffer.from(key).includes('/ask/'))).toEqual([]);
   });
 
   it('cannot take effect after the call has failed #abandon-after-fence', async () => {

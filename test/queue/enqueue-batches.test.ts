@@ -1,7 +1,9 @@
 import { describe, expect, it, vi } from 'vitest';
 import { type Conclave, type EnqueueOptions, type NewJob, prefix } from '../../src/index.js';
 import { Queue } from '../../src/queue/queue.js';
-import { World } from '../../src/testing/index.js';
+import { Footprint } from '../../src/store/request/footprint.js';
+import { TransportError } from '../../src/store/transport.js';
+import { type RequestTo, World } from '../../src/testing/index.js';
 import { takeAll } from './pair.js';
 import { isEnqueue } from './requests.js';
 
@@ -173,4 +175,24 @@ describe('a producer that has conflicted with another', () => {
     const { jobs: ready } = await queue.jobs();
     expect(ready.map(({ value }) => value)).toEqual([0, 1, 2, 3, 4]);
   });
+});
+
+it('a job that etcd rejects does not fail the other calls of its transaction #rejected-job-in-batch', async () => {
+  await using world = await World.open({ trace: false });
+  const { engine } = world;
+  const execute = engine.execute.bind(engine);
+  engine.execute = ((method, request) => {
+    if (method === 'txn' && Footprint.of(request as RequestTo<'txn'>).bytes > 50_000)
+      throw new TransportError('invalid-argument', 'etcdserver: request is too large');
+    return execute(method, request);
+  }) satisfies typeof engine.execute;
+  const queue = (await world.client()).queue<string>('q');
+  const values = ['a', 'b', 'x'.repeat(60_000), 'c'];
+
+  const results = await world.run(Promise.allSettled(values.map((value) => queue.enqueue(value))));
+
+  expect(results.filter(({ status }) => status === 'rejected')).toMatchObject([
+    { reason: { code: 'INVALID_REQUEST' } },
+  ]);
+  expect(await transactionSizes(world)).toEqual([1, 1, 1]);
 });

@@ -82,13 +82,17 @@ export class JobCreator {
   /** Settles every request, and never rejects. The jobs must fit in one transaction. */
   async create(requests: readonly CreateRequest[]): Promise<void> {
     try {
-      await this.#create(requests);
+      for (const request of (await this.#create(requests)) ?? []) await this.create([request]);
     } catch (error) {
       for (const { reject } of requests) reject(error);
     }
   }
 
-  #create(requests: readonly CreateRequest[]): Promise<void> {
+  /**
+   * @returns the requests to resend one by one, if etcd rejected a transaction of several. One of them may be
+   *   the cause, for example a job that exceeds etcd's `--max-request-bytes`.
+   */
+  #create(requests: readonly CreateRequest[]): Promise<readonly CreateRequest[] | undefined> {
     const { connection, layout } = this.#context;
     const { runtime, store } = connection;
     const bodies = jobsOf(requests).map(({ body }) => body);
@@ -103,7 +107,7 @@ export class JobCreator {
       for (let conflicts = 1; ; conflicts++) {
         const size = seen && this.#limit?.sizeIn(seen.results.slice(lanes.length));
         if (size) admitted = this.#rejectOverLimit(admitted, size);
-        if (admitted.length === 0) return;
+        if (admitted.length === 0) return undefined;
         const jobs = jobsOf(admitted);
         const room = (size && this.#limit?.guard(size, jobs)) ?? noMove;
         const readFloors = seen && floorsIn(lanes, seen.results, seen.revision);
@@ -125,9 +129,13 @@ export class JobCreator {
             unordered: prefix(layout.ready.prefix),
           };
         };
-        const result = await store.txnLimit.adapt(() =>
-          commitExactlyOnceAcrossSessions(connection, request, signal),
-        );
+        const result = await store.txnLimit
+          .adapt(() => commitExactlyOnceAcrossSessions(connection, request, signal))
+          .catch((error: unknown) => {
+            if (admitted.length > 1 && isConclaveError(error, 'INVALID_REQUEST', 'AUTH')) return undefined;
+            throw error;
+          });
+        if (!result) return admitted;
         if (result.isDone) {
           if (!seen) this.#contention.onCommit();
           const existing = isFlat ? [] : await this.#existing(jobs, result);
@@ -136,7 +144,7 @@ export class JobCreator {
             groups: this.#groupsToPromote(job, targets[i], result.responses?.[i]),
           }));
           for (const each of admitted) each.resolve(outcomes.splice(0, each.jobs.length));
-          return;
+          return undefined;
         }
         // Another producer enqueued jobs, a floor moved, or a lane has no floor yet.
         const results = result.responses as readonly GetResult[];

@@ -2,6 +2,13 @@ import type { Mutant } from './mutant.js';
 
 export const queueMutants: readonly Mutant[] = [
   {
+    name: 'one job that etcd rejects fails every call of its batch',
+    file: 'src/queue/enqueue/job-creator.ts',
+    find: 'if (admitted.length > 1 && isConclaveError(',
+    replace: 'if (admitted.length < 0 && isConclaveError(',
+    test: 'rejected-job-in-batch',
+  },
+  {
     name: 'queue: stalled workers delay every job',
     file: 'src/queue/worker/consumer.ts',
     find: 'if (candidates?.isLate) this.#fairShare',
