@@ -1,5 +1,5 @@
 import { hostname } from 'node:os';
-import { checkNamespace, type Place } from './base/keys.js';
+import { checkNamespace, type Place, sessionKey } from './base/keys.js';
 import { keepProcessAlive, type Runtime } from './base/runtime.js';
 import { checkNumber } from './base/numbers.js';
 import { checkOptions, checkTimeout } from './base/wait.js';
@@ -107,6 +107,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
     const { keysPerLease = transport.hasUser ? keysPerLeaseWithUser : undefined } = options;
     const sessionOptions = { runtime, namespace, ttlMs: sessionTtlMs, holder, thread, keysPerLease };
     const connection = new ClientContext(store, sessionOptions);
+    store.storage.start(sessionKey(namespace, 0n));
     const processKeepAlive = options.keepsAlive ? keepProcessAlive(runtime) : undefined;
     return new Conclave(connection, async () => {
       if (thread) await thread.close();

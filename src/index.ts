@@ -23,6 +23,7 @@ export { Conclave, type ConclaveOptions, type FoundationOptions, type SessionCon
 export type { JobHappening, Pass, QueueHappening, Roll, Trip } from './deprecated.js';
 export type { CloseOptions } from './hold/client-context.js';
 export type { ForceReleaseOptions, RequestReleaseOptions } from './hold/request-release.js';
+export type { DatabaseUsage } from './base/quota.js';
 export type { Health, HealthOptions } from './hold/health.js';
 export type { Hold } from './hold/hold.js';
 export type { TryOptions } from './hold/acquirer.js';

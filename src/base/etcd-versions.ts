@@ -2,8 +2,9 @@
 export type Releases = Readonly<Record<number, number>>;
 
 /**
- * The first releases that fix each known etcd bug, taken from etcd's changelogs up to 3.4.45, 3.5.33 and
- * 3.6.14. `docs/operations/versions.md` describes the effects.
+ * The first releases that fix each known etcd bug, taken from etcd's changelogs up to 3.4.45, 3.5.33,
+ * 3.6.14 and 3.7.3. `Infinity` means that a series never got the fix. `docs/operations/versions.md` describes
+ * the effects.
  */
 export const fixedIn = {
   missedWatchEvents: { 4: 36, 5: 18 },
@@ -15,7 +16,7 @@ export const fixedIn = {
   unauthenticatedLeases: { 4: 42, 5: 28, 6: 9 },
   uncheckedNestedTxns: { 4: 42, 5: 28, 6: 9 },
   uncheckedNestedPuts: { 4: 44, 5: 30, 6: 11 },
-  uncheckedWatchRanges: { 5: 33, 6: 14 },
+  uncheckedWatchRanges: { 4: Infinity, 5: 33, 6: 14, 7: 1 } as Releases,
   learnerPromotedByUpdate: { 5: 31, 6: 12 },
 } as const;
 

@@ -60,3 +60,8 @@ export function errorDetailLines({ code, causes = [], stack }: ErrorDetails): re
     ...(stack?.split('\n').map((frame) => frame.trim()) ?? []),
   ];
 }
+
+/** Formats a size on disk, such as `12.5 MiB` or `1.8 GiB`. */
+export function bytesText(bytes: number): string {
+  return bytes < 2 ** 30 ? `${(bytes / 2 ** 20).toFixed(1)} MiB` : `${(bytes / 2 ** 30).toFixed(1)} GiB`;
+}

@@ -1,4 +1,5 @@
 import { sessionKey } from '../base/keys.js';
+import type { DatabaseUsage } from '../base/quota.js';
 import type { Runtime, Timer } from '../base/runtime.js';
 import { checkOptions, checkTimeout } from '../base/wait.js';
 import type { ClientContext } from './client-context.js';
@@ -21,6 +22,11 @@ export interface Health {
   readonly sessionRemainingMs: number | undefined;
   /** The worst event loop lag during the check, in milliseconds, measured by how late a timer fired. */
   readonly lagMs: number;
+  /**
+   * The size and the quota of the database of one etcd member. Omitted if etcd does not report them to this
+   * user in time, and on the in-memory engine.
+   */
+  readonly database?: DatabaseUsage;
 }
 
 export async function healthOf(connection: ClientContext, options: HealthOptions): Promise<Health> {
@@ -33,15 +39,18 @@ export async function healthOf(connection: ClientContext, options: HealthOptions
   const lag = new LagMeter(runtime);
   // The key never exists. The read only proves that the cluster has a quorum.
   const read = store.get(sessionKey(namespace, 0n), { countOnly: true, timeoutMs });
+  const usage = store.storage.usage({ timeoutMs });
   const connected = await read.then(
     () => true,
     () => false,
   );
+  const database = await usage;
   return {
     connected,
     endpoint: connected ? store.endpoint : tried,
     sessionRemainingMs: connection.openSession?.remainingMs,
     lagMs: lag.end(),
+    ...(database && { database }),
   };
 }
 

@@ -83,8 +83,8 @@ const maxPurgedPerWrite = 300;
  * has no authentication or cluster administration.
  *
  * The engine does not imitate etcd 3.6, which validates the operations of a transaction in order, whereas 3.5
- * validates all puts first. That would add a rule that no client observes. Reconsider this when 3.5 stops
- * receiving fixes.
+ * validates all puts first. That would add a rule that no client observes. Nor does it imitate 3.7, whose
+ * `keysOnly` reads omit the lease. Reconsider this when 3.5 stops receiving fixes.
  */
 export class Engine {
   /**

@@ -1,4 +1,6 @@
 import { isConclaveError } from '../base/errors.js';
+import { isDenied } from '../store/request/rejections.js';
+import { statusDeniedMs } from '../store/storage-monitor.js';
 import type { Store } from '../store/store.js';
 import type { EtcdMemberView, StoreView } from './views.js';
 
@@ -10,6 +12,9 @@ type Answer = Omit<EtcdMemberView, 'name'> & { readonly id?: bigint };
 
 const timeoutMs = 2_000;
 
+/** When each client may request the status again, after etcd denied it. The alarms remain readable. */
+const deniedUntil = new WeakMap<Store, number>();
+
 export const unknownEtcd: EtcdState = { members: [], alarms: [] };
 
 /**
@@ -19,7 +24,7 @@ export const unknownEtcd: EtcdState = { members: [], alarms: [] };
  */
 export async function askMembers(store: Store, before: EtcdState): Promise<EtcdState> {
   let answers = await askAll(store);
-  if (answers.length === 0) return unknownEtcd;
+  if (answers.length === 0 && !isStatusDenied(store)) return unknownEtcd;
   const [list, raised] = await Promise.all([
     store.cluster.list({ linearizable: false, timeoutMs }).catch(() => undefined),
     store.maintenance.alarms({ timeoutMs }).catch(() => undefined),
@@ -46,7 +51,13 @@ export async function askMembers(store: Store, before: EtcdState): Promise<EtcdS
   };
 }
 
+function isStatusDenied(store: Store): boolean {
+  const until = deniedUntil.get(store);
+  return until !== undefined && store.runtime.now() < until;
+}
+
 async function askAll(store: Store): Promise<readonly Answer[]> {
+  if (isStatusDenied(store)) return [];
   const answers = await Promise.all(store.endpoints.map((endpoint) => ask(store, endpoint)));
   return answers.filter((answer) => answer !== undefined);
 }
@@ -55,7 +66,7 @@ async function askAll(store: Store): Promise<readonly Answer[]> {
 async function ask(store: Store, address: string): Promise<Answer | undefined> {
   try {
     // Not its `errors`: they repeat the alarms of the whole cluster.
-    const { header, leader, version, dbSizeBytes } = await store.maintenance.status({
+    const { header, leader, version, dbSizeBytes, dbSizeQuotaBytes } = await store.maintenance.status({
       endpoint: address,
       timeoutMs,
     });
@@ -65,9 +76,11 @@ async function ask(store: Store, address: string): Promise<Answer | undefined> {
       isLeader: header.memberId === leader,
       version,
       databaseBytes: Number(dbSizeBytes),
+      ...(dbSizeQuotaBytes !== undefined && { quotaBytes: Number(dbSizeQuotaBytes) }),
       ...(leader === 0n && { error: 'no leader' }),
     };
   } catch (error) {
+    if (isDenied(error)) deniedUntil.set(store, store.runtime.now() + statusDeniedMs);
     if (!isConclaveError(error, 'UNAVAILABLE')) return undefined;
     return { address, isLeader: false, error: 'unreachable' };
   }

@@ -1,5 +1,6 @@
 import { isConclaveError } from '../base/errors.js';
 import { counted, durationText, plural } from '../base/format.js';
+import { fullest, isNearQuota, quotaAdvice, usageText } from '../base/quota.js';
 import { fromIsoTime } from '../base/runtime.js';
 import { contentOf } from '../line/ticket-value.js';
 import type { KeyValue } from '../store/model/results.js';
@@ -16,8 +17,6 @@ const patienceMs = minuteMs;
 const longWaitMs = 5 * minuteMs;
 /** Processes come and go, and hand over: what lasts no longer is no problem. */
 const changeMs = 15_000;
-/** What etcd is limited to unless it was told otherwise. */
-const defaultQuotaBytes = 2 * 2 ** 30;
 
 export interface Judged {
   readonly problem: Problem;
@@ -237,14 +236,16 @@ export function problemsOfStore(
           'Restore this member. If another one fails, the cluster may lose quorum.',
         ),
       );
-  const largest = Math.max(0, ...members.map(({ databaseBytes = 0 }) => databaseBytes));
-  if (largest > defaultQuotaBytes * 0.8 && alarms.length === 0)
+  const usage = fullest(
+    members.map(({ databaseBytes = 0, quotaBytes }) => ({ sizeBytes: databaseBytes, quotaBytes })),
+  );
+  if (usage && isNearQuota(usage) && alarms.length === 0)
     problems.push(
       warning(
         0,
         undefined,
-        `the etcd database size is ${(largest / 2 ** 30).toFixed(1)} GiB, and the default quota is 2 GiB`,
-        'Compact and defragment, or make sure that --quota-backend-bytes is much larger.',
+        `the etcd database size is ${usageText(usage)}`,
+        `Before it is full, ${quotaAdvice}.`,
       ),
     );
   return problems;

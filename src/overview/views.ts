@@ -151,6 +151,8 @@ export interface EtcdMemberView {
   readonly isLeader: boolean;
   readonly version?: string;
   readonly databaseBytes?: number;
+  /** The limit on `databaseBytes`, which is negative if it is disabled. Omitted before etcd 3.6. */
+  readonly quotaBytes?: number;
   /** Why it does not answer. */
   readonly error?: string;
 }

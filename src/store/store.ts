@@ -41,6 +41,7 @@ import type {
 } from './model/results.js';
 import { clockWithoutStalls } from './request/stall-timer.js';
 import { TxnLimit } from './request/txn-limit.js';
+import { StorageMonitor } from './storage-monitor.js';
 import type { Transport } from './transport.js';
 import type { Watch, WatchListener } from './watch/watch.js';
 import { WatchHub } from './watch/watch-hub.js';
@@ -124,6 +125,8 @@ export class Store {
   readonly context: StoreContext;
   /** @internal */
   readonly txnLimit: TxnLimit;
+  /** @internal */
+  readonly storage: StorageMonitor;
   readonly #caller: Caller;
   readonly #groups: GroupCommit;
   readonly #hub: WatchHub;
@@ -140,6 +143,7 @@ export class Store {
     const context = { transport, runtime, endpoints: this.#endpoints, highWater: this.#highWater };
     this.context = context;
     this.#caller = new Caller(context, timeoutMs);
+    this.storage = new StorageMonitor(context, this.#caller);
     this.txnLimit = new TxnLimit(transport);
     this.#groups = new GroupCommit(transport, runtime, this.txnLimit);
     this.#hub = new WatchHub(context, watchHeartbeatMs);
@@ -347,6 +351,7 @@ export class Store {
    * write that was already sent may still be applied. Idempotent.
    */
   async close(): Promise<void> {
+    this.storage.stop();
     this.#caller.close();
     this.#hub.close();
     this.lease.close();

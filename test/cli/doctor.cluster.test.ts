@@ -31,7 +31,7 @@ describe('doctor', () => {
     expect(of(lines, 'endpoints')).toEqual(['note', 'ok']);
     expect(of(lines, 'version').length).toBeGreaterThan(0);
     expect(of(lines, 'members'), 'one member').toEqual(['warning']);
-    for (const check of ['space', 'permissions', 'delays', 'ttl', 'names'])
+    for (const check of ['space', 'permissions', 'transactions', 'delays', 'ttl', 'names'])
       expect(of(lines, check), check).toEqual(['ok']);
     expect([of(lines, 'history'), of(lines, 'clocks')]).toEqual([['note'], ['note']]);
     expect(await cli.cluster.etcdctl('get', '', '--prefix', '--keys-only')).toBe('');

@@ -3,8 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { evaluateEndpoints, evaluateMembers, evaluateSpace } from '../../src/cli/commands/doctor/cluster.js';
 import type { Finding, ReachableMember } from '../../src/cli/commands/doctor/finding.js';
 import { evaluateDelays, evaluateHistory, evaluateTtl } from '../../src/cli/commands/doctor/store.js';
+import { checkTransactions } from '../../src/cli/commands/doctor/transactions.js';
 import { evaluateVersion, evaluateVersions } from '../../src/cli/commands/doctor/versions.js';
 import type { ClusterMember, MemberStatus } from '../../src/index.js';
+import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
 
 function answered(endpoint: string, status: Partial<MemberStatus> = {}, clusterId = 1n): ReachableMember {
@@ -42,22 +44,24 @@ const texts = (findings: readonly Finding[]): string =>
   findings.map(({ text, advice = '' }) => `${text}; ${advice}`).join('\n');
 
 describe('versions', () => {
-  it.each(['3.4.44', '3.5.33', '3.6.14', '3.7.0'])('%s has no known bug', (version) => {
+  it.each(['3.5.33', '3.6.14', '3.7.1', '3.8.0'])('%s has no known bug', (version) => {
     expect(verdicts(evaluateVersion(version, true))).toEqual(['ok']);
   });
 
   // The empty string represents the bug that has no issue number.
   it.each([
-    ['3.4.23', ['#17610', '#20418', '#15247', '', '33413', '33343', '21681']],
-    ['3.4.19', ['#17610', '#15247', '', '33413', '33343', '21681']],
-    ['3.4.35', ['#17610', '#20418', '', '33413', '33343', '21681']],
-    ['3.4.36', ['#20418', '', '33413', '33343', '21681']],
+    ['3.4.23', ['#17610', '#20418', '#15247', '', '33413', '33343', '21681', 'xg4h']],
+    ['3.4.19', ['#17610', '#15247', '', '33413', '33343', '21681', 'xg4h']],
+    ['3.4.35', ['#17610', '#20418', '', '33413', '33343', '21681', 'xg4h']],
+    ['3.4.36', ['#20418', '', '33413', '33343', '21681', 'xg4h']],
     ['3.5.12', ['#17610', '#20418', '#15247', '', '33413', '33343', '21681', 'xg4h', '21736']],
     ['3.5.27', ['#20418', '33413', '33343', '21681', 'xg4h', '21736']],
     ['3.6.4', ['#20418', '', '33413', '33343', '21681', 'xg4h', '21736']],
-    ['3.4.43', ['21681']],
+    ['3.4.43', ['21681', 'xg4h']],
     ['3.5.30', ['xg4h', '21736']],
+    ['3.4.45', ['xg4h']],
     ['3.6.13', ['xg4h']],
+    ['3.7.0', ['xg4h']],
     ['3.6.8', ['#20418', '33413', '33343', '21681', 'xg4h', '21736']],
   ])('%s is affected by %j', (version, expected) => {
     const found = evaluateVersion(version, false);
@@ -80,6 +84,10 @@ describe('versions', () => {
     ]);
   });
 
+  it('get advice that names a later series if their own never got the fix', () => {
+    expect(evaluateVersion('3.4.45', false)[0]?.advice).toContain('3.5.33');
+  });
+
   it('with authorization vulnerabilities are a problem if authentication is used', () => {
     expect(verdicts(evaluateVersion('3.6.8', true))).toEqual([
       ...['warning', 'problem', 'problem', 'problem', 'problem', 'warning'],
@@ -92,7 +100,7 @@ describe('versions', () => {
   });
 
   it('produce a warning if they differ, and each is reported once', () => {
-    const mixed = [answered('a'), answered('b', { version: '3.7.0' }), answered('c')];
+    const mixed = [answered('a'), answered('b', { version: '3.7.5' }), answered('c')];
     expect(verdicts(evaluateVersions(mixed, false))).toEqual(['warning', 'ok', 'ok']);
   });
 });
@@ -110,6 +118,12 @@ describe('endpoints', () => {
     const found = evaluateEndpoints([answered('a'), { endpoint: 'b', error: new Error('refused') }]);
     expect(verdicts(found)).toEqual(['problem']);
     expect(texts(found)).toMatch(mentioning('b', 'refused'));
+  });
+
+  it('produce only notes if etcd reports its status only to root', () => {
+    const endpoints = evaluateEndpoints(['a', 'b'].map((endpoint) => ({ endpoint, isStatusDenied: true })));
+    const found = [...endpoints, ...evaluateVersions([], true), ...evaluateSpace([])];
+    expect(verdicts(found)).toEqual(['note', 'note', 'note']);
   });
 
   it('are a problem if they belong to two clusters, which would both grant the same lock', () => {
@@ -165,10 +179,36 @@ describe('space', () => {
     expect(verdicts(evaluateSpace([answered('a', full)]))).toEqual(['warning']);
   });
 
+  it.each([
+    { size: 15n * 2n ** 20n, quota: 16n * 2n ** 20n, verdict: 'warning' },
+    { size: 3n * gibibyte, quota: 8n * gibibyte, verdict: 'ok' },
+    { size: 3n * gibibyte, quota: -1n, verdict: 'ok' },
+  ])('of $size bytes is rated $verdict if a member reports a quota of $quota', ({ size, quota, verdict }) => {
+    const status = { dbSizeBytes: size, dbSizeInUseBytes: size, dbSizeQuotaBytes: quota };
+    const roomy = { ...status, dbSizeQuotaBytes: 100n * gibibyte };
+    expect(verdicts(evaluateSpace([answered('a', roomy), answered('b', status)]))).toEqual([verdict]);
+  });
+
   it('is a warning if most of the database file is unused', () => {
     const found = evaluateSpace([answered('a', { dbSizeBytes: gibibyte, dbSizeInUseBytes: 1_000n })]);
     expect(verdicts(found)).toEqual(['warning']);
     expect(texts(found)).toContain('defragment');
+  });
+});
+
+describe('transactions', () => {
+  it.each([
+    [1_000, 'ok', 128],
+    [128, 'ok', 128],
+    [127, 'warning', 127],
+    [32, 'warning', 32],
+    [31, 'problem', 31],
+  ])('with a limit of %i are rated %s', async (limit, verdict, reported) => {
+    await using world = await World.open();
+    world.engine.maxTxnOps = limit;
+    const found = await checkTransactions({ conclave: await world.client() });
+    expect(verdicts(found)).toEqual([verdict]);
+    expect(found[0]?.text).toMatch(mentioning('--max-txn-ops', reported));
   });
 });
 

@@ -153,7 +153,13 @@ export class Comparison {
     const areRefused = [expected, actual].every((answer) => answer instanceof TransportError);
     if (method === 'txn' && areRefused && this.differences.checksInOrder) return;
     const what = `${method} ${plain(request)}`;
-    this.compare(index, what, comparable(request, expected), comparable(request, actual));
+    const { differences } = this;
+    this.compare(
+      index,
+      what,
+      comparable(request, expected, differences),
+      comparable(request, actual, differences),
+    );
   }
 
   compare(index: number, what: string, expected: unknown, actual: unknown): void {

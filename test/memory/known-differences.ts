@@ -15,6 +15,8 @@ export interface KnownDifferences {
   readonly checksInOrder: boolean;
   /** While the NOSPACE alarm is raised, the release accepts puts in nested transactions. */
   readonly ignoresNestedPuts: boolean;
+  /** A read of only the keys omits their leases too, unless it sorts by value. */
+  readonly keysOnlyOmitsLease: boolean;
 }
 
 /**
@@ -27,7 +29,8 @@ export function differencesOf(version: string): KnownDifferences {
     watchesFromNegative: isBefore(version, { 3.4: 38, 3.5: 24, 3.6: 6 }),
     losesCompactedRevision: isBefore(version, { 3.4: 36, 3.5: 18 }),
     checksInOrder: !isBefore(version, { 3.4: Infinity, 3.5: Infinity }),
-    ignoresNestedPuts: isBefore(version, { 3.4: Infinity, 3.5: 33, 3.6: 14 }),
+    ignoresNestedPuts: isBefore(version, { 3.4: Infinity, 3.5: 33, 3.6: 14, 3.7: 1 }),
+    keysOnlyOmitsLease: !isBefore(version, { 3.4: Infinity, 3.5: Infinity, 3.6: Infinity }),
   };
 }
 

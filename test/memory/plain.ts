@@ -1,6 +1,7 @@
 import type { GetOp, Op } from '../../src/store/model/operations.js';
 import type { GetResult, KeyValue, OpResult } from '../../src/store/model/results.js';
 import { type Calls, type Method, TransportError } from '../../src/store/transport.js';
+import type { KnownDifferences } from './known-differences.js';
 
 /**
  * Serializes a value for comparing and printing. Only the revision of a header is kept, because the other
@@ -30,9 +31,10 @@ function isBufferJson(value: unknown): value is { data: number[] } {
 export function comparable(
   request: Calls[Method]['request'],
   answer: Calls[Method]['response'] | TransportError,
+  differences?: KnownDifferences,
 ): unknown {
   if (answer instanceof TransportError) return { refused: answer.status, detail: answer.detail };
-  if (isOp(request) && 'kind' in answer) return canonical(request, answer);
+  if (isOp(request) && 'kind' in answer) return canonical(request, answer, differences);
   // For leases, ignore the remaining TTL and any order that depends on it.
   if ('keys' in answer)
     return { ...answer, ttlSeconds: Math.sign(answer.ttlSeconds), keys: answer.keys.map(plain).sort() };
@@ -48,11 +50,20 @@ function isOp(request: Calls[Method]['request']): request is Op {
 }
 
 /** Sorts the parts of a result that the server may return in any order. */
-function canonical(op: Op, result: OpResult): OpResult {
-  if (op.kind === 'get' && result.kind === 'get') return canonicalGet(op, result);
+function canonical(op: Op, result: OpResult, differences?: KnownDifferences): OpResult {
+  if (op.kind === 'get' && result.kind === 'get') {
+    const omitsLease = op.keysOnly && differences?.keysOnlyOmitsLease;
+    return canonicalGet(
+      op,
+      omitsLease ? { ...result, kvs: result.kvs.map((kv) => ({ ...kv, lease: 0n })) } : result,
+    );
+  }
   if (op.kind !== 'txn' || result.kind !== 'txn') return result;
   const branch = result.succeeded ? op.then : op.else;
-  return { ...result, responses: result.responses.map((inner, i) => canonical(branch[i]!, inner)) };
+  return {
+    ...result,
+    responses: result.responses.map((inner, i) => canonical(branch[i]!, inner, differences)),
+  };
 }
 
 const sortFields = {

@@ -2,6 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { UnavailableError } from '../../src/index.js';
 import { askMembers, unknownEtcd } from '../../src/overview/etcd-members.js';
 import type { Store } from '../../src/store/store.js';
+import { TransportError } from '../../src/store/transport.js';
 
 it('does not report a member as down because its own first request was slow', async () => {
   const status = vi
@@ -14,4 +15,17 @@ it('does not report a member as down because its own first request was slow', as
     maintenance: { status, alarms: async () => ({ alarms: [] }) },
   } as unknown as Store;
   expect(await askMembers(store, unknownEtcd)).toMatchObject({ members: [{ name: 'one', isLeader: true }] });
+});
+
+it('reports the alarms, and does not repeat the request, if etcd reports its status only to root', async () => {
+  const status = vi.fn().mockRejectedValue(new TransportError('permission-denied', 'permission denied'));
+  const store = {
+    endpoints: ['one:2379'],
+    runtime: { now: () => 0 },
+    cluster: { list: async () => ({ members: [] }) },
+    maintenance: { status, alarms: async () => ({ alarms: [{ type: 'nospace' }] }) },
+  } as unknown as Store;
+  const state = await askMembers(store, await askMembers(store, unknownEtcd));
+  expect(state).toMatchObject({ members: [], alarms: ['nospace'] });
+  expect(status).toHaveBeenCalledOnce();
 });

@@ -259,6 +259,7 @@ it.each<[string, string, Partial<StoreView>]>([
   ['defragment', 'critical', { alarms: ['nospace'], members: [member] }],
   ['corrupt', 'critical', { alarms: ['corrupt'] }],
   ['connection refused', 'warning', { members: [{ ...member, error: 'connection refused' }] }],
+  ['quota of 16.0 MiB', 'warning', { members: [{ ...member, databaseBytes: 15e6, quotaBytes: 2 ** 24 }] }],
   ['1.8 GiB', 'warning', { members: [{ ...member, databaseBytes: 1.8 * 2 ** 30 }] }],
 ])('the etcd problem "%s" has the severity %s', (text, severity, state) => {
   const store = { isAnswering: true, asOf: '', endpoints: [], members: [], alarms: [], ...state };

@@ -4,77 +4,80 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { connect, isConclaveError, prefix } from '../../src/index.js';
 import { raftNoOpTxn } from '../../src/store/request/proof.js';
 import { Cluster } from '../support/rig/cluster.js';
-import { etcdVersions, nameOf, skipWithout } from '../support/rig/etcd-version.js';
+import { versionsForLongSuites, nameOf, skipWithout } from '../support/rig/etcd-version.js';
 import { guardMs, patience } from '../support/rig/patience.js';
 import { nextRenewal } from './next-renewal.js';
 
 /** The tests wait for a renewal, which happens after a third of this TTL. */
 const sessionTtlMs = 9_000;
 
-describe.each(etcdVersions.map((version) => ({ version, name: nameOf(version) })))('$name', ({ version }) => {
-  let cluster: Cluster | undefined;
-  beforeEach(skipWithout(version));
-  beforeEach(async () => {
-    cluster = await Cluster.start({ version });
-  });
-  afterEach(() => cluster?.dispose());
+describe.each(versionsForLongSuites.map((version) => ({ version, name: nameOf(version) })))(
+  '$name',
+  ({ version }) => {
+    let cluster: Cluster | undefined;
+    beforeEach(skipWithout(version));
+    beforeEach(async () => {
+      cluster = await Cluster.start({ version });
+    });
+    afterEach(() => cluster?.dispose());
 
-  it.each(['empty', 'restored'])(
-    'a process recovers after etcd restarts with its data directory %s',
-    async (data) => {
+    it.each(['empty', 'restored'])(
+      'a process recovers after etcd restarts with its data directory %s',
+      async (data) => {
+        const { endpoints } = cluster!;
+        const folder = cluster!.directory(0);
+        const backup = `${folder}-backup`;
+        await using conclave = await connect({ endpoints, sessionTtlMs });
+        const lock = conclave.mutex('m');
+        await lock.run(async () => {});
+        await cluster!.kill(0);
+        if (data === 'restored') cpSync(folder, backup, { recursive: true });
+        await cluster!.restart(0);
+        for (let i = 0; i < 50; i++) await conclave.store.put('k', String(i));
+        const lost = await lock.acquire();
+        const watch = conclave.store.watch('k');
+        await watch.next();
+        const watched = watch.next().catch((error: unknown) => error);
+
+        await cluster!.kill(0);
+        rmSync(folder, { recursive: true });
+        if (data === 'restored') cpSync(backup, folder, { recursive: true });
+        await cluster!.restart(0);
+
+        expect(isConclaveError(await watched, 'COMPACTED'), 'a watch says so').toBe(true);
+        await vi.waitUntil(() => lost.signal.aborted, patience);
+        const held = await lock.acquire({ timeoutMs: guardMs });
+        await nextRenewal();
+        expect(held.isHeld()).toBe(true);
+        await held.release();
+      },
+    );
+
+    it('sends an empty transaction through its raft log, even for a read-only user', async () => {
       const { endpoints } = cluster!;
-      const folder = cluster!.directory(0);
-      const backup = `${folder}-backup`;
-      await using conclave = await connect({ endpoints, sessionTtlMs });
-      const lock = conclave.mutex('m');
-      await lock.run(async () => {});
-      await cluster!.kill(0);
-      if (data === 'restored') cpSync(folder, backup, { recursive: true });
-      await cluster!.restart(0);
-      for (let i = 0; i < 50; i++) await conclave.store.put('k', String(i));
-      const lost = await lock.acquire();
-      const watch = conclave.store.watch('k');
-      await watch.next();
-      const watched = watch.next().catch((error: unknown) => error);
-
-      await cluster!.kill(0);
-      rmSync(folder, { recursive: true });
-      if (data === 'restored') cpSync(backup, folder, { recursive: true });
-      await cluster!.restart(0);
-
-      expect(isConclaveError(await watched, 'COMPACTED'), 'a watch says so').toBe(true);
-      await vi.waitUntil(() => lost.signal.aborted, patience);
-      const held = await lock.acquire({ timeoutMs: guardMs });
-      await nextRenewal();
-      expect(held.isHeld()).toBe(true);
-      await held.release();
-    },
-  );
-
-  it('sends an empty transaction through its raft log, even for a read-only user', async () => {
-    const { endpoints } = cluster!;
-    await using admin = await connect({ endpoints });
-    for (const name of ['root', 'app']) {
-      await admin.store.auth.users.add(name, { password: 'secret' });
-      await admin.store.auth.roles.add(name);
-      await admin.store.auth.users.grantRole(name, name);
-    }
-    await admin.store.auth.roles.grantPermission('app', prefix('app/'), 'read');
-    await admin.store.auth.enable();
-    const login = { username: 'app', password: 'secret', namespace: 'app' };
-    await using conclave = await connect({ endpoints, ...login });
-    const before = await conclave.store.get(prefix('app/'));
-    const { header } = await conclave.store.do(raftNoOpTxn);
-    expect([header.revision, header.raftTerm]).toEqual([before.header.revision, before.header.raftTerm]);
-    await using root = await connect({ endpoints, username: 'root', password: 'secret' });
-    const { raftAppliedIndex } = await root.store.maintenance.status();
-    await conclave.store.do(raftNoOpTxn);
-    await expect
-      .poll(async () => (await root.store.maintenance.status()).raftAppliedIndex)
-      .toBeGreaterThan(raftAppliedIndex);
-    await root.store.auth.disable();
-  });
-});
+      await using admin = await connect({ endpoints });
+      for (const name of ['root', 'app']) {
+        await admin.store.auth.users.add(name, { password: 'secret' });
+        await admin.store.auth.roles.add(name);
+        await admin.store.auth.users.grantRole(name, name);
+      }
+      await admin.store.auth.roles.grantPermission('app', prefix('app/'), 'read');
+      await admin.store.auth.enable();
+      const login = { username: 'app', password: 'secret', namespace: 'app' };
+      await using conclave = await connect({ endpoints, ...login });
+      const before = await conclave.store.get(prefix('app/'));
+      const { header } = await conclave.store.do(raftNoOpTxn);
+      expect([header.revision, header.raftTerm]).toEqual([before.header.revision, before.header.raftTerm]);
+      await using root = await connect({ endpoints, username: 'root', password: 'secret' });
+      const { raftAppliedIndex } = await root.store.maintenance.status();
+      await conclave.store.do(raftNoOpTxn);
+      await expect
+        .poll(async () => (await root.store.maintenance.status()).raftAppliedIndex)
+        .toBeGreaterThan(raftAppliedIndex);
+      await root.store.auth.disable();
+    });
+  },
+);
 
 describe('one address for several members', () => {
   let balancer: Server;

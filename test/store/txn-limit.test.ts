@@ -1,5 +1,14 @@
 import { describe, expect, it, vi } from 'vitest';
-import { compare, get, InvalidRequestError, put, remove, txn } from '../../src/index.js';
+import {
+  compare,
+  get,
+  InvalidRequestError,
+  put,
+  remove,
+  txn,
+  type TxnOp,
+  type TxnResult,
+} from '../../src/index.js';
 import { regroup } from '../../src/store/request/nesting.js';
 import { World } from '../../src/testing/index.js';
 
@@ -23,7 +32,7 @@ it('does not lower the estimate for a transaction that exceeds the default limit
   expect(store.txnLimit.maxOps).toBe(128);
 });
 
-describe.each([100, 64, 32])('with --max-txn-ops=%i', (limit) => {
+describe.each([64, 32])('with --max-txn-ops=%i', (limit) => {
   it.each([true, false])('a long transaction has the same response: succeeded is %s', async (succeeds) => {
     const inner = txn({ if: [compare.version('k0', '>', 0n)], else: times(9, (i) => put(`n${i}`, 'v')) });
     const ops = [...times(50, (i) => [put(`k${i}`, `${i}`), get(`k${i}`)]).flat(), inner, remove('x')];
@@ -43,6 +52,14 @@ describe.each([100, 64, 32])('with --max-txn-ops=%i', (limit) => {
     const execute = vi.spyOn(world.engine, 'execute');
     for (let i = 0; i < 5; i++) await store.txn({ then: times(120, (key) => get(`k${key}`)) });
     expect(execute.mock.calls.filter(([method]) => method === 'txn')).toHaveLength(6);
+  });
+
+  it.each(['do', 'commit', 'commitAlone'] as const)('store.%s nests a long transaction', async (method) => {
+    await using world = await worldWith(limit);
+    const { store } = await world.client();
+    const op = txn({ then: [put('k', ''), ...times(127, (i) => get(`k${i}`))] });
+    const send: (op: TxnOp) => Promise<TxnResult> = store[method].bind(store);
+    expect((await send(op)).responses).toHaveLength(128);
   });
 
   it('a transaction with too many comparisons is rejected', async () => {

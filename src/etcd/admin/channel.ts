@@ -4,8 +4,8 @@ import { TransportError } from '../../store/transport.js';
 import type { ActiveCall, Cancellable, RequestHeaders } from '../calls.js';
 import { secret } from '../secret.js';
 import type { Settings } from '../settings.js';
-import type { Client, Metadata, ReadMethod, ServerStream, Service, UnaryMethod } from './grpc.js';
-import { isRpcError, toTransportError } from './grpc-error.js';
+import type { Client, Metadata, ReadMethod, ServerStream, Service, UnaryRpc } from './grpc.js';
+import { isRpcError, type RpcError, toTransportError } from './grpc-error.js';
 import { type Etcd3, openPool } from './pool.js';
 import { Sockets } from './sockets.js';
 
@@ -32,17 +32,20 @@ export class Channel {
 
   async unary(
     call: ActiveCall,
-    [service, method]: readonly [Service, UnaryMethod],
+    [service, method]: UnaryRpc,
     request: object,
     headers: RequestHeaders,
   ): Promise<unknown> {
     const { client, metadata } = await this.#prepare(service, headers);
     return new Promise((resolve, reject) => {
+      const settle = (error: RpcError | null, response: unknown): void => {
+        if (error) reject(toTransportError(error));
+        else resolve(response);
+      };
       this.#start(call, () =>
-        client[method](request, metadata, (error, response) => {
-          if (error) reject(toTransportError(error));
-          else resolve(response);
-        }),
+        typeof method === 'string'
+          ? client[method](request, metadata, settle)
+          : client.makeUnaryRequest(method.path, unchanged, unchanged, request, metadata, settle),
       );
     });
   }
@@ -112,6 +115,10 @@ export class Channel {
   #closeSocketsIfIdle(): void {
     if (this.#closed && this.#inFlight === 0) this.#sockets.close();
   }
+}
+
+function unchanged(message: Buffer): Buffer {
+  return message;
 }
 
 function closed(cause?: unknown): TransportError {

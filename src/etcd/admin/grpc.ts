@@ -19,6 +19,9 @@ type ClientMethod = keyof ClusterClient | keyof MaintenanceClient | keyof AuthCl
 /** The unary methods as etcd3 names them, except `hashKV`, which its generated clients spell `hashKv`. */
 export type UnaryMethod = Exclude<ClientMethod, ReadMethod | 'hashKV'> | 'hashKv';
 
+/** A method of a generated client, or the path of a method whose messages the caller encodes and decodes. */
+export type UnaryRpc = readonly [Service, UnaryMethod | { readonly path: string }];
+
 export interface Metadata {
   set(name: string, value: string): void;
 }
@@ -29,14 +32,17 @@ export interface ServerStream extends Cancellable, AsyncIterable<unknown> {
   on(event: 'error', listener: (error: Error) => void): this;
 }
 
+type UnaryArguments = [
+  request: object,
+  metadata: Metadata,
+  callback: (error: RpcError | null, response: unknown) => void,
+];
+type Codec = (message: Buffer) => Buffer;
+
 export type Client = Readonly<
-  Record<
-    UnaryMethod,
-    (
-      request: object,
-      metadata: Metadata,
-      callback: (error: RpcError | null, response: unknown) => void,
-    ) => Cancellable
-  > &
+  Record<UnaryMethod, (...call: UnaryArguments) => Cancellable> &
     Record<ReadMethod, (request: object, metadata: Metadata) => ServerStream>
-> & { close(): void };
+> & {
+  makeUnaryRequest(path: string, encode: Codec, decode: Codec, ...call: UnaryArguments): Cancellable;
+  close(): void;
+};

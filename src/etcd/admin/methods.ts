@@ -14,7 +14,6 @@ import type {
   IMemberListResponse,
   IPermission,
   IResponseHeader,
-  IStatusResponse,
 } from 'etcd3';
 
 import type {
@@ -25,17 +24,18 @@ import type {
   AlarmType,
   ClusterMember,
   MembersResult,
-  MemberStatus,
   Permission,
 } from '../../store/admin/admin-calls.js';
 import type { KeyRange } from '../../store/model/operations.js';
 import type { Header } from '../../store/model/results.js';
 import { toBuffer } from '../tls.js';
-import type { Service, UnaryMethod } from './grpc.js';
+import { readMemberStatus, readResponse } from '../wire/responses.js';
+import { unaryRpcs } from '../wire/rpcs.js';
+import type { UnaryRpc } from './grpc.js';
 
 /** Maps a request and its response to one of etcd's RPCs. */
 export interface RpcCodec<Request, Response> {
-  readonly rpc: readonly [Service, UnaryMethod];
+  readonly rpc: UnaryRpc;
   readonly encode: (request: Request) => object;
   readonly decode: (response: never) => Response;
 }
@@ -121,7 +121,12 @@ export const adminMethods: {
     decode: withHeader,
   },
 
-  'maintenance.status': { rpc: ['Maintenance', 'status'], encode: identity, decode: decodeStatus },
+  // etcd3's protobuf definitions predate the field for the quota.
+  'maintenance.status': {
+    rpc: ['Maintenance', { path: unaryRpcs.status.path }],
+    encode: () => Buffer.alloc(0),
+    decode: (message: Uint8Array) => readResponse(message, readMemberStatus),
+  },
   'maintenance.alarms': {
     rpc: ['Maintenance', 'alarm'],
     encode: (): IAlarmRequest => ({ action: 'Get', alarm: 'None' }),
@@ -188,21 +193,6 @@ function decodeMembers({ header, members }: IMemberListResponse): MembersResult 
 
 function decodeMember({ ID, name, peerURLs, clientURLs, isLearner }: IMember): ClusterMember {
   return { id: BigInt(ID), name, peerUrls: peerURLs, clientUrls: clientURLs, isLearner };
-}
-
-function decodeStatus(status: IStatusResponse): MemberStatus {
-  return {
-    header: decodeHeader(status.header),
-    version: status.version,
-    dbSizeBytes: BigInt(status.dbSize),
-    dbSizeInUseBytes: BigInt(status.dbSizeInUse),
-    leader: BigInt(status.leader),
-    raftTerm: BigInt(status.raftTerm),
-    raftIndex: BigInt(status.raftIndex),
-    raftAppliedIndex: BigInt(status.raftAppliedIndex),
-    isLearner: status.isLearner,
-    errors: status.errors,
-  };
 }
 
 const accesses = {

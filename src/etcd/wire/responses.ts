@@ -1,3 +1,4 @@
+import type { MemberStatus } from '../../store/admin/admin-calls.js';
 import type {
   Answer,
   GetResult,
@@ -147,16 +148,38 @@ function readLeaseId(from: Reader): bigint {
 }
 
 export function readStatus(from: Reader): Omit<Calls['status']['response'], 'header'> {
-  let version = '';
-  let dbSizeBytes = 0n;
-  let leader = 0n;
+  const { version, dbSizeBytes, leader, dbSizeQuotaBytes } = readMemberStatus(from);
+  return { version, dbSizeBytes, leader, ...(dbSizeQuotaBytes !== undefined && { dbSizeQuotaBytes }) };
+}
+
+export function readMemberStatus(from: Reader): Omit<MemberStatus, 'header'> {
+  const errors: string[] = [];
+  const status = {
+    version: '',
+    dbSizeBytes: 0n,
+    dbSizeInUseBytes: 0n,
+    leader: 0n,
+    raftTerm: 0n,
+    raftIndex: 0n,
+    raftAppliedIndex: 0n,
+    isLearner: false,
+    errors,
+  };
+  let dbSizeQuotaBytes = 0n;
   for (let field = from.field(); field !== 0; field = from.field()) {
-    if (field === 2) version = from.text();
-    else if (field === 3) dbSizeBytes = from.int64();
-    else if (field === 4) leader = from.uint64();
+    if (field === 2) status.version = from.text();
+    else if (field === 3) status.dbSizeBytes = from.int64();
+    else if (field === 4) status.leader = from.uint64();
+    else if (field === 5) status.raftIndex = from.uint64();
+    else if (field === 6) status.raftTerm = from.uint64();
+    else if (field === 7) status.raftAppliedIndex = from.uint64();
+    else if (field === 8) errors.push(from.text());
+    else if (field === 9) status.dbSizeInUseBytes = from.int64();
+    else if (field === 10) status.isLearner = from.flag();
+    else if (field === 12) dbSizeQuotaBytes = from.int64();
     else from.skip();
   }
-  return { version, dbSizeBytes, leader };
+  return dbSizeQuotaBytes === 0n ? status : { ...status, dbSizeQuotaBytes };
 }
 
 /** Decodes the token in a login response. */

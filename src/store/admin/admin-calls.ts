@@ -24,6 +24,11 @@ export interface MemberStatus {
   readonly dbSizeBytes: bigint;
   /** The size of the part of the database that is in use, in bytes. `defragment` frees the rest. */
   readonly dbSizeInUseBytes: bigint;
+  /**
+   * The limit on `dbSizeBytes` (`--quota-backend-bytes`), which is negative if it is disabled. Omitted before
+   * etcd 3.6.
+   */
+  readonly dbSizeQuotaBytes?: bigint;
   /** The member id of the leader, or 0n if this member does not know of a leader. */
   readonly leader: bigint;
   readonly raftTerm: bigint;

@@ -76,7 +76,7 @@ export interface GetOptions {
    * Reads from one member's local data without consulting the others. The result may be stale. @default false
    */
   readonly serializable?: boolean;
-  /** Omits the values. @default false */
+  /** Omits the values. Since etcd 3.7, it also omits the leases, so `lease` is 0n. @default false */
   readonly keysOnly?: boolean;
   /** Returns only the count. @default false */
   readonly countOnly?: boolean;

@@ -38,7 +38,7 @@ export class TranslatedWatchStream implements Stream<WatchCommand> {
   ) {
     this.#stream = transport.watchStream(endpoint, {
       message: (message) => {
-        // When the proxy responds by itself, the header has no Raft term, and its revision is the watch's start
+        // In a response that the proxy generates, the header has no Raft term, and its revision is the watch's start
         // revision, which the cluster may not have reached.
         const { header } = message;
         listener.message({

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { numberText } from '../../base/format.js';
+import { bytesText, numberText } from '../../base/format.js';
 import type { EtcdMemberView, NamespaceView, Summary } from '../../overview/views.js';
 import { Name } from './names.js';
 import { addressOf } from './place.js';
@@ -72,8 +72,9 @@ const memberColumns: readonly Column<EtcdMemberView>[] = [
   {
     title: 'Database size',
     isNumber: true,
-    cell: ({ databaseBytes }) =>
-      databaseBytes !== undefined && `${numberText(Math.round(databaseBytes / 1e5) / 10)} MB`,
+    cell: ({ databaseBytes, quotaBytes = 0 }) =>
+      databaseBytes !== undefined &&
+      bytesText(databaseBytes) + (quotaBytes > 0 ? ` of ${bytesText(quotaBytes)}` : ''),
   },
 ];
 

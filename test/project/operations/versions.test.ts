@@ -11,8 +11,8 @@ import { documentedTable } from './document.js';
 it('the versions documented as tested are the versions that the tests use', () => {
   const rows = documentedTable('version-table');
   const testedWith = new Map(rows.map(([what, , tested]) => [what, tested]));
-  expect(testedWith.get('etcd 3.5')).toBe(releases['3.5']);
-  expect(testedWith.get('etcd 3.6')).toBe(releases['3.6']);
+  for (const [line, release] of Object.entries(releases))
+    expect(testedWith.get(`etcd ${line}`)).toBe(release);
   const oldest = new Map(rows.map(([what, version]) => [what, version]));
   const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
     readonly engines: { readonly node: string };
@@ -29,7 +29,7 @@ it('the doctor reports the same bugs as docs/operations/versions.md, and none fo
       mended: new Map(mended.split(', ').map((version) => splitVersion(version))),
     }));
   expect(bugs.length).toBeGreaterThan(5);
-  for (const line of ['3.4', '3.5', '3.6']) {
+  for (const line of ['3.4', ...Object.keys(releases)]) {
     for (let patch = 0; patch < 50; patch++) {
       const documented = bugs.filter(
         ({ since, mended }) => patch < (mended.get(line) ?? 0) && (line !== '3.4' || patch >= since),
@@ -41,7 +41,7 @@ it('the doctor reports the same bugs as docs/operations/versions.md, and none fo
       });
     }
   }
-  for (const [what, , , recommended = ''] of documentedTable('version-table').slice(0, 3)) {
+  for (const [what, , , recommended = ''] of documentedTable('version-table').slice(1, -1)) {
     const verdicts = evaluateVersion(recommended, true).map(({ verdict }) => verdict);
     expect([what, verdicts]).toEqual([what, ['ok']]);
   }
@@ -49,6 +49,7 @@ it('the doctor reports the same bugs as docs/operations/versions.md, and none fo
 
 /** Splits a version such as `3.4.36` into its release line and patch number. */
 function splitVersion(version: string): [line: string, patch: number] {
+  if (version.startsWith('Never in ')) return [version.slice('Never in '.length), Infinity];
   const [major, minor, patch] = version.split('.');
   return [`${major}.${minor}`, Number(patch)];
 }

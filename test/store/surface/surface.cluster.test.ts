@@ -1,10 +1,10 @@
 import { describe } from 'vitest';
 
-import { etcdVersions, lacks, nameOf } from '../../support/rig/etcd-version.js';
+import { versionsForLongSuites, lacks, nameOf } from '../../support/rig/etcd-version.js';
 import { etcdBackend, memoryBackend } from './backend.js';
 import { surfaceContract } from './surface.contract.js';
 
-for (const version of etcdVersions)
+for (const version of versionsForLongSuites)
   describe(`the client surface on ${nameOf(version)}`, () =>
     surfaceContract({ start: () => etcdBackend(version), isEtcd: true, lacks: lacks(version) }));
 

@@ -5,7 +5,9 @@ import { isBuilt, type Line, pathOf, releases } from '../../../scripts/etcd-vers
 /** The etcd on the PATH, or a release line that `scripts/build-etcd.js` builds. */
 export type EtcdVersion = 'installed' | Line;
 
-export const etcdVersions: readonly EtcdVersion[] = ['installed', '3.5', '3.6'];
+export const etcdVersions: readonly EtcdVersion[] = ['installed', '3.5', '3.6', '3.7'];
+/** The versions for suites that take more than ten seconds per version. */
+export const versionsForLongSuites: readonly EtcdVersion[] = ['installed', '3.5', '3.6'];
 
 /** A name for `describe`. */
 export function nameOf(version: EtcdVersion): string {

@@ -1,4 +1,5 @@
-import { counted } from '../../../base/format.js';
+import { bytesText, counted } from '../../../base/format.js';
+import { fullest, isNearQuota, quotaAdvice, usageText } from '../../../base/quota.js';
 import type { ClusterMember } from '../../../index.js';
 import { oneLine } from '../../failure.js';
 import {
@@ -9,13 +10,14 @@ import {
   ok,
   problem,
   warning,
+  withoutStatus,
 } from './finding.js';
 
-/** The default storage quota of etcd (`--quota-backend-bytes`). */
-const defaultQuotaBytes = 2 * 2 ** 30;
-
 /** The result of a status request to one endpoint. */
-export type EndpointResult = ReachableMember | { readonly endpoint: string; readonly error: unknown };
+export type EndpointResult =
+  | ReachableMember
+  | { readonly endpoint: string; readonly isStatusDenied: true }
+  | { readonly endpoint: string; readonly error: unknown };
 
 /** Checks that every endpoint is reachable and that all endpoints belong to the same cluster. */
 export function evaluateEndpoints(results: readonly EndpointResult[]): readonly Finding[] {
@@ -42,9 +44,9 @@ export function evaluateEndpoints(results: readonly EndpointResult[]): readonly 
       ),
     ];
   }
-  const [only] = reachable;
+  const [only] = results;
   const single =
-    results.length === 1 && only !== undefined
+    results.length === 1 && only !== undefined && unreachable.length === 0
       ? [
           note(
             'endpoints',
@@ -52,7 +54,19 @@ export function evaluateEndpoints(results: readonly EndpointResult[]): readonly 
           ),
         ]
       : [];
+  const denied = results.flatMap((each) => ('isStatusDenied' in each ? [each.endpoint] : []));
+  if (denied.length > 0) return [...problems, ...single, aboutDeniedStatus(denied)];
   return [...problems, ...single, ...(problems.length === 0 ? [ok('endpoints', describe(reachable))] : [])];
+}
+
+function aboutDeniedStatus(endpoints: readonly string[]): Finding {
+  return {
+    ...note(
+      'endpoints',
+      `etcd at ${endpoints.join(', ')} is reachable, but reports its status only to root, so its cluster, leader, version and size are unknown`,
+    ),
+    advice: 'run conclave doctor as root, or upgrade to etcd 3.5.33, 3.6.14 or newer',
+  };
 }
 
 function describe(reachable: readonly ReachableMember[]): string {
@@ -118,27 +132,22 @@ export function evaluateSpace(reachable: readonly ReachableMember[]): readonly F
         : 'check the etcd logs',
     ),
   );
-  const sizes = reachable.map(({ status }) => Number(status.dbSizeBytes));
-  const largest = Math.max(0, ...sizes);
-  const inUse = Math.max(0, ...reachable.map(({ status }) => Number(status.dbSizeInUseBytes)));
-  const text = `the database size is ${mebibytes(largest)}, with ${mebibytes(inUse)} in use`;
-  if (largest > defaultQuotaBytes * 0.8) {
-    const advice = `compact and defragment, or make sure that --quota-backend-bytes is much larger`;
-    return [
-      ...raised,
-      warning('space', `${text}; the quota cannot be queried (the default is 2 GiB)`, advice),
-    ];
-  }
-  if (largest > 100 * 2 ** 20 && inUse < largest / 2)
+  const usage = fullest(
+    reachable.map(({ status: { dbSizeBytes, dbSizeQuotaBytes: quota } }) => ({
+      sizeBytes: Number(dbSizeBytes),
+      quotaBytes: quota === undefined ? quota : Number(quota),
+    })),
+  );
+  if (!usage) return [withoutStatus('space')];
+  const inUse = Math.max(...reachable.map(({ status }) => Number(status.dbSizeInUseBytes)));
+  const text = `the database size is ${usageText(usage)}; ${bytesText(inUse)} is in use`;
+  if (isNearQuota(usage)) return [...raised, warning('space', text, quotaAdvice)];
+  if (usage.sizeBytes > 100 * 2 ** 20 && inUse < usage.sizeBytes / 2)
     return [...raised, warning('space', text, 'defragment the members one at a time')];
-  return [...raised, ok('space', `${text}; the quota cannot be queried (the default is 2 GiB)`)];
+  return [...raised, ok('space', text)];
 }
 
 export async function checkMembers({ conclave, reachable }: CheckContext): Promise<readonly Finding[]> {
   const { members } = await conclave.store.cluster.list();
   return evaluateMembers(members, reachable);
-}
-
-function mebibytes(bytes: number): string {
-  return `${(bytes / 2 ** 20).toFixed(1)} MiB`;
 }

@@ -6,6 +6,7 @@ import { checkMembers, type EndpointResult, evaluateEndpoints, evaluateSpace } f
 import { type CheckContext, type Finding, note, problem, type Verdict } from './finding.js';
 import { aboutClocks, checkDelays, checkHistory, checkPermissions, checkTtl } from './store.js';
 import { checkNames } from './names.js';
+import { checkTransactions } from './transactions.js';
 import { evaluateVersions } from './versions.js';
 
 /** The name of the only member that `conclave dev` reports. */
@@ -21,6 +22,7 @@ const checks: Readonly<Record<string, Check>> = {
   members: checkMembers,
   space: ({ reachable }) => evaluateSpace(reachable),
   permissions: checkPermissions,
+  transactions: checkTransactions,
   delays: checkDelays,
   ttl: checkTtl,
   history: checkHistory,
@@ -36,8 +38,8 @@ export const doctor: Command = command({
   description: `Check that an etcd cluster is ready for Conclave.
 
 Checks versions, members, database size, the user's permissions, latency from this machine, the session TTL, history
-compaction and lock names. Prints one line per finding, with its severity (ok, note, warning or problem), an
-explanation and a recommended action.
+compaction, the size limit of transactions and lock names. Prints one line per finding, with its severity (ok, note,
+warning or problem), an explanation and a recommended action.
 
 The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it.`,
   examples: ['conclave doctor --ttl 10s'],
@@ -63,7 +65,7 @@ The checks write a temporary key, NAMESPACE/doctor/probe-PID, and then delete it
       conclave.store.endpoints.map((endpoint) => requestStatus(conclave, endpoint)),
     );
     const reachable = results.flatMap((each) => ('status' in each ? [each] : []));
-    if (reachable.length === 0) throw reasonOf(results);
+    if (results.every((each) => 'error' in each)) throw reasonOf(results);
     const isDev = await isDevServer(conclave);
     report(isDev ? [aboutDevServer()] : evaluateEndpoints(results));
     const context = { conclave, reachable, hasLogin: username !== undefined, sessionTtlMs };
@@ -77,7 +79,8 @@ async function requestStatus({ store }: Conclave, endpoint: string): Promise<End
   try {
     return { endpoint, status: await store.maintenance.status({ endpoint, timeoutMs: statusTimeoutMs }) };
   } catch (error) {
-    return { endpoint, error };
+    const isStatusDenied = isConclaveError(error, 'AUTH') && error.message.includes('permission denied');
+    return isStatusDenied ? { endpoint, isStatusDenied } : { endpoint, error };
   }
 }
 

@@ -51,3 +51,8 @@ export function warning(check: string, text: string, advice: string): Finding {
 export function problem(check: string, text: string, advice: string): Finding {
   return { check, verdict: 'problem', text, advice };
 }
+
+/** The result of a check that needs the status of a member, if etcd denied it. */
+export function withoutStatus(check: string): Finding {
+  return note(check, 'skipped: this etcd release reports its status only to root');
+}

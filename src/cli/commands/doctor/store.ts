@@ -1,3 +1,4 @@
+import { longHistory } from '../../../base/quota.js';
 import {
   type Conclave,
   fromKey,
@@ -8,8 +9,6 @@ import {
 import { type CheckContext, type Finding, note, ok, problem, warning } from './finding.js';
 
 const rounds = 20;
-/** A history with more revisions than this suggests that compaction is not configured. */
-const longHistory = 1_000_000n;
 /** etcd raises a TTL this short to its minimum, which is at least 1.5 election timeouts. */
 const tinyTtlSeconds = 1;
 const probeTtlSeconds = 30;
@@ -203,7 +202,7 @@ export function aboutClocks(): Finding {
   );
 }
 
-function probeKey({ namespace }: Conclave): string {
+export function probeKey({ namespace }: Conclave): string {
   return `${namespace}/doctor/probe-${process.pid}`;
 }
 

@@ -1,5 +1,5 @@
 import { fixedIn, isAtLeast, type Releases } from '../../../base/etcd-versions.js';
-import { type Finding, ok, problem, type ReachableMember, warning } from './finding.js';
+import { type Finding, ok, problem, type ReachableMember, warning, withoutStatus } from './finding.js';
 
 /** A known etcd bug that affects coordination. */
 interface Bug {
@@ -63,6 +63,7 @@ export function evaluateVersions(
   reachable: readonly ReachableMember[],
   hasLogin: boolean,
 ): readonly Finding[] {
+  if (reachable.length === 0) return [withoutStatus('version')];
   const versions = [...new Set(reachable.map(({ status }) => status.version))].sort();
   const differing =
     versions.length > 1
@@ -94,7 +95,15 @@ export function evaluateVersion(text: string, hasLogin: boolean): readonly Findi
     const patch = fixes[Number(minor)];
     if (patch === undefined || isAtLeast(version, fixes) || !isAtLeast(version, since)) return [];
     const make = onlyWithLogin && hasLogin ? problem : warning;
-    return [make('version', `etcd ${text}: ${what}`, `upgrade to 3.${minor}.${patch} or newer`)];
+    return [
+      make('version', `etcd ${text}: ${what}`, `upgrade to ${firstFix(fixes, Number(minor))} or newer`),
+    ];
   });
   return found.length > 0 ? found : [ok('version', `etcd ${text} has no known bugs that affect Conclave`)];
+}
+
+/** Returns the first release with the fix, which is in a later series if this one never got it. */
+function firstFix(fixes: Releases, minor: number): string {
+  const patch = fixes[minor] ?? 0;
+  return patch === Infinity ? firstFix(fixes, minor + 1) : `3.${minor}.${patch}`;
 }

@@ -1,0 +1,72 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { connect, put } from '../../src/index.js';
+import { Cluster } from '../support/rig/cluster.js';
+import { lacks, programOf, skipWithout } from '../support/rig/etcd-version.js';
+import { freePorts } from '../support/rig/ports.js';
+
+const version = '3.7';
+const quotaBytes = 64 * 2 ** 20;
+let cluster: Cluster | undefined;
+let endpoints: readonly string[];
+
+beforeAll(async () => {
+  if (lacks(version)) return;
+  cluster = await Cluster.start({
+    version,
+    flags: [`--quota-backend-bytes=${quotaBytes}`, '--max-txn-ops=32'],
+  });
+  endpoints = cluster.endpoints;
+});
+beforeEach(skipWithout(version));
+afterAll(() => cluster?.dispose());
+
+it('the status and the health report the quota', async () => {
+  await using conclave = await connect({ endpoints });
+  expect((await conclave.store.maintenance.status()).dbSizeQuotaBytes).toBe(BigInt(quotaBytes));
+  expect((await conclave.health({ timeoutMs: 30_000 })).database).toMatchObject({ quotaBytes });
+});
+
+it('a transaction with more operations than --max-txn-ops is applied at one revision', async () => {
+  await using conclave = await connect({ endpoints });
+  const then = Array.from({ length: 128 }, (_, i) => put(`long/${i}`, ''));
+  const { header, responses } = await conclave.store.txn({ then });
+  expect(responses.map(({ kind }) => kind)).toEqual(then.map(({ kind }) => kind));
+  for (const key of ['long/0', 'long/127'])
+    expect((await conclave.store.get(key)).kvs).toMatchObject([{ modRevision: header.revision }]);
+});
+
+it("behind etcd's gRPC proxy, each watch receives its own events", async () => {
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const directory = await mkdtemp(join(tmpdir(), 'conclave-proxy-'));
+  const flags = [`--endpoints=${endpoints.join()}`, `--listen-addr=${address}`, `--data-dir=${directory}`];
+  const proxy = spawn(
+    programOf(version),
+    ['grpc-proxy', 'start', `--advertise-client-url=${address}`, ...flags],
+    {
+      stdio: 'ignore',
+    },
+  );
+  const exited = once(proxy, 'exit');
+  onTestFinished(async () => {
+    proxy.kill('SIGKILL');
+    await exited;
+    await rm(directory, { recursive: true });
+  });
+  await using direct = await connect({ endpoints });
+  await using proxied = await connect({ endpoints: address, connectTimeoutMs: 30_000 });
+
+  const keys = ['first', 'second', 'third'];
+  const watches = keys.map((key) => proxied.store.watch(key));
+  await Promise.all(watches.map((watch) => watch.next()));
+  for (const key of keys) await direct.store.put(key, '');
+  for (const [i, watch] of watches.entries()) {
+    const { kvs } = await direct.store.get(keys[i]!);
+    expect((await watch.next()).value).toMatchObject({ kind: 'events', revision: kvs[0]?.modRevision });
+    await watch.return();
+  }
+});
