@@ -37,6 +37,7 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
     const taken = messages.forced ? undefined : aheadAtCreation(ticket, onBlocked);
     if (taken) changedAt = await predecessors.untilGone([taken], createRevision);
     while (true) {
+      await untilLoopTurns(ticket, signal);
       const ahead = await checkAhead(ticket, { blocked, atLeast: changedAt, onBlocked }, signal);
       if (!ahead || messages.forced) return await ticket.explainGone(signal);
       ({ blocked } = ahead);
@@ -44,6 +45,7 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
         if (ticket.entries.length === 1 && ahead.ticketCount <= maxTicketsToSort) predecessors.keepWatches();
         return 'admitted';
       }
+      await untilLoopTurns(ticket, signal);
       changedAt = ahead.isReported
         ? await predecessors.untilGone(ahead.before, ahead.revision)
         : ahead.revision;
@@ -52,6 +54,15 @@ export async function untilFirst(ticket: Ticket, signal: Signal, onBlocked: OnBl
     messages.onForced = undefined;
     predecessors.end();
   }
+}
+
+/**
+ * Postpones a waiter's next step if this event loop turn is already long. The responses for thousands of
+ * waiters can arrive together.
+ */
+function untilLoopTurns({ session }: Ticket, signal: Signal): Promise<void> | undefined {
+  const turning = session.options.runtime.untilLoopTurns?.();
+  return turning && raceSignal(turning, signal);
 }
 
 /** Reports the holder and returns the predecessor, if the transaction that created the ticket read them. */

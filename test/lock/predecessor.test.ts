@@ -170,6 +170,28 @@ it('waiting for 1,000 locks costs a few requests every 15 s', async () => {
   await world.run(Promise.all(holds.map((hold) => hold.release())));
 }, 60_000);
 
+it('a waiter postpones its check and its watch if the event loop turn is already long #waiter-long-turn', async () => {
+  await using world = await World.open();
+  const [holder, waiter] = [await opened(world), await opened(world)];
+  const hold = await holder.mutex('m').acquire();
+  const [calls, watches] = [world.calls(waiter).length, world.watches(waiter).length];
+  const sent = (): number[] => [world.calls(waiter).length - calls, world.watches(waiter).length - watches];
+  const waiting = waiter.mutex('m').acquire();
+  let nextTurn = (): void => {};
+  waiter.store.runtime.untilLoopTurns = () => new Promise((resume) => (nextTurn = resume));
+
+  await world.settle();
+  expect(sent()).toEqual([1, 0]);
+  nextTurn();
+  await world.settle();
+  expect(sent()).toEqual([2, 0]);
+
+  await hold.release(); // happens after the check and before the watch
+  delete waiter.store.runtime.untilLoopTurns;
+  nextTurn();
+  await (await world.run(waiting)).release();
+});
+
 it('a contended lock is released immediately, even if its process has other requests in flight', async () => {
   await using world = await World.open();
   const [first, second, third] = [await opened(world), await opened(world), await opened(world)];

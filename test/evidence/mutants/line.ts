@@ -290,6 +290,20 @@ export const lineMutants: readonly Mutant[] = [
     test: 'idle-watch-replaced',
   },
   {
+    name: 'a waiter builds its check in an event loop turn that is already long',
+    file: 'src/line/until-first.ts',
+    find: 'await untilLoopTurns(ticket, signal);\n      const ahead',
+    replace: 'const ahead',
+    test: 'waiter-long-turn',
+  },
+  {
+    name: 'a waiter opens its watch in an event loop turn that is already long',
+    file: 'src/line/until-first.ts',
+    find: 'await untilLoopTurns(ticket, signal);\n      changedAt',
+    replace: 'changedAt',
+    test: 'waiter-long-turn',
+  },
+  {
     name: 'a ticket name is reused while a request that refers to it may still arrive',
     file: 'src/line/remove-ticket.ts',
     find: 'ticket.markRemoved(existed && !attempts.isRepeated);',
