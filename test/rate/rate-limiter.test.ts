@@ -168,7 +168,14 @@ describe('a rate limiter', () => {
     await client.rateLimiter('api', limit).take();
     await world.advance(3_000);
     await client.rateLimiter('api', limit).take();
-    expect(await client.rateLimiter('api', limit).tryTake({ tokens: 8 })).toBe(true);
+    expect(await (await world.client()).rateLimiter('api', limit).tryTake({ tokens: 8 })).toBe(true);
+  });
+
+  it.each([10, 1_000])('grants the last of %i tokens without waiting for a full block', async (max) => {
+    await using world = await World.open();
+    const limiter = (await world.client()).rateLimiter('api', { max, perMs: 10_000 });
+    for (let i = 0; i < max; i++) await world.run(limiter.take());
+    expect(world.now()).toBe(0);
   });
 
   it('is forgotten when idle', async () => {

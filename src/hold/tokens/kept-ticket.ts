@@ -2,7 +2,16 @@ import type { Signal } from '../../base/cancellation.js';
 import { leaveLine } from '../../line/remove-ticket.js';
 import type { Ticket } from '../../line/ticket.js';
 import { encodeTicket } from '../../line/ticket-value.js';
-import { compare, get, put, type PutOp, type PutOptions, remove, txn } from '../../store/model/operations.js';
+import {
+  compare,
+  get,
+  type Op,
+  put,
+  type PutOp,
+  type PutOptions,
+  remove,
+  txn,
+} from '../../store/model/operations.js';
 import { kvsOf } from '../../store/model/results.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
 import type { ClientContext } from '../client-context.js';
@@ -42,6 +51,7 @@ export class KeptTicket {
     const kept = new KeptTicket(connection, ticket, { weight, leases, lease });
     try {
       await kept.#moveToLease(signal);
+      ticket.session.messages.end(ticket.key); // it no longer takes room on the session's lease
       return kept;
     } catch (error) {
       leases.discard(lease); // it may have been revoked
@@ -73,13 +83,7 @@ export class KeptTicket {
    * @param usage must be final, so that a late duplicate is harmless
    */
   async shrink(usage: Usage): Promise<void> {
-    const { runtime, store, closing } = this.#connection;
-    const rewrite = txn({ if: this.#ticket.guards(), then: [this.#put(usage, { ignoreLease: true })] });
-    const until = runtime.now() + usage.keepMs;
-    await retry(runtime, () => store.commit(rewrite), {
-      signal: closing,
-      shouldRetry: (error) => isUnavailableOrUnknown(error) && runtime.now() < until,
-    }).catch(() => {});
+    await this.#change(this.#put(usage, { ignoreLease: true }), usage.keepMs);
   }
 
   /**
@@ -106,11 +110,21 @@ export class KeptTicket {
     const removing = async (): Promise<void> => {
       await leaveLine(this.#ticket);
       // `leaveLine` gives up when the session ends, which deletes every ticket except a kept one.
-      if (!session.isAlive())
-        await session.store.commit(txn({ if: this.#ticket.guards(), then: [remove(key)] })).catch(() => {});
+      if (!session.isAlive()) await this.#change(remove(key), this.remainingMs());
       await this.#leases.release(this.#lease);
     };
     session.runInBackground(removing());
+  }
+
+  /** Applies `op` if the ticket exists. Retries for `forMs`, or until the client closes. Never rejects. */
+  async #change(op: Op, forMs: number): Promise<void> {
+    const { runtime, store, closing } = this.#connection;
+    const until = runtime.now() + forMs;
+    await retry(runtime, () => store.commit(txn({ if: this.#ticket.guards(), then: [op] })), {
+      signal: closing,
+      isBackground: true,
+      shouldRetry: (error) => isUnavailableOrUnknown(error) && runtime.now() < until,
+    }).catch(() => {});
   }
 
   async #moveToLease(signal: Signal): Promise<void> {

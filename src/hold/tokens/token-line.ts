@@ -4,9 +4,10 @@ import { isAdmittedImmediately, untilAdmitted } from '../../line/admission.js';
 import { Line, type LineState, unread } from '../../line/line.js';
 import { leaveLine } from '../../line/remove-ticket.js';
 import { totalWeight, withinTotal } from '../../line/rules.js';
-import { takeTicket, takeTicketIf } from '../../line/take.js';
+import { type TakeOptions, takeTicket, takeTicketIf } from '../../line/take.js';
 import { Ticket, type TicketRequest } from '../../line/ticket.js';
 import { ticketSpec } from '../../line/ticket-spec.js';
+import { withRoom } from '../../session/lease-pool.js';
 import type { ClientContext } from '../client-context.js';
 import { BlockLeases } from './block-leases.js';
 import { KeptTicket } from './kept-ticket.js';
@@ -20,6 +21,11 @@ export interface TokenLineSpec {
   readonly title: string;
 }
 
+interface BlockSize {
+  readonly weight: number;
+  readonly minWeight: number;
+}
+
 /**
  * The wait queue of a rate limit. Each ticket is a block of tokens, and its weight is their number. The weights
  * of the admitted tickets add up to at most `max`.
@@ -28,15 +34,19 @@ export class TokenLine {
   readonly #connection: ClientContext;
   readonly #line: Line;
   readonly #max: number;
+  readonly #perMs: number;
   readonly #leases: BlockLeases;
   readonly #overdue: OverdueTickets;
   /** The free tokens at the last revision that this process saw. Only a newer ticket can reduce them. */
   #known: { readonly revision: bigint; readonly free: number };
+  /** One window after a ticket last had to wait. */
+  #saturatedUntil = -Infinity;
 
   constructor(connection: ClientContext, { max, perMs }: Rate, { prefix, title }: TokenLineSpec) {
     this.#connection = connection;
     this.#line = new Line({ prefix, title, reusesNames: true });
     this.#max = max;
+    this.#perMs = perMs;
     this.#leases = new BlockLeases(connection.store, perMs);
     this.#overdue = new OverdueTickets(connection.store);
     this.#known = { revision: unread.revision, free: max };
@@ -54,15 +64,20 @@ export class TokenLine {
   }
 
   /**
-   * Waits for a block of tokens.
+   * Waits for a block of `weight` tokens. If fewer are free but at least `minWeight`, takes those instead.
    *
    * @param onQueued called when the ticket has been created
    */
-  async take(weight: number, signal: Signal, onQueued: () => void): Promise<KeptTicket> {
-    const ticket = await takeTicket(await this.#request(weight, signal), {
-      signal,
-      retriesUnavailable: true,
-    });
+  async take({ weight, minWeight }: BlockSize, signal: Signal, onQueued: () => void): Promise<KeptTicket> {
+    const options = { signal, retriesUnavailable: true };
+    const ticket = await this.#withRequest(weight, options, (request) => takeTicket(request, options));
+    const room = this.#roomFor(ticket);
+    // Under sustained demand, tokens return piece by piece, and taking each piece would fragment the blocks.
+    const isSaturated = this.#connection.runtime.now() < this.#saturatedUntil;
+    if (room < weight && room >= Math.max(minWeight, isSaturated ? weight / 2 : 0)) {
+      await leaveLine(ticket);
+      return this.take({ weight: room, minWeight }, signal, onQueued);
+    }
     onQueued();
     try {
       await this.#untilAdmitted(ticket, signal);
@@ -86,8 +101,9 @@ export class TokenLine {
     signal: Signal,
   ): Promise<KeptTicket | undefined> {
     const conditions = strategy === 'regardless' ? [] : [this.#line.hasNoTicketAfter(this.#known.revision)];
-    const request: TicketRequest = { ...(await this.#request(weight, signal)), reads: 'line' };
-    const taken = await takeTicketIf(request, { signal, if: conditions });
+    const taken = await this.#withRequest(weight, { signal }, (request) =>
+      takeTicketIf({ ...request, reads: 'line' }, { signal, if: conditions }),
+    );
     if (!(taken instanceof Ticket)) {
       for (const [, state] of taken) this.#observe(state);
       return undefined;
@@ -99,10 +115,24 @@ export class TokenLine {
     return undefined;
   }
 
-  async #request(weight: number, signal: Signal): Promise<TicketRequest> {
-    const session = await raceSignal(this.#connection.session(), signal);
+  /** Calls `create` with a request for a ticket, on a session whose lease has room for it. */
+  async #withRequest<T>(
+    weight: number,
+    options: TakeOptions,
+    create: (request: TicketRequest) => Promise<T>,
+  ): Promise<T> {
     const spec = ticketSpec(withinTotal(this.#max), { weight });
-    return { lines: [this.#line], title: this.#line.title, session, spec, views: this.#connection.views };
+    const request = { lines: [this.#line], title: this.#line.title, spec, views: this.#connection.views };
+    const session = await raceSignal(this.#connection.session(), options.signal);
+    return withRoom(session, { ...options, keys: 1 }, (owner) => create({ ...request, session: owner }));
+  }
+
+  /** Returns the tokens that older tickets leave free, or 0 if the wait queue was not read with the ticket. */
+  #roomFor({ entries: [entry], createRevision }: Ticket): number {
+    if (!entry || entry.taken.revision < createRevision) return 0;
+    return (
+      this.#max - totalWeight(entry.taken.tickets.filter((each) => each.createRevision < createRevision))
+    );
   }
 
   /** Waits for admission, and in the meantime removes the tickets that become overdue. */
@@ -123,6 +153,7 @@ export class TokenLine {
     try {
       await untilAdmitted(ticket, signal, () => {});
     } finally {
+      this.#saturatedUntil = this.#connection.runtime.now() + this.#perMs;
       admitted.abort(undefined);
       removing?.abort(undefined);
     }

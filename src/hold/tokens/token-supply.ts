@@ -207,7 +207,7 @@ export class TokenSupply {
     // Replace any earlier transient error.
     const onQueued = (): void =>
       this.#waiters.forEach(({ wait }) => (wait.waitReason = this.#exhaustedReason));
-    this.#startBlock(await this.#line.take(size, signal, onQueued));
+    this.#startBlock(await this.#line.take({ weight: size, minWeight: atLeast }, signal, onQueued));
   }
 
   #startBlock(ticket: KeptTicket): TokenBlock {
