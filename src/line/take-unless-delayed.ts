@@ -5,7 +5,8 @@ import type { Ticket, TicketRequest } from './ticket.js';
 
 /**
  * Creates a ticket like `takeIfAdmitted`. If the marker of a crashed holder prevents that, it starts the lock
- * delay, or ends it if it has elapsed. Otherwise, a lock that no caller ever waits for would stay unavailable.
+ * delay, or ends it if it has elapsed. Otherwise, a lock that no caller ever waits for would stay
+ * unavailable.
  */
 export async function takeUnlessDelayed(request: TicketRequest, signal: Signal): Promise<Ticket | undefined> {
   const ticket = await takeIfAdmitted(request, signal);

@@ -22,8 +22,8 @@ export interface MutexState {
    */
   readonly waiters: readonly TicketInfo[];
   /**
-   * Present if a holder crashed and its lock delay has not been ended yet. `holder` is then the contender that
-   * is waiting out the delay, if any. Only a lock that sets `lockDelayMs` reports it.
+   * Present if a holder crashed and its lock delay has not been ended yet. `holder` is then the contender
+   * that is waiting out the delay, if any. Only a lock that sets `lockDelayMs` reports it.
    */
   readonly lockDelay?: LockDelayInfo;
 }

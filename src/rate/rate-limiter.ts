@@ -33,7 +33,8 @@ export const tokenSources: PerConnection<TokenSource> = perConnection(keepRecent
  * The rate is not stored in etcd, so configure the same rate in every client. While the rates differ, each
  * client enforces its own.
  *
- * Within one Conclave, the objects with the same name and rate share their reserved tokens and their requests.
+ * Within one Conclave, the objects with the same name and rate share their reserved tokens and their
+ * requests.
  */
 export class RateLimiter {
   readonly #connection: ClientContext;
@@ -86,8 +87,8 @@ export class RateLimiter {
   }
 
   /**
-   * Takes a token if one is available and no other caller is waiting. Like `take`, it reserves blocks, so most
-   * successful calls need no round trip. A call that returns false costs one read.
+   * Takes a token if one is available and no other caller is waiting. Like `take`, it reserves blocks, so
+   * most successful calls need no round trip. A call that returns false costs one read.
    *
    * @returns false if no token is available
    * @throws RangeError if `tokens` exceeds `max`

@@ -156,13 +156,14 @@ describe('the tokens of a process that is gone', () => {
   it('return on time if the extra lease of its session was closed', async () => {
     await using world = await World.open();
     const client = await world.client({ keysPerLease: 1 });
-    await using _ = await client.mutex('fills the lease').acquire();
+    const hold = await client.mutex('fills the lease').acquire();
     await limiter(client).take();
     await world.advance(perMs - 1);
     expect((await world.store.get(prefix('conclave/session/'))).count).toBe(1);
     expect(await reserved(world)).toBe(1);
     await world.advance(1);
     expect(await reserved(world)).toBe(0);
+    await hold.release();
   });
 
   it('are not confused with a newer ticket of the same name #rate-overdue-guard', async () => {

@@ -20,8 +20,8 @@ interface Deadline {
  * Removes the tickets that closed or crashed processes left in a rate limiter. Their leases would also remove
  * them, but every etcd election restarts a lease, so a long one may never expire.
  *
- * A kept ticket states how long it was still needed when it was written. That time has passed for certain once
- * this process has known the ticket for as long, so no two clocks are compared.
+ * A kept ticket states how long it was still needed when it was written. That time has passed for certain
+ * once this process has known the ticket for as long, so no two clocks are compared.
  */
 export class OverdueTickets {
   readonly #store: Store;

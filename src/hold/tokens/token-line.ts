@@ -27,8 +27,8 @@ interface BlockSize {
 }
 
 /**
- * The wait queue of a rate limit. Each ticket is a block of tokens, and its weight is their number. The weights
- * of the admitted tickets add up to at most `max`.
+ * The wait queue of a rate limit. Each ticket is a block of tokens, and its weight is their number. The
+ * weights of the admitted tickets add up to at most `max`.
  */
 export class TokenLine {
   readonly #connection: ClientContext;
@@ -52,7 +52,9 @@ export class TokenLine {
     this.#known = { revision: unread.revision, free: max };
   }
 
-  /** The number of tokens that were neither reserved nor requested when this process last saw the wait queue. */
+  /**
+   * The number of tokens that were neither reserved nor requested when this process last saw the wait queue.
+   */
   get free(): number {
     return this.#known.free;
   }
@@ -127,7 +129,9 @@ export class TokenLine {
     return withRoom(session, { ...options, keys: 1 }, (owner) => create({ ...request, session: owner }));
   }
 
-  /** Returns the tokens that older tickets leave free, or 0 if the wait queue was not read with the ticket. */
+  /**
+   * Returns the tokens that older tickets leave free, or 0 if the wait queue was not read with the ticket.
+   */
   #roomFor({ entries: [entry], createRevision }: Ticket): number {
     if (!entry || entry.taken.revision < createRevision) return 0;
     return (

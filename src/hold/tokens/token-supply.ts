@@ -11,11 +11,13 @@ import { parts, type Rate } from './rate.js';
 import { type Reservation, TokenBlock } from './token-block.js';
 import { TokenLine, type TokenLineSpec } from './token-line.js';
 
-/** The minimum lifetime of an estimate of demand, because a fifth of the window may be less than a request. */
+/**
+ * The minimum lifetime of an estimate of demand, because a fifth of the window may be less than a request.
+ */
 const minEstimateMs = 1_000;
 /**
- * How often `tryToTake` lets other processes' tickets invalidate its condition. Without a limit, a slow client
- * could lose every race.
+ * How often `tryToTake` lets other processes' tickets invalidate its condition. Without a limit, a slow
+ * client could lose every race.
  */
 const maxConflicts = 3;
 
