@@ -132,6 +132,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * kind and name. Results are read from etcd in pages.
    *
    * @throws TypeError for an unknown kind
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
   async *list(options: ListOptions = {}): AsyncGenerator<ListEntry, void, undefined> {
     yield* listLines(this.connection, options);

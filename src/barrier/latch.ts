@@ -127,6 +127,7 @@ export class CountDownLatch {
    * Returns the number of arrivals that are still missing. Costs one read.
    *
    * @throws ConflictError if the latch was created with a different count
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
   async remaining(): Promise<number> {
     const { callOrder, closing } = this.#connection;

@@ -150,6 +150,8 @@ export class Election {
    * A crashed leader is reported until its lease expires. With priorities or transfers, this may briefly
    * report a candidate that is about to yield. That candidate is not acting as the leader, because its
    * `campaign` call has not resolved.
+   *
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
   async leader(): Promise<Leader | undefined> {
     this.#connection.closing.throwIfAborted();
@@ -163,6 +165,7 @@ export class Election {
    * leader's callback can still call this method to choose a successor.
    *
    * @throws ConflictError if a ticket was written by a newer version of Conclave
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
   async candidates(): Promise<readonly Candidate[]> {
     const [state] = await this.#acquirer.read();

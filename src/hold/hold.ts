@@ -169,6 +169,7 @@ export class Hold implements AsyncDisposable {
    * @throws FencedOutError if etcd rejected the transaction because the hold is lost. Nothing was written.
    * @throws OutcomeUnknownError if the response was lost. The transaction may still be applied, but not after
    *   the ticket is gone or this hold is released.
+   * @throws UnavailableError if etcd is unreachable. Nothing was written.
    */
   async commit<const Ops extends readonly Op[]>(ops: Ops): Promise<Answer<TxnResult<Ops, []>>> {
     const response = await this.#commit(ops);

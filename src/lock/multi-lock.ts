@@ -72,6 +72,7 @@ export class MultiLock extends Lock<MultiHold> {
    * Returns the holder and waiters of each mutex. Takes one read.
    *
    * @throws ConflictError if a ticket was written by a newer version of Conclave
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
   async inspect(): Promise<MultiLockState> {
     const states = await this.acquirer.read();

@@ -79,6 +79,7 @@ export class Mutex extends Lock<Hold> {
    * Returns the holder, the waiters in order, and any lock delay. Takes one read.
    *
    * @throws ConflictError if a ticket was written by a newer version of Conclave
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
   async inspect(): Promise<MutexState> {
     const [state] = await this.acquirer.read();

@@ -73,6 +73,7 @@ export class RwLock {
    * Returns the holders and the waiters, in order. Takes one read.
    *
    * @throws ConflictError if a ticket was written by a newer version of Conclave
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
   async inspect(): Promise<RwLockState> {
     const [state] = await this.#acquirer.read();

@@ -162,6 +162,7 @@ export class Semaphore {
    * Returns the limit, the holders and the waiters, in order. Takes one read.
    *
    * @throws ConflictError if a ticket was written by a newer version of Conclave
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
   async inspect(): Promise<SemaphoreState> {
     const [state] = await this.#acquirer.read();

@@ -130,7 +130,11 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     }
   }
 
-  /** Returns the assigned member and the current owner of every shard, at one revision. Costs one read. */
+  /**
+   * Returns the assigned member and the current owner of every shard, at one revision. Costs one read.
+   *
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
+   */
   async inspect(): Promise<{ readonly revision: bigint; readonly shards: readonly ShardState[] }> {
     const { planKey, linesPrefix, shards } = this.#layout;
     const { store, closing } = this.#connection;

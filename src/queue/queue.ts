@@ -390,6 +390,7 @@ export class Queue<T = unknown> {
    * Returns all schedules of the queue, ordered by name.
    *
    * @throws ConflictError if a newer version of Conclave wrote one of them
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
   async schedules(): Promise<readonly Schedule[]> {
     return this.#schedules.list();
@@ -432,6 +433,8 @@ export class Queue<T = unknown> {
   /**
    * Returns the number of jobs in each state, and the worker of each running job. etcd does the counting, so
    * waiting jobs are not transferred.
+   *
+   * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
   async inspect(): Promise<QueueState> {
     return inspect(this.#context);

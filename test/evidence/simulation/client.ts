@@ -73,7 +73,7 @@ export class SimulatedClient {
   constructor(parts: ClientParts) {
     const { world, name, ttlMs, clockRate } = parts;
     this.#parts = parts;
-    const { maxStallMs } = parts.workload;
+    const { maxStallMs, keysPerLease } = parts.workload;
     this.peer = world.peer({ name, clockRate, hasThread: maxStallMs !== undefined });
     const { runtime, transport, thread } = this.peer;
     this.#conclave = parts.library.open(transport, {
@@ -83,6 +83,7 @@ export class SimulatedClient {
       holder: name,
       process: { host: name, pid: 1 },
       ...(maxStallMs !== undefined && { keepAlive: 'thread', maxStallMs }),
+      ...(keysPerLease !== undefined && { keysPerLease }),
       startThread: thread?.start.bind(thread),
     });
     this.ended = this.#work();

@@ -75,11 +75,13 @@ export function partsOf({
     return checks;
   };
   const withTwoClients = workloads.filter(({ name }) => ['mutex', 'election'].includes(name));
+  // A round of every-method waits for longer than the limit even without a fault.
+  const withShortRounds = workloads.filter(({ name }) => name !== 'every-method');
   return {
     corpus: () => playCorpus(`${root}test/evidence/simulation/corpus.json`),
     determinism: async () => [await playTwice(workloads, isLong ? 1_000 : 100)],
     placements: () => each(withTwoClients, (workload) => playPlacements(workload, places, isLong ? 1 : 9)),
-    lasting: () => each(workloads, (workload) => playLasting(workload, isLong ? 1 : 5)),
+    lasting: () => each(withShortRounds, (workload) => playLasting(workload, isLong ? 1 : 5)),
     month: () => playMonth(isLong ? 30 : 5),
     leaks: () => checkLeaks(workloads),
     mutants: () => killMutants(simulatedMutants),

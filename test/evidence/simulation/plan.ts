@@ -114,14 +114,36 @@ function drawQuiet(random: Random): number {
 
 /** Generates the plan for a workload and a seed. */
 export function drawFor(workload: Workload, size: Size['name'], seed: number): Plan {
-  const { name, clients = 2, maxStallMs, latencyMs, deniable, outlastsElections } = workload;
+  const { name, clients = 2, maxStallMs, latencyMs, deniable, outlastsElections, hasOutages } = workload;
   // Each addition has its own random stream, so that it leaves the plans of other workloads unchanged.
   let plan = draw({ workload: name, clients, seed, size: size === 'full' ? full : micro });
   if (latencyMs !== undefined) plan = withLatency(plan, latencyMs);
   if (maxStallMs !== undefined) plan = withStalls(plan, maxStallMs);
   if (deniable) plan = withRejections(plan, deniable);
   if (outlastsElections) plan = withElections(plan);
+  if (hasOutages) plan = withOutage(plan);
   return plan;
+}
+
+/** Cuts all clients off from etcd in half of the plans, for long enough that several calls time out. */
+function withOutage(plan: Plan): Plan {
+  const random = new Random(plan.seed ^ sumOf('outage'));
+  if (random.next() < 0.5) return plan;
+  const at = Math.floor(random.between(0, plan.lengthMs));
+  const forMs = Math.floor(random.between(2_000, 12_000));
+  const cuts = plan.clockRates.map((_, by): Fault => {
+    return {
+      at,
+      by,
+      forMs,
+      do: 'partition',
+      blocks: 'both',
+      refuses: random.next() < 0.5,
+      member: undefined,
+    };
+  });
+  const faults = [...plan.faults, ...cuts].sort((a, b) => a.at - b.at);
+  return { ...plan, faults, lengthMs: Math.max(plan.lengthMs, at + forMs) };
 }
 
 /** Adds denied prefixes and rotated passwords, most of them right after a lost response. */

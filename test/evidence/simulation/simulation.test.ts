@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { notesOf } from '../history/record.js';
 import { mutex } from '../workload/mutex.js';
+import { spreadShards } from '../workload/spread.js';
 import type { Workload } from '../workload/workload.js';
 import { Batch } from './batch.js';
 import type { Fault } from './faults.js';
@@ -86,6 +87,13 @@ describe('a run', () => {
     rounds = 0;
     const { violations } = await run({ ...plan, quietMs: 10_000 }, lazy);
     expect(new Set(violations.map(({ rule }) => rule))).toEqual(new Set(['liveness']));
+  });
+
+  it('spreads each session over several leases if the workload limits their keys', async () => {
+    const plan = { ...planOf(1), faults: [], lengthMs: 3_000 };
+    const { changes } = await run(plan, spreadShards);
+    const sessions = changes.filter(({ key, version }) => version === 1 && /\/session\/\w+$/.test(key));
+    expect(sessions.length).toBeGreaterThan(2 * plan.clockRates.length);
   });
 
   it.each(workloads.map((workload) => [workload.name, workload] as const))(

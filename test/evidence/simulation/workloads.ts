@@ -4,6 +4,7 @@ import { config } from '../workload/config.js';
 import { deniedMutex, deniedRwLock } from '../workload/denied.js';
 import { doubleBarrier } from '../workload/double-barrier.js';
 import { election } from '../workload/election.js';
+import { everyMethod } from '../workload/every-method.js';
 import { flowQueue } from '../workload/flow-queue.js';
 import { gate } from '../workload/gate.js';
 import { group } from '../workload/group.js';
@@ -14,12 +15,14 @@ import { multiLock } from '../workload/multi-lock.js';
 import { mutex } from '../workload/mutex.js';
 import { priorityQueue } from '../workload/priority-queue.js';
 import { queue } from '../workload/queue.js';
+import { rate } from '../workload/rate.js';
 import { recipeQueues } from '../workload/recipe-queues.js';
 import { resizedSemaphore } from '../workload/resized-semaphore.js';
 import { retryQueue } from '../workload/retry-queue.js';
 import { rwLock } from '../workload/rw-lock.js';
 import { semaphore } from '../workload/semaphore.js';
 import { shards } from '../workload/shards.js';
+import { spreadMultiLock, spreadQueue, spreadShards } from '../workload/spread.js';
 import { succession } from '../workload/succession.js';
 import { threadedMutex } from '../workload/threaded-mutex.js';
 import { tryLock } from '../workload/try-lock.js';
@@ -54,6 +57,11 @@ export const workloads: readonly Workload[] = [
   deniedMutex,
   deniedRwLock,
   tryLock,
+  rate,
+  everyMethod,
+  spreadMultiLock,
+  spreadQueue,
+  spreadShards,
 ];
 
 /** @throws RangeError if no workload has this name */

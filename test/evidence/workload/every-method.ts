@@ -19,6 +19,7 @@ const docs = (): DocumentedErrors => (documented ??= DocumentedErrors.read());
 export const everyMethod: Workload = {
   name: 'every-method',
   weight: 2,
+  hasOutages: true,
   leavesKeys: ['conclave/queue/q/active/'], // no worker is left to reclaim the job of a lost one
   deniable: ['conclave/session/', 'conclave/did/', 'conclave/'],
 
@@ -39,7 +40,7 @@ function callsOf(desk: Desk): Call {
   return async (target, name, ...args) => {
     const owner = target.constructor.name;
     const method = docs().resolve(owner, name) ?? `${owner}.${name}`;
-    const hasSignal = args.some((arg) => typeof arg === 'object' && arg !== null && 'signal' in arg);
+    const hasSignal = args.some((arg: unknown) => arg instanceof Object && 'signal' in arg);
     const work = (): Promise<unknown> => settle(Reflect.apply(target[name] as () => unknown, target, args));
     try {
       return (await desk.call(method, owner, { hasSignal }, work)) as never;

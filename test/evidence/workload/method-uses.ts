@@ -50,9 +50,14 @@ export const methodUses: readonly Use[] = [
     if (!leadership) return briefly(desk, (signal) => call(election, 'observe', { signal }));
     await work(desk);
     await call(leadership, 'proclaim', 'second');
-    const next = (await call(election, 'candidates'))?.at(-1);
-    if (next && next.key !== leadership.key) await call(leadership, 'transferTo', next.key, wait(desk));
-    return call(leadership, 'resign');
+    const successor = call(election, 'campaign', 'next', wait(desk)).then(
+      (next) => next && call(next, 'resign'),
+    );
+    await work(desk);
+    const target = (await call(election, 'candidates'))?.at(-1);
+    if (target && target.key !== leadership.key) await call(leadership, 'transferTo', target.key, wait(desk));
+    await call(leadership, 'resign');
+    return successor;
   },
 
   (call, desk) =>

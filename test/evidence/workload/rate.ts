@@ -25,7 +25,7 @@ export const rate: Workload = {
     await expectAvailable(desk, 'the full rate', () => take(desk, desk.conclave, limit.max, 'tryTake'));
   },
 
-  sometimes: ['take: ok', 'take: WAIT_TIMEOUT', 'tryTake: ok', 'session.recovered'],
+  sometimes: ['take: ok', 'take: WAIT_TIMEOUT', 'tryTake: ok'],
 
   judge: ({ entries }) => [...judgeWindows(entries), ...judgeAvailability(entries)],
 };

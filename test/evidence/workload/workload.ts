@@ -119,6 +119,18 @@ export interface Workload {
    */
   readonly outlastsElections?: boolean;
   /**
+   * Whether some simulated runs cut all clients off from etcd for longer than their request timeout.
+   *
+   * @default false
+   */
+  readonly hasOutages?: boolean;
+  /**
+   * The number of keys after which a simulated session continues on another lease.
+   *
+   * @default one lease per session
+   */
+  readonly keysPerLease?: number;
+  /**
    * The prefixes of keys that a simulated run may leave behind, in addition to persistent keys.
    *
    * @default none
