@@ -57,7 +57,7 @@ describe('the etcd versions that are not installed', () => {
 
   it('are skipped without Go, with a message for each', async () => {
     const said = await building({ PATH: folder, XDG_CACHE_HOME: folder });
-    expect(said).toMatch(/^(etcd 3\.\d+\.\d+: not built: needs Go\n){2}$/);
+    expect(said).toMatch(/^(etcd 3\.\d+\.\d+: not built: needs Go\n){3}$/);
   });
 
   it('are built only once', async () => {
@@ -67,6 +67,6 @@ describe('the etcd versions that are not installed', () => {
       for (const program of programs) writeFileSync(join(built, program), '');
     }
     const said = await building({ PATH: folder, XDG_CACHE_HOME: folder });
-    expect(said).toMatch(/^(etcd 3\.\d+\.\d+: found in .+\n){2}$/);
+    expect(said).toMatch(/^(etcd 3\.\d+\.\d+: found in .+\n){3}$/);
   });
 });
