@@ -1,8 +1,9 @@
 import { toBytes } from '../base/bytes.js';
 import type { Signal } from '../base/cancellation.js';
-import { ResourceExhaustedError } from '../base/errors.js';
+import { isConclaveError, ResourceExhaustedError } from '../base/errors.js';
 import { fastBackoff, isUnavailable, retry } from '../store/request/retry.js';
 import { compare, type Compare, type Op, put } from '../store/model/operations.js';
+import { readTogether } from '../store/read/read-together.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
 import { removeAbandoned } from './abandoned-ticket.js';
 import { isAdmittedImmediately } from './admission.js';
@@ -137,8 +138,9 @@ async function tryToTake(
   // the ticket.
   const isTry = conditions.length > 0;
   // The caller of an exchange must learn whether its old ticket still exists, however long that takes.
-  const find = (): Promise<Ticket | undefined> =>
-    (then.length > 0 ? findTicket : findOrAbandon)(request, keys);
+  const [findAfterFence, settleOverQuota] =
+    then.length > 0 ? [findTicket, keepOverQuota] : [findOrAbandon, undoOverQuota];
+  const find = (): Promise<Ticket | undefined> => findAfterFence(request, keys);
   const taking = commitAndSettle<Ticket | NotTaken>(session, {
     probes: ['ticket.take', 'ticket.taken'],
     if: [...keys.map((key) => compare.createRevision(key, '=', 0n)), ...conditions],
@@ -160,7 +162,7 @@ async function tryToTake(
       isTry ? strategy.linesIn({ revision, results: responses }, lines) : find(),
     settle: async (error) => {
       session.assertAlive();
-      const settled = await (isSpaceExceeded(error) ? undoOverQuota(request, keys, error) : find());
+      const settled = await (isSpaceExceeded(error) ? settleOverQuota(request, keys, error) : find());
       runtime.probe(settled ? 'take.found' : 'take.dead');
       return settled;
     },
@@ -180,6 +182,25 @@ async function undoOverQuota(
 ): Promise<never> {
   await removeAbandoned(request, keys);
   throw new ResourceExhaustedError('etcd is over its space quota: cannot create a ticket', { cause });
+}
+
+/**
+ * Like `undoOverQuota`, but keeps the ticket if it was created. It has then replaced the caller's old ticket,
+ * so removing it would give away a lock that the caller still relies on.
+ */
+async function keepOverQuota(
+  request: TicketRequest,
+  keys: readonly string[],
+  cause: unknown,
+): Promise<Ticket> {
+  const { store, signal, options } = request.session;
+  const strategy = readStrategyOf(request);
+  const reads = strategy.readsToFind(request.lines, keys);
+  const seen = await retry(options.runtime, () => readTogether(store, reads, { signal }), {
+    signal,
+    shouldRetry: (error) => !isConclaveError(error, 'CLOSED'),
+  });
+  return strategy.ticketFromFind(seen, request, keys) ?? undoOverQuota(request, keys, cause);
 }
 
 /**

@@ -101,9 +101,8 @@ export class ReadHold extends Hold {
    * @returns the write hold, or undefined if there are other holders or waiters, in which case this hold
    *   stays valid
    * @throws HoldLostError if this hold is lost, or is released during the call
-   * @throws UnavailableError, in which case this hold stays valid
-   * @throws ResourceExhaustedError if etcd is over quota. Call `isHeld()` to check whether this hold is still
-   *   valid.
+   * @throws UnavailableError, or ResourceExhaustedError if etcd is over quota. This hold stays valid in both
+   *   cases.
    */
   async tryUpgrade(): Promise<WriteHold | undefined> {
     this.assertHeld();

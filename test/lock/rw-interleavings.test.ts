@@ -1,5 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { type Conclave, type Hold, put, type ReadHold, type WriteHold } from '../../src/index.js';
+import {
+  type Conclave,
+  type Hold,
+  prefix,
+  put,
+  type ReadHold,
+  remove,
+  type WriteHold,
+} from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
 import {
   fates,
@@ -335,11 +343,14 @@ describe('an upgrade', () => {
     expect(writer?.isHeld()).toBe(true);
   });
 
-  it('reports a loss if etcd applies it but responds with NOSPACE #lock-105', async () => {
+  it('reports a loss if it exceeds the quota and its new ticket is then deleted #lock-105', async () => {
     await using world = await World.open();
     const [client, other] = [await opened(world), await opened(world)];
     const reader = await client.rwLock('l').read.acquire();
-    fullAfter(world, isExchange);
+    fullAfter(world, (request) => {
+      if (isExchange(request)) world.engine.execute('remove', remove(prefix('conclave/rw/l/')));
+      return isExchange(request);
+    });
 
     expect(await outcome(reader.tryUpgrade())).toMatchObject({ code: 'HOLD_LOST' });
 
@@ -432,6 +443,19 @@ describe('an upgrade', () => {
     const writer = await world.run(reader.tryUpgrade());
     expect(writer?.isHeld()).toBe(true);
     await writer?.release();
+  });
+
+  it('succeeds if its own write exceeds the quota #upgrade-exceeds-quota', async () => {
+    await using world = await World.open();
+    const client = await opened(world);
+    const reader = await client.rwLock('l').read.acquire();
+    fullAfter(world, isExchange);
+
+    await using writer = await reader.tryUpgrade();
+
+    expect(writer?.isHeld()).toBe(true);
+    expect(await modes(world)).toEqual(['write']);
+    world.engine.noSpace = false;
   });
 
   it('rejects and keeps the read hold while etcd is over quota', async () => {

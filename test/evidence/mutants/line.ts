@@ -572,7 +572,7 @@ export const lineMutants: readonly Mutant[] = [
       'return tryToTake(request, lines.map((each) => each.keyOf(session.nextTicketName(request.title))), options);',
     also: {
       file: 'src/line/take.ts',
-      find: 'const settled = await (isSpaceExceeded(error) ? undoOverQuota(request, keys, error) : find());',
+      find: 'const settled = await (isSpaceExceeded(error) ? settleOverQuota(request, keys, error) : find());',
       replace: 'const settled = undefined;',
     },
     simulation: { workload: 'mutex', size: 'micro', seed: 76, rule: 'liveness' },
@@ -594,10 +594,17 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'the unknown outcome of a take is not resolved',
     file: 'src/line/take.ts',
-    find: 'const settled = await (isSpaceExceeded(error) ? undoOverQuota(request, keys, error) : find());',
+    find: 'const settled = await (isSpaceExceeded(error) ? settleOverQuota(request, keys, error) : find());',
     replace: 'const settled = undefined;',
     test: 'lock-28',
     simulation: { workload: 'mutex', size: 'micro', seed: 234, rule: 'liveness' },
+  },
+  {
+    name: 'an upgrade that exceeds the quota deletes the ticket that the reader relies on',
+    file: 'src/line/take.ts',
+    find: '[findTicket, keepOverQuota]',
+    replace: '[findTicket, undoOverQuota]',
+    test: 'upgrade-exceeds-quota',
   },
   {
     name: 'a take that fails over quota leaves its marker behind',
