@@ -1,5 +1,6 @@
 import { fromIsoTime, isoTime } from '../base/runtime.js';
 import type { LineKind } from '../line/line-kinds.js';
+import { Sessions } from './sessions.js';
 import { findCircles } from './wait-cycles.js';
 import type { EtcdState } from './etcd-members.js';
 import { gatesIn, groupsIn } from './groups.js';
@@ -62,12 +63,15 @@ export function pictureOf(known: Known): Picture {
   const { revision, store, etcd, namespaces, unread, orphans } = known;
   // While the store is away nothing grows older: nobody knows whether it is still so.
   const now = store.isAnswering ? known.now : fromIsoTime(store.asOf);
-  const parts = namespaces.map(({ copy, queues }) => ({
-    ...{ name: copy.name, queues, sessions: copy.folders.session.size },
-    lines: linesIn(copy),
-    groups: groupsIn(copy),
-    gates: gatesIn(copy),
-  }));
+  const parts = namespaces.map(({ copy, queues }) => {
+    const sessions = new Sessions(copy);
+    return {
+      ...{ name: copy.name, queues, sessions: sessions.count },
+      lines: linesIn(copy).map((line) => sessions.attribute(line)),
+      groups: groupsIn(copy),
+      gates: gatesIn(copy),
+    };
+  });
   const lines = parts.flatMap((part) => part.lines).sort(compareIds);
   const groups = parts.flatMap((part) => part.groups).sort(compareIds);
   const gates = parts.flatMap((part) => part.gates).sort(compareIds);

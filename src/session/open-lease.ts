@@ -1,3 +1,4 @@
+import { toText } from '../base/bytes.js';
 import { isConclaveError, NotFoundError, UnavailableError } from '../base/errors.js';
 import { sessionKey } from '../base/keys.js';
 import type { Runtime } from '../base/runtime.js';
@@ -31,12 +32,14 @@ export type Origin = Pick<KeyValue, 'createRevision' | 'modRevision'>;
  * chooses the lease id and the put only creates the key. The session must not send any request before the
  * revisions of its key are known.
  *
+ * @param extended the lease of the session that the new lease extends. Only monitoring reads it.
  * @throws UnavailableError if this does not succeed within the store's timeout. Anything left behind expires
  *   with the lease.
  */
 export async function openLease(
   store: Store,
   options: SessionOptions,
+  extended?: bigint,
 ): Promise<{ lease: Lease; kv: Origin }> {
   const { runtime, namespace, ttlMs, holder } = options;
   const deadline = runtime.now() + store.timeoutMs;
@@ -44,7 +47,7 @@ export async function openLease(
     throw asUnavailable(error);
   });
   const key = sessionKey(namespace, lease.id);
-  const value = JSON.stringify({ v: 1, holder });
+  const value = JSON.stringify({ v: 1, holder, extends: extended?.toString(16).padStart(16, '0') });
   runtime.probe('session.granted');
   try {
     const kv = await retry(runtime, () => createKey(store, key, value, lease.id, deadline - runtime.now()), {
@@ -58,16 +61,17 @@ export async function openLease(
 }
 
 /**
- * Opens a lease like `openLease`, and renews it first if that took so long that a renewal is already due. An
- * extension that started close to its deadline could expire and take a healthy session with it.
+ * Opens the lease of an extension, and renews it first if that took so long that a renewal is already due. An
+ * extension that started close to its deadline could expire and end a healthy session.
  *
  * @throws the same errors as `openLease`
  */
-export async function openFreshLease(
+export async function openExtension(
   store: Store,
   options: SessionOptions,
+  extended: bigint,
 ): Promise<{ lease: Lease; kv: Origin }> {
-  const { lease, kv } = await openLease(store, options);
+  const { lease, kv } = await openLease(store, options, extended);
   const isFresh = ({ sentAt }: Renewal): boolean => options.runtime.now() - sentAt <= options.ttlMs / 3;
   if (isFresh(lease)) return { lease, kv };
   try {
@@ -79,6 +83,16 @@ export async function openFreshLease(
   } catch (error) {
     store.lease.revoke(lease.id).catch(() => {}); // if this fails, the lease expires after one TTL
     throw asUnavailable(error);
+  }
+}
+
+/** Returns the lease of the session that a session key extends, or undefined for any other key. */
+export function extendedLeaseIn({ value }: KeyValue): bigint | undefined {
+  try {
+    const { extends: lease } = JSON.parse(toText(value)) as { readonly extends?: unknown };
+    return typeof lease === 'string' ? BigInt(`0x${lease}`) : undefined;
+  } catch {
+    return undefined; // another program wrote the key
   }
 }
 

@@ -12,7 +12,7 @@ import type { KeptLease, Renewal } from '../store/lease/keep-alive.js';
 import type { Store } from '../store/store.js';
 import { Deadline } from './deadline.js';
 import { Epoch } from './epoch.js';
-import { openFreshLease, openLease, type Origin, type SessionOptions } from './open-lease.js';
+import { openExtension, openLease, type Origin, type SessionOptions } from './open-lease.js';
 import type { SessionInThread, ThreadRenewal } from './session-in-thread.js';
 import { type Dependent, SessionMonitor } from './session-monitor.js';
 import { SessionMessages } from './ticket-messages.js';
@@ -173,7 +173,7 @@ export class Session {
 
   /**
    * Opens an extension, which holds keys that do not fit on this session's lease. It has its own lease,
-   * session key and epoch, so other clients cannot tell it from a session. Within this process, a session and
+   * session key and epoch, so other clients treat it like a session. Within this process, a session and
    * its extensions are lost and closed together, and are reported as one session.
    *
    * @throws the same errors as `open`; SessionLostError
@@ -192,7 +192,7 @@ export class Session {
   async #extend(): Promise<Session> {
     const { store, options } = this;
     this.assertAlive();
-    const { lease, kv } = await openFreshLease(store, options);
+    const { lease, kv } = await openExtension(store, options, this.leaseId);
     if (!this.isAlive()) {
       await store.lease.revoke(lease.id).catch(() => {}); // if this fails, the lease expires after one TTL
       throw this.signal.reason;

@@ -79,6 +79,17 @@ describe('a wait cycle', () => {
     expect((await scene.read({ view: 'home' })).circles).toEqual([]);
   });
 
+  it('is found across the leases of a session, which count as one session', async () => {
+    const sessionsBefore = (await scene.read({ view: 'home' })).summary.namespaces[0]?.sessions ?? 0;
+    const ann = await scene.world.client({ holder: 'ann', keysPerLease: 1 });
+    const ben = await scene.world.client({ holder: 'ben', keysPerLease: 1 });
+    await Promise.all([ann.mutex('a').acquire(), ben.mutex('b').acquire()]);
+    await scene.wait(Promise.all([ann.mutex('b').acquire(), ben.mutex('a').acquire()]));
+
+    expect(await problemsAfter(11)).toEqual([problem('warning', 2, 'ann', 'ben')]);
+    expect((await scene.read({ view: 'home' })).summary.namespaces[0]?.sessions).toBe(sessionsBefore + 2);
+  });
+
   it('is not formed by an election candidate or by two tasks of one process', async () => {
     const { api, worker } = scene;
     await Promise.all([api.rwLock('a').read.acquire(), worker.election('e').campaign('v')]);

@@ -113,6 +113,19 @@ describe('the number of keys per lease', () => {
     await world.advance(66_000);
   });
 
+  it('is bounded for the waiters of rate limiters', async () => {
+    world.allowKeys('conclave/rate/');
+    const rate = { max: 1, perMs: 10_000 };
+    await times(12, (i) => rival.rateLimiter(`r${i}`, rate).take());
+    const taking = Promise.all(
+      Array.from({ length: 12 }, (_, i) => client.rateLimiter(`r${i}`, rate).take()),
+    );
+    await world.advance(1_000);
+    expect(Math.max(...(await keysPerLease()))).toBe(4);
+    await world.run(taking);
+    await world.advance(60_000);
+  });
+
   it('is bounded for the receipts of release requests', async () => {
     const holds = await times(20, () => rival.semaphore('s', { limit: 20 }).acquire());
     await client.requestRelease('semaphore', 's');
@@ -294,17 +307,12 @@ describe('an extension', () => {
     world.engine.noSpace = false;
   });
 
-  it('does not endanger the session if it took most of the TTL to open #pool-fresh', async () => {
-    const holds = await fill();
-    world.delayReply(client, { method: 'leaseGrant', ms: 2_400 });
-    world.delayReply(client, { method: 'txn', ms: 1_200 });
-    const acquiring = client.mutex('m').acquire();
-    await world.advance(3_000);
-    world.latency(client, { replyMs: 700 });
-    await world.run(acquiring);
-    await world.advance(6_000);
+  it('does not end the session if it passed its deadline while it was being opened #pool-fresh', async () => {
+    const hasty = await world.client({ ...options, sessionTtlMs: 2_000 });
+    const holds = await fill(hasty);
+    world.delayReply(hasty, { method: 'txn', ms: 1_800 }); // the session key of the extension
+    holds.push(await world.run(hasty.mutex('m').acquire()));
     expect(holds.every((hold) => hold.isHeld())).toBe(true);
-    world.mend();
   });
 
   it('is awaited by acquire, but not by tryAcquire, while etcd is unreachable', async () => {
