@@ -49,7 +49,8 @@ async function costOf(names: readonly string[], count: number): Promise<Cost> {
   await world.advance(minutes * 60_000);
   const sent = all
     .flatMap((client, index) => world.calls(client).slice(before[index]))
-    .filter(({ method }) => method !== 'status'); // sent once every three minutes
+    .filter(({ method }) => method !== 'status') // sent only after writes, or once every three minutes
+    .filter((call) => call.method !== 'watch' || call.request.exclude.length < 2); // a stream's heartbeat
   const renewals = sent.filter(({ method }) => method === 'keepAlive').length;
   const { kvs } = await world.store.get(prefix(''));
   const sizes = kvs.map(({ key, value }) => key.length + value.length);

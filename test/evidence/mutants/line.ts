@@ -32,8 +32,8 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'an upgrade gives up before it knows whether the reader still has its ticket',
     file: 'src/line/take.ts',
-    find: 'then.length > 0 ? findTicket : findOrAbandon',
-    replace: 'findOrAbandon',
+    find: '[findTicket, keepOverQuota]',
+    replace: '[findOrAbandon, keepOverQuota]',
     test: 'denied-upgrade',
   },
   {
