@@ -40,6 +40,8 @@ import type {
   TxnResult,
 } from './model/results.js';
 import { clockWithoutStalls } from './request/stall-timer.js';
+import { NestedPermissions } from './request/nested-permissions.js';
+import { hasWrites } from './request/nesting.js';
 import { TxnLimit } from './request/txn-limit.js';
 import { StorageMonitor } from './storage-monitor.js';
 import type { Transport } from './transport.js';
@@ -144,8 +146,9 @@ export class Store {
     this.context = context;
     this.#caller = new Caller(context, timeoutMs);
     this.storage = new StorageMonitor(context, this.#caller);
-    this.txnLimit = new TxnLimit(transport);
-    this.#groups = new GroupCommit(transport, runtime, this.txnLimit);
+    const permissions = new NestedPermissions(transport);
+    this.txnLimit = new TxnLimit(transport, permissions);
+    this.#groups = new GroupCommit(transport, runtime, { limit: this.txnLimit, permissions });
     this.#hub = new WatchHub(context, watchHeartbeatMs);
     this.lease = new Leases(this.#caller, new KeepAlive(context), runtime, timeoutMs);
     const admin = new AdminCaller(this.#caller, this.#endpoints, transport.admin);
@@ -226,7 +229,7 @@ export class Store {
    * revision. Each result is typed according to its operation.
    *
    * @throws InvalidRequestError if there are too many operations (by default 128 per nesting level) or a key
-   *   is put twice; nothing was written
+   *   is put twice; nothing was written. If etcd has a lower limit, up to 128 operations are resent nested.
    * @throws the same errors as `put`, or as `get` if the transaction only reads
    */
   async txn<const Then extends readonly Op[] = [], const Else extends readonly Op[] = []>(
@@ -252,11 +255,9 @@ export class Store {
   }
 
   #sendTxn(op: TxnOp, options: CallOptions): Promise<Answer<TxnResult>> {
-    return this.#caller.make(this.#txnRequest(op), options);
-  }
-
-  #txnRequest(op: TxnOp): Request<Answer<TxnResult>> {
-    return requestOf('txn', op, (endpoint, unary) => this.txnLimit.send(endpoint, op, unary));
+    const method = hasWrites(op) ? 'sendOriginalFirst' : 'send';
+    const request = requestOf('txn', op, (endpoint, unary) => this.txnLimit[method](endpoint, op, unary));
+    return this.#caller.make(request, options);
   }
 
   /**
@@ -290,8 +291,11 @@ export class Store {
     parts: TxnParts<Then, Else>,
     options: CallOptions = {},
   ): Promise<Answer<TxnResult<Then, Else>>> {
-    const request = { ...this.#txnRequest(txn(parts)), isRecoverable: true };
-    return (await this.#caller.make(request, options)) as Answer<TxnResult<Then, Else>>;
+    const op = txn(parts);
+    const request = requestOf('txn', op, (endpoint, unary) => this.txnLimit.send(endpoint, op, unary));
+    return (await this.#caller.make({ ...request, isRecoverable: true }, options)) as Answer<
+      TxnResult<Then, Else>
+    >;
   }
 
   /**

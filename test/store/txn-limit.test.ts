@@ -32,6 +32,39 @@ it('does not lower the estimate for a transaction that exceeds the default limit
   expect(store.txnLimit.maxOps).toBe(128);
 });
 
+it("sends the application's write as it is, even if it exceeds the estimate #original-first", async () => {
+  await using world = await worldWith(100);
+  const { store } = await world.client();
+  await store.txn({ then: times(120, (i) => get(`k${i}`)) });
+  const then = [put('k', ''), ...times(70, (i) => get(`k${i}`)), remove('k')];
+
+  await expect(store.txn({ then })).rejects.toThrow(InvalidRequestError);
+});
+
+it.each([
+  ['3.4.23', 'INVALID_REQUEST'],
+  ['3.6.16', undefined],
+])(
+  'nests the writes of a user only if etcd checks their permissions: %s #nested-writes',
+  async (version, code) => {
+    await using world = await worldWith(64);
+    const { store } = await world.client();
+    const { transport } = store.context;
+    const unary = transport.unary.bind(transport);
+    const withVersion: typeof unary = async (...args) => ({ ...(await unary(...args)), version });
+    Object.assign(transport, { hasUser: true, unary: withVersion });
+    const parts = { then: [put('k', ''), ...times(100, (i) => get(`k${i}`))] };
+
+    for (const method of ['txn', 'commitAlone'] as const) {
+      const error = await store[method](parts).then(
+        () => undefined,
+        (error: unknown) => error as { code: string },
+      );
+      expect(error?.code, method).toBe(code);
+    }
+  },
+);
+
 describe.each([64, 32])('with --max-txn-ops=%i', (limit) => {
   it.each([true, false])('a long transaction has the same response: succeeded is %s', async (succeeds) => {
     const inner = txn({ if: [compare.version('k0', '>', 0n)], else: times(9, (i) => put(`n${i}`, 'v')) });

@@ -4,7 +4,7 @@ import type { Runtime, Timer } from '../../base/runtime.js';
 import { whenAborted } from '../../base/when-aborted.js';
 import { Footprint } from './footprint.js';
 import type { KeyRange, TxnOp } from '../model/operations.js';
-import { NestedPermissions } from './nested-permissions.js';
+import type { NestedPermissions } from './nested-permissions.js';
 import { combine, firstPut, hiddenPut } from './nesting.js';
 import { isSpaceExceeded, outcomeOf } from './outcome.js';
 import type { Answer, TxnResult } from '../model/results.js';
@@ -105,11 +105,15 @@ export class GroupCommit {
   /** Whether the latest put failed because etcd is over quota. */
   #isOverQuota = false;
 
-  constructor(transport: Transport, runtime: Runtime, limit: TxnLimit) {
+  constructor(
+    transport: Transport,
+    runtime: Runtime,
+    { limit, permissions }: { limit: TxnLimit; permissions: NestedPermissions },
+  ) {
     this.#transport = transport;
     this.#runtime = runtime;
     this.#limit = limit;
-    this.#nestedPermissions = new NestedPermissions(transport);
+    this.#nestedPermissions = permissions;
   }
 
   /** Sends a transaction like `Transport.unary`, possibly in a batch. See `CommitOptions` for the options. */

@@ -19,21 +19,26 @@ export class NestedPermissions {
   /** Returns false until the endpoint has shown that it checks them. The first call starts to find out. */
   areChecked(endpoint: string): boolean {
     const areChecked = this.#areChecked.get(endpoint);
-    if (areChecked === undefined) void this.#findOut(endpoint);
+    if (areChecked === undefined) this.#findOut(endpoint);
     return areChecked ?? false;
   }
 
-  async #findOut(endpoint: string): Promise<void> {
-    this.#areChecked.set(endpoint, false);
-    try {
-      this.#areChecked.set(endpoint, await this.#query(endpoint));
-    } catch {
-      this.#areChecked.delete(endpoint); // query again next time
-    }
+  /** Like `areChecked`, but waits until it is known. */
+  async check(endpoint: string, options: UnaryOptions): Promise<boolean> {
+    if (this.#areChecked.get(endpoint)) return true;
+    const areChecked = await this.#query(endpoint, options);
+    this.#areChecked.set(endpoint, areChecked);
+    return areChecked;
   }
 
-  async #query(endpoint: string): Promise<boolean> {
-    const options = { signal: new Cancellation(), requireLeader: false };
+  #findOut(endpoint: string): void {
+    this.#areChecked.set(endpoint, false);
+    this.check(endpoint, { signal: new Cancellation(), requireLeader: false }).catch(
+      () => this.#areChecked.delete(endpoint), // query again next time
+    );
+  }
+
+  async #query(endpoint: string, options: UnaryOptions): Promise<boolean> {
     try {
       const { version } = await this.#transport.unary(endpoint, 'status', {}, options);
       return isAtLeast(version, fixedIn.uncheckedNestedTxns);

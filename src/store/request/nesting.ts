@@ -22,6 +22,11 @@ export function depthOf({ if: compares, then, else: otherwise }: TxnOp): number 
   return Math.max(compares.length, then.length, otherwise.length) + below;
 }
 
+export function hasWrites({ then, else: otherwise }: TxnOp): boolean {
+  const writes = (op: Op): boolean => (op.kind === 'txn' ? hasWrites(op) : op.kind !== 'get');
+  return then.some(writes) || otherwise.some(writes);
+}
+
 /**
  * Reduces the depth of a transaction by nesting long lists of operations in unconditional transactions. A list
  * of comparisons cannot be shortened, because all of them have to succeed together.

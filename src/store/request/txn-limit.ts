@@ -1,7 +1,8 @@
 import type { TxnOp } from '../model/operations.js';
 import type { Answer, TxnResult } from '../model/results.js';
 import type { Transport, UnaryOptions } from '../transport.js';
-import { depthOf, regroup } from './nesting.js';
+import type { NestedPermissions } from './nested-permissions.js';
+import { depthOf, hasWrites, regroup } from './nesting.js';
 import { hasTooManyOps } from './rejections.js';
 
 /** The default of etcd's `--max-txn-ops`, for which the library's batches are sized. */
@@ -17,9 +18,11 @@ const fixedOps = 16;
  */
 export class TxnLimit {
   readonly #transport: Transport;
+  readonly #permissions: NestedPermissions;
   #maxOps = defaultMaxOps;
 
-  constructor(transport: Transport) {
+  constructor(transport: Transport, permissions: NestedPermissions) {
+    this.#permissions = permissions;
     this.#transport = transport;
   }
 
@@ -45,17 +48,35 @@ export class TxnLimit {
     }
   }
 
-  /** Sends a transaction like `Transport.unary`, and resends it with more nesting if it exceeds the limit. */
-  async send(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<Answer<TxnResult>> {
-    if (this.#maxOps === defaultMaxOps || !this.#needsNesting(op)) {
-      try {
-        return await this.#transport.unary(endpoint, 'txn', op, options);
-      } catch (error) {
-        if (!hasTooManyOps(error)) throw error;
-        this.#lowerBelow(op);
-        if (!this.#needsNesting(op)) throw error;
-      }
+  /** Sends a transaction like `Transport.unary`, with more nesting if it exceeds the estimated limit. */
+  send(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<Answer<TxnResult>> {
+    return this.#maxOps < defaultMaxOps && this.#needsNesting(op) && !this.#dependsOnServer(op)
+      ? this.#sendNested(endpoint, op, options)
+      : this.sendOriginalFirst(endpoint, op, options);
+  }
+
+  /**
+   * Like `send`, but nests the transaction only after etcd has rejected it. The estimate may be too low, and
+   * etcd validates nested writes less strictly: it accepts a put and a delete of the same key.
+   */
+  async sendOriginalFirst(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<Answer<TxnResult>> {
+    try {
+      return await this.#transport.unary(endpoint, 'txn', op, options);
+    } catch (error) {
+      if (!hasTooManyOps(error)) throw error;
+      this.#lowerBelow(op);
+      if (!this.#needsNesting(op)) throw error;
+      if (this.#dependsOnServer(op) && !(await this.#permissions.check(endpoint, options))) throw error;
+      return this.#sendNested(endpoint, op, options);
     }
+  }
+
+  /** Checks whether nesting is safe only on some servers, because others would apply forbidden writes. */
+  #dependsOnServer(op: TxnOp): boolean {
+    return this.#transport.hasUser === true && hasWrites(op);
+  }
+
+  async #sendNested(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<Answer<TxnResult>> {
     const regrouped = regroup(op);
     const isSmaller = depthOf(regrouped.op) < depthOf(op);
     const sent = isSmaller ? regrouped.op : op;

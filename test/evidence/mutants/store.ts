@@ -571,6 +571,20 @@ export const storeMutants: readonly Mutant[] = [
     test: 'made-up-header',
   },
   {
+    name: 'writes are nested on a server that does not check their permissions',
+    file: 'src/store/request/txn-limit.ts',
+    find: 'return this.#transport.hasUser === true && hasWrites(op);',
+    replace: 'return false;',
+    test: 'nested-writes',
+  },
+  {
+    name: "the application's write is nested before etcd has rejected it",
+    file: 'src/store/store.ts',
+    find: "hasWrites(op) ? 'sendOriginalFirst' : 'send'",
+    replace: "'send'",
+    test: 'original-first',
+  },
+  {
     name: 'a denied status request is taken as proof that nested permissions are checked',
     file: 'src/store/request/nested-permissions.ts',
     find: 'return this.#deniesNestedRead(endpoint, options);',
