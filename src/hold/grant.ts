@@ -80,7 +80,10 @@ export class Grant implements Note {
     this.#holds--;
     if (this.#holds > 0 || this.#isReplaced) return Promise.resolve(true);
     if (!this.#replacing) return this.#release(this.ticket);
-    return this.#replacing.then((next) => this.#release(next ?? this.ticket));
+    return this.#replacing.then((next) => {
+      if (next) this.ticket.session.messages.end(this.ticket.key);
+      return this.#release(next ?? this.ticket);
+    });
   }
 
   /**

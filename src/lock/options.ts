@@ -15,8 +15,9 @@ export interface LockOptions extends ReentrantOptions {
   /**
    * How long the next holder waits after the previous holder crashed, in milliseconds. It does not apply
    * after a normal release. Use it for resources that cannot check a fencing token, to give the crashed
-   * holder's in-flight requests time to arrive. Every client that uses the lock must set it. The delay starts
-   * with the first attempt to acquire the lock after the crash, including a `tryAcquire`.
+   * holder's in-flight requests time to arrive. Every client that uses the lock must set it to the same value,
+   * or the shortest applies. The delay starts with the first attempt to acquire the lock after the crash,
+   * including a `tryAcquire`.
    *
    * This is best effort: a request that is delayed for longer still gets through. Only a checked fencing
    * token prevents that.

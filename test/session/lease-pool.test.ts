@@ -326,3 +326,13 @@ describe('an extension', () => {
     expect((await world.run(acquiring)).isHeld()).toBe(true);
   });
 });
+
+it('a release during an upgrade frees the room of both tickets', async () => {
+  for (let i = 0; i < 3 * options.keysPerLease; i++) {
+    const reader = await world.run(client.rwLock('l').read.acquire());
+    await world.run(Promise.allSettled([reader.tryUpgrade(), reader.release()]));
+  }
+  await world.advance(idleMs);
+
+  expect(await leaseCount()).toBe(1);
+});
