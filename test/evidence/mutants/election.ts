@@ -276,7 +276,7 @@ export const electionMutants: readonly Mutant[] = [
     find: 'isNext: target === tickets[1]',
     replace: 'isNext: true',
     test: 'election-49',
-    simulation: { workload: 'election', size: 'full', seed: 3, rule: 'I7' },
+    simulation: { workload: 'election', size: 'full', seed: 11, rule: 'I7' },
   },
   {
     name: 'a transfer does not check that its target is a candidate',

@@ -597,7 +597,7 @@ export const lineMutants: readonly Mutant[] = [
     find: 'const settled = await (isSpaceExceeded(error) ? settleOverQuota(request, keys, error) : find());',
     replace: 'const settled = undefined;',
     test: 'lock-28',
-    simulation: { workload: 'mutex', size: 'micro', seed: 234, rule: 'liveness' },
+    simulation: { workload: 'mutex', size: 'micro', seed: 128, rule: 'available' },
   },
   {
     name: 'an upgrade that exceeds the quota deletes the ticket that the reader relies on',

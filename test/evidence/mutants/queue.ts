@@ -574,7 +574,7 @@ export const queueMutants: readonly Mutant[] = [
     file: 'src/queue/manage/cancel.ts',
     find: '(connection, move(lease), signal)',
     replace: '(connection, { ...move(lease), if: [] }, signal)',
-    simulation: { workload: 'managed-queue', size: 'micro', seed: 279, rule: 'I5' },
+    simulation: { workload: 'managed-queue', size: 'micro', seed: 286, rule: 'I5' },
   },
   {
     name: 'queue: a job with several dependencies starts after the first one finishes (both guards)',

@@ -210,7 +210,7 @@ export const storeMutants: readonly Mutant[] = [
     find: "(outcome === 'unknown' && !isUnsafeToRepeat)",
     replace: "outcome === 'unknown'",
     test: 'store-11',
-    simulation: { workload: 'mutex', size: 'micro', seed: 46, rule: 'I3' },
+    simulation: { workload: 'mutex', size: 'micro', seed: 30, rule: 'liveness' },
   },
   {
     name: 'a failed endpoint is retried immediately',
@@ -232,7 +232,7 @@ export const storeMutants: readonly Mutant[] = [
     find: 'if (raftTerm >= before.raftTerm) return true;',
     replace: 'if (raftTerm >= 0n) return true;',
     test: 'store-27',
-    simulation: { workload: 'mutex', size: 'full', seed: 33, rule: 'S4' },
+    simulation: { workload: 'mutex', size: 'full', seed: 8, rule: 'S1' },
   },
   {
     name: 'the first renewal is timed from the grant response instead of the request',
