@@ -259,10 +259,11 @@ describe('a candidate that yields', () => {
     await using world = await World.open();
     const { clients, leadership, waiting } = await standing(world, 0);
     const low = clients[1] as Conclave;
-    world.lagWatches(low, 3_000);
+    world.latency(low, { requestMs: 50 });
     const high = await world.client();
     const next = high.election('e').campaign('high', { priority: 1 });
-    await world.advance(1);
+    await world.advance(10); // the yield is in flight
+    world.lagWatches(low, 200);
     world.stalledLeaderRevokes(low);
     await world.advance(5_000);
 

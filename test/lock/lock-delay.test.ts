@@ -235,9 +235,11 @@ describe('a lock delay', () => {
     const next = watched(world, mutex(client).acquire());
     await world.advance(lockDelayMs - 100);
     world.latency(client, { replyMs: 1_000 });
+    while ((await marker(world)) !== (await tickets(world))[0]) await world.advance(100);
+    await world.advance(500);
     world.jumpWall(client, 60_000);
 
-    await world.advance(1_200); // the marker write is confirmed, but the renewal sent after the jump is not
+    await world.advance(700); // the marker write is confirmed, but the renewal sent after the jump is not
     expect(next.isIn).toBe(false);
     await world.advance(3_000);
     world.latency(client, {});
