@@ -174,6 +174,7 @@ it('the benchmark skips a release that the clone does not contain', async () => 
 
 it.each([
   ['queue', ['machine', 'rates', 'costs', 'latencies', 'extremes']],
+  ['production', ['machine', 'rates', 'latencies', 'costs', 'extremes']],
   ['coordination', ['machine', 'times', 'costs', 'extremes']],
 ])('the performance page has a marker for every table of the %s benchmark', (suite, parts) => {
   const page = readFileSync(join(root, 'docs/reference/performance.md'), 'utf8');
