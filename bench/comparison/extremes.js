@@ -50,9 +50,9 @@ export function extremes({ uses, waiters, idleMs }) {
     },
     {
       name: 'long-use',
-      async measure({ sides }) {
+      async measure() {
         const what = `etcd CPU time per lock after ${count(uses)} acquisitions without compaction`;
-        const factor = await growth(sides.conclave, uses);
+        const factor = await growth(uses);
         const figures = factor === undefined ? 'not measured' : `${factor.toFixed(2)} times the initial cost`;
         return { what, figures, goals: [{ what, value: factor, atMost: 1.2 }] };
       },

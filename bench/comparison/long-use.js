@@ -1,17 +1,33 @@
 // Measures how etcd's CPU time per acquisition grows when a lock is used many times without compaction.
+import { Field } from './field.js';
+import { LockSide } from './lock-side.js';
 import { median } from './median.js';
+import { peers } from './peers.js';
 
 const sessions = 8;
 const batches = 5;
 const hour = 3_600_000;
 
 /**
- * @param {import('./side.js').Side} side
+ * Starts its own etcd. On etcd 3.4, transactions cost more after thousands of keys were deleted at once, as
+ * happens when the leases of an earlier scenario expire: each one copies a read buffer that grew to hold them.
+ *
  * @param {number} uses the total number of acquisitions
  * @returns {Promise<number | undefined>} the growth factor, or undefined if the system does not report CPU
  *   time
  */
-export async function growth(side, uses) {
+export async function growth(uses) {
+  const field = await Field.open({ peers, Side: LockSide }, ['conclave']);
+  try {
+    if ('conclave' in field.missing) throw new Error(`long-use could not start: ${field.missing.conclave}`);
+    return await growthOn(field.sides.conclave, uses);
+  } finally {
+    await field.close();
+  }
+}
+
+/** @param {LockSide} side @param {number} uses */
+async function growthOn(side, uses) {
   const use = (changes) => side.measure({ use: 'lock', name: 'old', tasks: 1, forMs: hour, ...changes });
   const perBatch = Math.min(1_000, uses / batches / 2);
   const cost = async () => {
