@@ -80,7 +80,7 @@ export class BarrierEntry implements AsyncDisposable {
    *   leave
    * @throws SessionLostError if the session was already lost; ConflictError if another client deleted the
    *   ticket; WaitTimeoutError; the signal's reason; ClosedError; AuthError
-   * @throws ResourceExhaustedError if etcd is over quota; the other parties then see this party as dead
+   * @throws ResourceExhaustedError if etcd is already over quota; the other parties then see this party as dead
    * @throws TypeError, RangeError for invalid options, before any request is sent; the party is then still
    *   inside
    */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Conclave, prefix, type WaitOptions } from '../../src/index.js';
 import { World } from '../../src/testing/index.js';
-import { fullAfter, opened, watched } from '../lock/lines.js';
+import { fullAfter, isExchange, opened, watched } from '../lock/lines.js';
 import { outcome } from '../lock/observe.js';
 import { arrivals, isEntry, isProposal } from './parties.js';
 
@@ -111,4 +111,22 @@ it('a party that stops waiting to leave while etcd is over quota breaks the roun
   await world.settle();
   world.engine.noSpace = false;
   expect(await world.run(outcome(theirs.leave()))).toMatchObject({ code: 'BROKEN_BARRIER', key: mine.key });
+});
+
+// guarantees.md: barrier-outage
+it('a party whose own departure exceeds the quota has left, and gets its outcome once there is space', async () => {
+  await using world = await World.open();
+  const parties = [await opened(world, ttlMs), await opened(world, ttlMs)];
+  const [mine, theirs] = await world.run(
+    Promise.all(parties.map((client) => client.doubleBarrier('b', { parties: 2 }).enter())),
+  );
+  const first = theirs!.leave();
+  await world.advance(1_000);
+  fullAfter(world, (request) => isExchange(request) && (world.engine.noSpace = true));
+  const second = watched(world, mine!.leave());
+  await world.advance(10_000);
+  expect(second.isIn).toBe(false);
+
+  world.engine.noSpace = false;
+  expect(await world.run(Promise.all([first, second.promise]))).toEqual([undefined, undefined]);
 });
