@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
-import { connect, put } from '../../src/index.js';
+import { connect, get, prefix, put } from '../../src/index.js';
 import { Cluster } from '../support/rig/cluster.js';
 import { lacks, programOf, skipWithout } from '../support/rig/etcd-version.js';
 import { freePorts } from '../support/rig/ports.js';
@@ -38,6 +38,30 @@ it('a transaction with more operations than --max-txn-ops is applied at one revi
   expect(responses.map(({ kind }) => kind)).toEqual(then.map(({ kind }) => kind));
   for (const key of ['long/0', 'long/127'])
     expect((await conclave.store.get(key)).kvs).toMatchObject([{ modRevision: header.revision }]);
+});
+
+it("a long transaction is limited to the user's role, even where etcd does not check nested operations", async () => {
+  const old = await Cluster.start({ flags: ['--max-txn-ops=32'], rootPassword: 'secret' });
+  onTestFinished(() => old.dispose());
+  const login = (username: string) => connect({ endpoints: old.endpoints, username, password: 'secret' });
+  await using root = await login('root');
+  const { auth } = root.store;
+  await auth.users.add('app', { password: 'secret' });
+  await auth.roles.add('app');
+  await auth.users.grantRole('app', 'app');
+  for (const start of ['conclave/', 'long/'])
+    await auth.roles.grantPermission('app', prefix(start), 'readwrite');
+  await using app = await login('app');
+  const allowed = Array.from({ length: 100 }, (_, i) => put(`long/${i}`, 'v'));
+
+  for (const forbidden of [get('secret'), put('secret', 'v')])
+    await expect(app.store.txn({ then: [...allowed, forbidden] })).rejects.toMatchObject({ code: 'AUTH' });
+  const before = await root.store.get(prefix(''));
+  const { header } = await app.store.txn({ then: allowed });
+
+  expect(before.kvs).toEqual([]);
+  expect(header.revision).toBe(before.header.revision + 1n);
+  expect((await root.store.get(prefix('long/'))).kvs).toHaveLength(100);
 });
 
 it("behind etcd's gRPC proxy, each watch receives its own events", async () => {

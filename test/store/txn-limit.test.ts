@@ -1,15 +1,19 @@
 import { describe, expect, it, vi } from 'vitest';
+import { toText } from '../../src/base/bytes.js';
 import {
   compare,
+  type Conclave,
   get,
   InvalidRequestError,
+  prefix,
   put,
   remove,
   txn,
   type TxnOp,
   type TxnResult,
 } from '../../src/index.js';
-import { regroup } from '../../src/store/request/nesting.js';
+import { etcdError } from '../../src/memory/etcd-error.js';
+import { depthOf, regroup } from '../../src/store/request/nesting.js';
 import { World } from '../../src/testing/index.js';
 
 const times = <T>(length: number, make: (i: number) => T): T[] => Array.from({ length }, (_, i) => make(i));
@@ -18,6 +22,25 @@ async function worldWith(maxTxnOps: number): Promise<World> {
   const world = await World.open();
   world.engine.maxTxnOps = maxTxnOps;
   return world;
+}
+
+/** Returns a logged-in client whose etcd denies the key `secret`, but only at the top level of a transaction. */
+async function userOf(world: World, version = '3.4.23'): Promise<Conclave> {
+  const client = await world.client();
+  const { transport } = client.store.context;
+  const unary = transport.unary.bind(transport);
+  const isDenied = (op: TxnOp) =>
+    depthOf(op) <= world.engine.maxTxnOps && // etcd checks the size first
+    [...op.if, ...op.then, ...op.else].some(
+      (each) =>
+        ('range' in each || 'key' in each) && toText(('key' in each ? each : each.range).key) === 'secret',
+    );
+  const restricted: typeof unary = async (...args) => {
+    if (args[1] === 'txn' && isDenied(args[2] as TxnOp)) throw etcdError('permissionDenied');
+    return { ...(await unary(...args)), version };
+  };
+  Object.assign(transport, { hasUser: true, unary: restricted });
+  return client;
 }
 
 it('keeps a top-level put when it nests puts, because older servers check only those #regrouped-quota', () => {
@@ -41,29 +64,55 @@ it("sends the application's write as it is, even if it exceeds the estimate #ori
   await expect(store.txn({ then })).rejects.toThrow(InvalidRequestError);
 });
 
-it.each([
-  ['3.4.23', 'INVALID_REQUEST'],
-  ['3.6.16', undefined],
-])(
-  'nests the writes of a user only if etcd checks their permissions: %s #nested-writes',
-  async (version, code) => {
-    await using world = await worldWith(64);
-    const { store } = await world.client();
-    const { transport } = store.context;
-    const unary = transport.unary.bind(transport);
-    const withVersion: typeof unary = async (...args) => ({ ...(await unary(...args)), version });
-    Object.assign(transport, { hasUser: true, unary: withVersion });
-    const parts = { then: [put('k', ''), ...times(100, (i) => get(`k${i}`))] };
+describe('a user on an etcd that checks permissions only at the top level', () => {
+  const others = times(70, (i) => get(`k${i}`));
 
-    for (const method of ['txn', 'commitAlone'] as const) {
-      const error = await store[method](parts).then(
-        () => undefined,
-        (error: unknown) => error as { code: string },
-      );
-      expect(error?.code, method).toBe(code);
-    }
-  },
-);
+  it.each([
+    ['a read', { then: [...others, get('secret')] }],
+    ['a put', { then: [...others, put('secret', 'new')] }],
+    ['a delete in the branch that does not run', { else: [...others, remove('secret')] }],
+    ['a comparison', { if: [compare.value('secret', '=', 'old')], then: [...others, put('k', '')] }],
+  ])('cannot reach a forbidden key through nesting: %s #nested-denied', async (_, parts) => {
+    await using world = await worldWith(64);
+    await world.store.put('secret', 'old');
+    const { store } = await userOf(world);
+    for (const method of ['txn', 'commitAlone'] as const)
+      await expect(store[method](parts), method).rejects.toMatchObject({ code: 'AUTH' });
+    expect((await world.store.get('secret')).kvs).toMatchObject([{ version: 1n }]);
+  });
+
+  it('writes a long transaction once, even if a permission check loses its response', async () => {
+    await using world = await worldWith(64);
+    const client = await userOf(world);
+    world.dropReply(client, { method: 'txn', where: (op) => op.else.length > 1 });
+    await world.run(client.store.txn({ then: times(100, (i) => put(`k${i}`, 'v')) }));
+    expect((await world.store.get(prefix('k'))).kvs.map(({ version }) => version)).toEqual(
+      times(100, () => 1n),
+    );
+  });
+
+  it('runs all jobs after the response to a large claim is lost', async () => {
+    await using world = await worldWith(32);
+    await (await world.client()).queue('q').enqueueAll(times(120, (value) => ({ value })));
+    const client = await userOf(world);
+    const isClaim = (op: TxnOp) => op.if.length > 2 && depthOf(op) <= 32;
+    world.dropReply(client, { method: 'txn', where: isClaim });
+    const done = new Set();
+    void client.queue('q').work(({ value }) => void done.add(value), { concurrency: 60 });
+    await world.advance(30_000);
+    expect(done.size).toBe(120);
+  });
+});
+
+it('does not check permissions separately on an etcd that checks nested operations', async () => {
+  await using world = await worldWith(64);
+  const { store } = await userOf(world, '3.6.16');
+  const parts = { then: times(100, (i) => put(`k${i}`, '')) };
+  await store.commitAlone(parts);
+  const execute = vi.spyOn(world.engine, 'execute');
+  await store.commitAlone(parts);
+  expect(execute).toHaveBeenCalledTimes(1);
+});
 
 describe.each([64, 32])('with --max-txn-ops=%i', (limit) => {
   it.each([true, false])('a long transaction has the same response: succeeded is %s', async (succeeds) => {
@@ -101,10 +150,17 @@ describe.each([64, 32])('with --max-txn-ops=%i', (limit) => {
     const compares = times(limit + 1, (i) => compare.version(`k${i}`, '=', 0n));
     await expect(store.txn({ if: compares })).rejects.toThrow(InvalidRequestError);
   });
+});
 
+describe.each([
+  { limit: 64, who: 'without a login', clientOf: (world: World) => world.client() },
+  { limit: 32, who: 'without a login', clientOf: (world: World) => world.client() },
+  { limit: 64, who: 'as a user of etcd 3.4.23', clientOf: userOf },
+  { limit: 32, who: 'as a user of etcd 3.4.23', clientOf: userOf },
+])('with --max-txn-ops=$limit, $who', ({ limit, clientOf }) => {
   it('many concurrent waits for locks succeed', async () => {
     await using world = await worldWith(limit);
-    const [first, second] = [await world.client(), await world.client()];
+    const [first, second] = [await clientOf(world), await clientOf(world)];
     const holds = await Promise.all(times(150, (i) => first.mutex(`m${i}`).acquire()));
     const waits = Promise.all(times(150, (i) => second.mutex(`m${i}`).run(() => i)));
     await world.advance(30_000);
@@ -125,7 +181,7 @@ describe.each([64, 32])('with --max-txn-ops=%i', (limit) => {
     { name: 'jobs under maxRunning', job: () => ({}), options: { maxRunning: 60 } },
   ])('$name run once each on competing workers', async ({ job, options }) => {
     await using world = await worldWith(limit);
-    const queue = async () => (await world.client()).queue<number>('q', options);
+    const queue = async () => (await clientOf(world)).queue<number>('q', options);
     const values = times(120, (i) => i);
     const done: number[] = [];
     const errors: unknown[] = [];
@@ -142,7 +198,7 @@ describe.each([64, 32])('with --max-txn-ops=%i', (limit) => {
 
   it('a job with many dependencies runs after them', async () => {
     await using world = await worldWith(limit);
-    const queue = (await world.client()).queue<string>('q');
+    const queue = (await clientOf(world)).queue<string>('q');
     const ids = times(60, (i) => `j${i}`);
     const done: string[] = [];
     await queue.enqueueFlow([
@@ -156,7 +212,7 @@ describe.each([64, 32])('with --max-txn-ops=%i', (limit) => {
 
   it('dead letters can be retried and dropped, and the queue can be cleared', async () => {
     await using world = await worldWith(limit);
-    const queue = async () => (await world.client()).queue<number>('q', { attempts: 1 });
+    const queue = async () => (await clientOf(world)).queue<number>('q', { attempts: 1 });
     const failAll = async (): Promise<void> => {
       const stop = new AbortController();
       const working = (await queue()).work(() => Promise.reject(new Error('no')), {

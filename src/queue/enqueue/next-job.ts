@@ -1,7 +1,8 @@
+import { chunks } from '../../base/chunks.js';
 import { Activity } from '../../base/activity.js';
 import { txn } from '../../store/model/operations.js';
 import { Footprint } from '../../store/request/footprint.js';
-import { chunks, jobsPerTransaction, maxRequestBytes, type Move, noMove } from '../model/batch.js';
+import { jobsPerTransaction, maxRequestBytes, type Move, noMove } from '../model/batch.js';
 import type { QueueContext } from '../model/context.js';
 import { distinctLanes, type Floors, floorsIn, lanesOf, readFloors } from '../model/floors.js';
 import type { Lane } from '../model/lane.js';

@@ -1,4 +1,4 @@
-import { chunks } from '../model/batch.js';
+import { chunks } from '../../base/chunks.js';
 import { finishedAt, finishedWithin } from '../model/history.js';
 import { locate } from '../model/locate.js';
 import { maxProgressReads, type Progress, readProgress } from '../model/prerequisites.js';

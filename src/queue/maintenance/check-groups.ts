@@ -1,3 +1,4 @@
+import { chunks } from '../../base/chunks.js';
 import { toText } from '../../base/bytes.js';
 import {
   compare,
@@ -13,7 +14,6 @@ import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
 import { isUnavailableOrUnknown, retry } from '../../store/request/retry.js';
-import { chunks } from '../model/batch.js';
 import { firstLaneOf, readFloors } from '../model/floors.js';
 import { floorIn, hex16, type Lane } from '../model/lane.js';
 import { delayIn } from '../model/location.js';

@@ -1,9 +1,10 @@
+import { chunks } from '../../base/chunks.js';
 import { report } from '../../base/diagnostics.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, txn } from '../../store/model/operations.js';
 import type { KeyValue } from '../../store/model/results.js';
 import { readTogether } from '../../store/read/read-together.js';
-import { chunks, type Move, type Sized, splitForTransactions } from '../model/batch.js';
+import { type Move, type Sized, splitForTransactions } from '../model/batch.js';
 import { floorsIn, lanesOf, type Position, readFloors } from '../model/floors.js';
 import type { QueueLayout } from '../model/keys.js';
 import { type RunningLocation, type WaitingLocation, withBody } from '../model/location.js';

@@ -1,6 +1,6 @@
+import { chunks } from '../../base/chunks.js';
 import { isConclaveError } from '../../base/errors.js';
 import { get, type GetOp, prefix } from '../../store/model/operations.js';
-import { chunks } from '../model/batch.js';
 import { runningAt, type RunningLocation } from '../model/location.js';
 import { transition } from '../model/transition.js';
 import {

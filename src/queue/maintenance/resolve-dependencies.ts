@@ -1,8 +1,9 @@
+import { chunks } from '../../base/chunks.js';
 import { toText } from '../../base/bytes.js';
 import { compare, get, prefix, put, remove } from '../../store/model/operations.js';
 import { readTogether } from '../../store/read/read-together.js';
 import { scan } from '../../store/read/scan.js';
-import { atomically, chunks, type Move } from '../model/batch.js';
+import { atomically, type Move } from '../model/batch.js';
 import { idIn } from '../model/lane.js';
 import { isFinished } from '../model/prerequisites.js';
 import type { HeldRecord } from '../model/records.js';

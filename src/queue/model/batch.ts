@@ -1,3 +1,4 @@
+import { chunks } from '../../base/chunks.js';
 import { type Compare, type Op, txn } from '../../store/model/operations.js';
 
 /**
@@ -93,10 +94,4 @@ export class Budget {
     this.#maxJobs = limit;
     return true;
   }
-}
-
-export function chunks<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
-  return Array.from({ length: Math.ceil(items.length / size) }, (_, i) =>
-    items.slice(i * size, (i + 1) * size),
-  );
 }

@@ -1,7 +1,8 @@
+import { chunks } from '../../base/chunks.js';
 import type { CommitResponse } from '../../session/commit-and-settle.js';
 import { compare, type Compare, type GetOp, type Op, txn, type TxnOp } from '../../store/model/operations.js';
 import type { GetResult, KeyValue, OpResult } from '../../store/model/results.js';
-import { chunks, type Move, packed } from '../model/batch.js';
+import { type Move, packed } from '../model/batch.js';
 
 /** The operations that claim one job. */
 export interface ClaimMove<Candidate> {

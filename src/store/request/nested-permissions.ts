@@ -1,12 +1,16 @@
 import { Cancellation } from '../../base/cancellation.js';
+import { chunks } from '../../base/chunks.js';
 import { fixedIn, isAtLeast } from '../../base/etcd-versions.js';
-import { fromKey, get, txn } from '../model/operations.js';
-import type { Transport, UnaryOptions } from '../transport.js';
+import { fromKey, get, type Op, txn, type TxnOp } from '../model/operations.js';
+import { type Transport, TransportError, type UnaryOptions } from '../transport.js';
 import { isDenied } from './rejections.js';
 
+/** Below every supported `--max-txn-ops`. */
+const opsPerProbe = 16;
+
 /**
- * Finds out whether each endpoint checks the user's permissions inside a nested transaction, as it does for a
- * single transaction.
+ * Keeps the client's own nesting from bypassing the user's role. Old etcd releases check permissions only at
+ * the top level of a transaction, so this finds out for each endpoint whether it checks the other levels.
  */
 export class NestedPermissions {
   readonly #transport: Transport;
@@ -23,17 +27,31 @@ export class NestedPermissions {
     return areChecked ?? false;
   }
 
-  /** Like `areChecked`, but waits until it is known. */
-  async check(endpoint: string, options: UnaryOptions): Promise<boolean> {
-    if (this.#areChecked.get(endpoint)) return true;
-    const areChecked = await this.#query(endpoint, options);
-    this.#areChecked.set(endpoint, areChecked);
-    return areChecked;
+  /**
+   * Has etcd check the permissions for a transaction that is about to be nested, without running it. The
+   * operations are sent in short, flat transactions, in a branch that never runs.
+   *
+   * @throws TransportError with `neverSent`, because the transaction itself has not been sent
+   */
+  async authorize(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<void> {
+    const probes = [
+      ...chunks(op.if, opsPerProbe).map((compares) => txn({ if: compares })),
+      ...[op.then, op.else].flatMap((branch) =>
+        chunks(branch.flatMap(toProbe), opsPerProbe).map((ops) => txn({ else: ops })),
+      ),
+    ];
+    try {
+      await Promise.all(probes.map((probe) => this.#transport.unary(endpoint, 'txn', probe, options)));
+    } catch (error) {
+      if (!(error instanceof TransportError)) throw error;
+      throw new TransportError(error.status, error.detail, { neverSent: true, cause: error });
+    }
   }
 
   #findOut(endpoint: string): void {
     this.#areChecked.set(endpoint, false);
-    this.check(endpoint, { signal: new Cancellation(), requireLeader: false }).catch(
+    this.#query(endpoint, { signal: new Cancellation(), requireLeader: false }).then(
+      (areChecked) => this.#areChecked.set(endpoint, areChecked),
       () => this.#areChecked.delete(endpoint), // query again next time
     );
   }
@@ -62,4 +80,13 @@ export class NestedPermissions {
       return true;
     }
   }
+}
+
+/**
+ * Values do not affect permissions. Neither does a transaction that was nested from the start, because the
+ * servers that need a probe do not check it in the original either.
+ */
+function toProbe(op: Op): readonly Op[] {
+  if (op.kind === 'txn') return [];
+  return [op.kind === 'put' ? { ...op, value: new Uint8Array() } : op];
 }

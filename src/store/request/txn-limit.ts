@@ -2,7 +2,7 @@ import type { TxnOp } from '../model/operations.js';
 import type { Answer, TxnResult } from '../model/results.js';
 import type { Transport, UnaryOptions } from '../transport.js';
 import type { NestedPermissions } from './nested-permissions.js';
-import { depthOf, hasWrites, regroup } from './nesting.js';
+import { depthOf, regroup } from './nesting.js';
 import { hasTooManyOps } from './rejections.js';
 
 /** The default of etcd's `--max-txn-ops`, for which the library's batches are sized. */
@@ -50,7 +50,7 @@ export class TxnLimit {
 
   /** Sends a transaction like `Transport.unary`, with more nesting if it exceeds the estimated limit. */
   send(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<Answer<TxnResult>> {
-    return this.#maxOps < defaultMaxOps && this.#needsNesting(op) && !this.#dependsOnServer(op)
+    return this.#maxOps < defaultMaxOps && this.#needsNesting(op)
       ? this.#sendNested(endpoint, op, options)
       : this.sendOriginalFirst(endpoint, op, options);
   }
@@ -66,20 +66,16 @@ export class TxnLimit {
       if (!hasTooManyOps(error)) throw error;
       this.#lowerBelow(op);
       if (!this.#needsNesting(op)) throw error;
-      if (this.#dependsOnServer(op) && !(await this.#permissions.check(endpoint, options))) throw error;
       return this.#sendNested(endpoint, op, options);
     }
-  }
-
-  /** Checks whether nesting is safe only on some servers, because others would apply forbidden writes. */
-  #dependsOnServer(op: TxnOp): boolean {
-    return this.#transport.hasUser === true && hasWrites(op);
   }
 
   async #sendNested(endpoint: string, op: TxnOp, options: UnaryOptions): Promise<Answer<TxnResult>> {
     const regrouped = regroup(op);
     const isSmaller = depthOf(regrouped.op) < depthOf(op);
     const sent = isSmaller ? regrouped.op : op;
+    if (isSmaller && this.#transport.hasUser && !this.#permissions.areChecked(endpoint))
+      await this.#permissions.authorize(endpoint, op, options);
     try {
       const response = await this.#transport.unary(endpoint, 'txn', sent, options);
       return isSmaller ? regrouped.restore(response) : response;

@@ -571,11 +571,11 @@ export const storeMutants: readonly Mutant[] = [
     test: 'made-up-header',
   },
   {
-    name: 'writes are nested on a server that does not check their permissions',
+    name: 'operations are nested on a server that does not check their permissions',
     file: 'src/store/request/txn-limit.ts',
-    find: 'return this.#transport.hasUser === true && hasWrites(op);',
-    replace: 'return false;',
-    test: 'nested-writes',
+    find: 'await this.#permissions.authorize(endpoint, op, options);',
+    replace: ';',
+    test: 'nested-denied',
   },
   {
     name: "the application's write is nested before etcd has rejected it",
