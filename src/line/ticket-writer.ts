@@ -5,6 +5,9 @@ import { isSpaceExceeded } from '../store/request/outcome.js';
 import { fastBackoff, isUnavailableOrUnknown, retry } from '../store/request/retry.js';
 import type { Ticket } from './ticket.js';
 
+/** No key has this mod revision, because it is the revision of an empty etcd. */
+const unusedRevision = 1n;
+
 /**
  * Updates the value of an existing ticket without changing its position or fencing token.
  *
@@ -43,6 +46,12 @@ export class TicketWriter {
     return writing.catch((error: unknown) => {
       throw isConclaveError(error, 'SESSION_LOST') ? this.#gone(error) : error;
     });
+  }
+
+  /** Like `write`, but writes nothing if the ticket already has this value. Otherwise it costs two requests. */
+  writeIfDifferent(value: Bytes): Promise<bigint> {
+    this.#modRevision = unusedRevision; // the first request fails its comparison, and reads the ticket
+    return this.write(value);
   }
 
   async #writeOnce(value: Bytes): Promise<bigint> {

@@ -1,4 +1,3 @@
-import { toText } from '../base/bytes.js';
 import { isConclaveError } from '../base/errors.js';
 import { raceSignal } from '../base/wait.js';
 import type { Grant } from '../hold/grant.js';
@@ -15,8 +14,6 @@ export class Registration extends Hold {
     super(grant);
     this.#value = value;
     this.#writer = new TicketWriter(grant.ticket);
-    const { offered } = value;
-    if (offered && writtenOn(grant) === value.encode(offered)) value.confirm(offered);
   }
 
   /**
@@ -35,17 +32,15 @@ export class Registration extends Hold {
   /** If the registration is lost, the update stays pending for the next one. */
   async #write(update: Update): Promise<void> {
     try {
-      await this.#writer.write(this.#value.encode(update));
+      const value = this.#value.encode(update);
+      // The ticket may have been created with this update. Watchers would report a second write as a change.
+      await (update === this.#value.offered
+        ? this.#writer.writeIfDifferent(value)
+        : this.#writer.write(value));
       this.#value.confirm(update);
     } catch (error) {
       if (isConclaveError(error, 'HOLD_LOST')) this.keyGone(this.key);
       else this.#value.discard(update, error);
     }
   }
-}
-
-function writtenOn({ ticket: { key, entries } }: Grant): string | undefined {
-  const tickets = entries[0]?.taken.tickets ?? [];
-  const mine = tickets.find((each) => toText(each.key) === key);
-  return mine && toText(mine.value);
 }

@@ -102,6 +102,19 @@ describe('a group watch', () => {
     await watcher.stop();
   });
 
+  it('reports no update for the value of a new registration whose response was lost', async () => {
+    const member = await one.group('g').join('old', { id: 'a' });
+    const watcher = new Watcher(other.group('g'));
+    await world.settle();
+    world.dropReply(one, { method: 'txn', where: isTake });
+    await world.expireSession(one);
+    const updating = member.update('new');
+    await world.advance(10_000);
+    await updating;
+    expect(watcher.story).toEqual(['+a=old', '-a', '+a=new']);
+    await watcher.stop();
+  });
+
   it('reports no update for unchanged members after a compaction during a disconnect #membership-4', async () => {
     await one.group('g').join('1', { id: 'a' });
     const b = await one.group('g').join('2', { id: 'b' });

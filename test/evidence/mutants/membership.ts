@@ -277,16 +277,16 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'group: a registration assumes that it wrote the latest value',
     file: 'src/membership/registration.ts',
-    find: 'if (offered && writtenOn(grant) === value.encode(offered)) value.confirm(offered);',
-    replace: 'if (value.latest) value.confirm(value.latest);',
+    find: 'this.#value = value;',
+    replace: 'this.#value = value; if (value.latest) value.confirm(value.latest);',
     test: 'membership-1',
     simulation: { workload: 'group', size: 'micro', seed: 43, rule: 'I3' },
   },
   {
     name: 'group: an update is written although the new ticket already carries it',
     file: 'src/membership/registration.ts',
-    find: 'if (offered && writtenOn(grant) === value.encode(offered)) value.confirm(offered);',
-    replace: '',
+    find: 'update === this.#value.offered',
+    replace: '(false as boolean)',
     test: 'membership-3',
   },
   {
