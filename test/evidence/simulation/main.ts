@@ -131,7 +131,7 @@ async function playAll(only: readonly string[] | undefined): Promise<void> {
     isLong: long,
     seconds: seconds ?? (long ? 1_500 : 60),
     atLeast: seconds === undefined ? (long ? 1_000 : 400) : 1,
-    maxSeconds: seconds === undefined ? (long ? 2_000 : 1_200) : 3 * seconds + 10,
+    maxSeconds: seconds === undefined ? (long ? 6_000 : 1_200) : 3 * seconds + 10,
     scenarios,
     connection: values.connection,
     firstSeed: seedsFrom,

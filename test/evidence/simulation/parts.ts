@@ -95,6 +95,7 @@ export function partsOf({
         seconds,
         atLeast,
         timesReached: isLong ? 100 : 1,
+        atMost: (isLong ? 20 : 3) * atLeast,
         maxSeconds,
       }),
   };

@@ -15,6 +15,8 @@ export interface SeedsOptions {
   readonly atLeast: number;
   /** The number of times that each interesting state of a workload must be reached. */
   readonly timesReached: number;
+  /** The number of micro runs after which a workload stops trying to reach its states. */
+  readonly atMost: number;
   /** The wall-clock limit, which applies if `seconds` or `atLeast` is not reached in time. */
   readonly maxSeconds: number;
 }
@@ -60,7 +62,7 @@ export async function playSeeds(options: SeedsOptions): Promise<Check[]> {
 
 /** Runs seeds in one child process. Rejects if the process exits before it has reported on every workload. */
 function work(options: SeedsOptions, first: number): Promise<Report[]> {
-  const { workloads, processes, seconds, atLeast, maxSeconds } = options;
+  const { workloads, processes, seconds, atLeast, timesReached, atMost, maxSeconds } = options;
   return new Promise((resolve, reject) => {
     const child = fork(worker);
     const reports: Report[] = [];
@@ -74,8 +76,17 @@ function work(options: SeedsOptions, first: number): Promise<Report[]> {
       else reject(new Error(`a simulation process exited with ${code ?? signal}`));
     });
     const names = workloads.map(({ name }) => name);
-    const share = Math.ceil(atLeast / processes);
-    const job: Job = { workloads: names, first, step: processes, seconds, atLeast: share, maxSeconds };
+    const share = (total: number): number => Math.ceil(total / processes);
+    const job: Job = {
+      workloads: names,
+      first,
+      step: processes,
+      seconds,
+      atLeast: share(atLeast),
+      timesReached: share(timesReached),
+      atMost: share(atMost),
+      maxSeconds,
+    };
     child.send(job);
   });
 }

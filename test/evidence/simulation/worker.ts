@@ -12,9 +12,13 @@ export interface Job {
   readonly step: number;
   /** The minimum CPU time to use. */
   readonly seconds: number;
-  /** The minimum number of micro runs per workload. See `needsMore`. */
+  /** The minimum number of micro runs per workload. */
   readonly atLeast: number;
-  /** The wall-clock limit, which overrides both minimums. */
+  /** The number of times that each interesting state of a workload must be reached. */
+  readonly timesReached: number;
+  /** The number of micro runs after which a workload stops trying to reach its states. */
+  readonly atMost: number;
+  /** The wall-clock limit, which overrides all minimums. */
   readonly maxSeconds: number;
 }
 
@@ -33,7 +37,8 @@ process.once('message', (job: Job) => void work(job));
 // The parent is gone.
 process.once('disconnect', () => process.exit(1));
 
-async function work({ workloads, first, step, seconds, atLeast, maxSeconds }: Job): Promise<void> {
+async function work(job: Job): Promise<void> {
+  const { workloads, first, step, seconds, maxSeconds } = job;
   const now = performance.now.bind(performance);
   const end = now() + 1_000 * maxSeconds;
   const used = (): number => {
@@ -43,7 +48,7 @@ async function work({ workloads, first, step, seconds, atLeast, maxSeconds }: Jo
   Error.stackTraceLimit = 3; // capturing stacks costs a tenth of the time
   forbidRealTimeAndChance();
   const batches = workloads.map((name) => new Batch(workloadNamed(name)));
-  const unfinished = (): Batch[] => batches.filter((batch) => used() < seconds || needsMore(batch, atLeast));
+  const unfinished = (): Batch[] => batches.filter((batch) => used() < seconds || needsMore(batch, job));
   for (let seed = first; unfinished().length > 0 && now() < end; seed += slice * step) {
     for (const batch of unfinished()) {
       const { weight = 1 } = batch.workload;
@@ -59,9 +64,9 @@ async function work({ workloads, first, step, seconds, atLeast, maxSeconds }: Jo
   process.disconnect();
 }
 
-/** Returns whether a batch needs more seeds. It runs up to three times the minimum to reach its rare states. */
-function needsMore({ failure, tally, sometimes, workload }: Batch, atLeast: number): boolean {
+/** Returns whether a batch needs more seeds. It continues beyond the minimum to reach its rare states. */
+function needsMore({ failure, tally, sometimes, workload }: Batch, job: Job): boolean {
   const { weight = 1, sometimes: states = [] } = workload;
-  const hasReachedAll = states.every((state) => sometimes.counts.has(state));
-  return failure === undefined && tally.micro * weight < (hasReachedAll ? atLeast : 3 * atLeast);
+  const hasReachedAll = states.every((state) => (sometimes.counts.get(state) ?? 0) >= job.timesReached);
+  return failure === undefined && tally.micro * weight < (hasReachedAll ? job.atLeast : job.atMost);
 }
