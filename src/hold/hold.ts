@@ -12,6 +12,7 @@ import { fencedOutError, suspectSessionReason, unknownCommitError } from './hold
 import type { Dependent } from '../session/session-monitor.js';
 import type { TicketMessages } from '../session/ticket-messages.js';
 import { whenAborted } from '../base/when-aborted.js';
+import type { Session } from '../session/session.js';
 import { type ContextGrant, heldInContext } from './callback-context.js';
 
 interface CallbackOptions {
@@ -252,6 +253,11 @@ export class Hold implements AsyncDisposable {
   /** Aborts together with `signal`, but is much cheaper to create. @internal */
   get stopped(): Cancellation {
     return this.#stopped;
+  }
+
+  /** The session that owns the ticket. @internal */
+  get session(): Session {
+    return this.grant.ticket.session;
   }
 
   /** Aborts `signal` without releasing the hold. */

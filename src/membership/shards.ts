@@ -215,6 +215,8 @@ export class Shards<Membership extends ShardMember = ShardMember> {
 
   async #workOn(shard: number, hold: Hold, work: ShardWork): Promise<unknown> {
     await this.#plans.confirmCount(hold);
+    // The session may have come into doubt since the grant. This check must run in the tick that starts `work`.
+    while (!hold.session.isValid()) await hold.session.untilValid(hold.stopped);
     hold.signal.throwIfAborted();
     return work(shard, hold);
   }

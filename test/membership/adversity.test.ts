@@ -133,6 +133,44 @@ describe('a group watch', () => {
 });
 
 describe('shards', () => {
+  /** Starts one shard, and returns while the read of its plan, which follows the grant, awaits its response. */
+  async function grantShard(): Promise<{ readonly starts: boolean[]; readonly stop: () => Promise<void> }> {
+    const readsPlan = ({ then }: RequestTo<'txn'>): boolean =>
+      then.some(
+        (op) => op.kind === 'get' && op.keysOnly && String(Buffer.from(op.range.key)).endsWith('/shards/g'),
+      );
+    world.delayReply(one, { method: 'txn', where: readsPlan, ms: 200 });
+    const starts: boolean[] = [];
+    const controller = new AbortController();
+    const running = one
+      .group('g')
+      .shards(1)
+      .run((_, hold) => void starts.push(hold.isHeld()), { signal: controller.signal, pauseMs: 60_000 });
+    while ((await world.store.get(prefix('conclave/lock/'))).count === 0) await world.advance(10);
+    await world.advance(10);
+    expect(starts).toEqual([]);
+    return { starts, stop: () => (controller.abort(), world.run(running)) };
+  }
+
+  it('starts no work while its session is in doubt #shard-in-doubt', async () => {
+    const { starts, stop } = await grantShard();
+    world.jumpWall(one, 60_000);
+    await world.advance(1_000);
+    expect(starts).toEqual([true]);
+    await stop();
+  });
+
+  it('acquires the shard again if the session in doubt turns out to be lost', async () => {
+    const { starts, stop } = await grantShard();
+    world.jumpWall(one, 60_000);
+    world.latency(one, { requestMs: 300 });
+    await world.advance(250);
+    await world.expireSession(one);
+    await world.advance(30_000);
+    expect(starts).toEqual([true]);
+    await stop();
+  });
+
   // guarantees.md: one-shard-owner
   it('are acquired when free, no matter how many other shards the worker is waiting for #membership-5', async () => {
     const holds = await Promise.all(

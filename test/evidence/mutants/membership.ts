@@ -226,6 +226,13 @@ export const membershipMutants: readonly Mutant[] = [
     test: 'recount-in-flight',
   },
   {
+    name: 'shards: work starts while the session is in doubt',
+    file: 'src/membership/shards.ts',
+    find: 'while (!hold.session.isValid()) await hold.session.untilValid(hold.stopped);',
+    replace: '',
+    test: 'shard-in-doubt',
+  },
+  {
     name: 'shards: work starts without confirming the count',
     file: 'src/membership/shards.ts',
     find: 'await this.#plans.confirmCount(hold);',
