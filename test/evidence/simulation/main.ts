@@ -1,6 +1,6 @@
 /**
  * `npm run simulate` runs the simulation and the scenarios on real clusters, as CI does. `npm run chaos:long` (`--long`) runs
- * them at full length, in about two hours.
+ * them at full length, in one to two hours.
  *
  * - `--only PART` runs some parts; `--scenario 18` and `--connection idle` select within a part.
  * - `--write`, which `--long` implies, records each part that ran in full in docs/internals/evidence.md.

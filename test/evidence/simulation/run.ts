@@ -78,6 +78,7 @@ class Run {
   readonly #isTrustJudged: boolean;
   readonly #isAwake: boolean;
   #lastMoment = 0;
+  #closedAt = Infinity;
   #nextElection: Timer | undefined;
   /** The scheduled actions, unsorted. */
   #agenda: { readonly at: number; readonly act: () => void }[] = [];
@@ -126,7 +127,7 @@ class Run {
       this.#violations.push(
         ...judgeReplay(changes, { isWhole: false }), // the compaction fault's key is omitted
         ...judgeHarmless(this.#plan, entries),
-        ...this.#workload.judge({ entries, changes, namespace, ttlMs }),
+        ...this.#workload.judge({ entries, changes, namespace, ttlMs, closedAt: this.#closedAt }),
       );
     } catch (error) {
       this.#report('error', describe(error));
@@ -196,6 +197,7 @@ class Run {
     await this.#locksBecomeAvailable();
     await world.run(this.#seat(0).finish(), { limitMs: finishLimitMs });
     this.#nextElection?.cancel();
+    this.#closedAt = world.now();
     const closed = Promise.all(this.#seats.map((client) => client.close()));
     await world.run(closed, { limitMs: endLimitMs });
     await this.#leasesEnd();

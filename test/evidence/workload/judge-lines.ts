@@ -54,7 +54,7 @@ export function caseOf(recorded: Evidence): Case {
  * Checks the properties that all kinds of locks and elections share: I1 to I4, I8, I10, and linearizability.
  */
 export function judgeLines(read: Case, lines: readonly JudgedLine[]): Violation[] {
-  const { entries, changes, lives, operations, namespace, ttlMs } = read;
+  const { entries, changes, lives, operations, namespace, ttlMs, closedAt = Infinity } = read;
   const mayBeRejected = isStruck(entries, 'deny', 'rotatePassword');
   return [
     ...lines.flatMap((line) => judgeLine(read, line)),
@@ -71,6 +71,7 @@ export function judgeLines(read: Case, lines: readonly JudgedLine[]): Violation[
       sessions: `${namespace}/session/`,
       ttlMs,
       stalls: stallsOf(entries),
+      closedAt,
       changes,
     }),
   ];

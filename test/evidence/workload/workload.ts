@@ -74,6 +74,12 @@ export interface Evidence {
    * @default 0.25
    */
   readonly clockDrift?: number;
+  /**
+   * When the clients were closed.
+   *
+   * @default unknown
+   */
+  readonly closedAt?: number;
 }
 
 /** The operations that clients repeat, and the invariants that must hold for them. */

@@ -102,3 +102,30 @@ it('detects a task that loses its own position before it gives up', () => {
   second('ok', 'again');
   expect(story.judge(judgeOwnPlaces)).toEqual(['second']);
 });
+
+it.each([
+  ['AUTH', []],
+  ['WAIT_TIMEOUT', ['a']],
+])('judges the deletion of a shared position after one task has failed with %s', (error, expected) => {
+  const story = new Story();
+  const id = story.invoke('c', 'acquire', 'm', {});
+  story.ask();
+  story.take('a');
+  story.now += 100;
+  story.entries.push({ kind: 'return', at: story.now, id, outcome: 'no', output: {}, error });
+  story.leave('a');
+  expect(story.judge(judgeSharedPlaces)).toEqual(expected);
+});
+
+it.each([
+  [0, []],
+  [100, ['a']],
+])('judges a deletion %i ms before a crash that hides the end of the call', (ms, expected) => {
+  const story = new Story();
+  story.ask();
+  story.take('a');
+  story.leave('a');
+  story.now += ms;
+  story.note('nemesis', 'sudden crash', 'run', {});
+  expect(story.judge(judgeOwnPlaces)).toEqual(expected);
+});

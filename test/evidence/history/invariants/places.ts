@@ -100,10 +100,26 @@ function givenUp(evidence: PlacesEvidence): GivenUp[] {
   return ticketsOf(evidence).flatMap((ticket) => {
     const session = sessionOf.get(ticket.lease);
     const isLost = !session || session.deleteRevision <= ticket.deleteRevision;
-    return isLost || granted.has(ticket.createRevision)
+    const client = holderOf(ticket);
+    return isLost || granted.has(ticket.createRevision) || isExcused(evidence, ticket, client)
       ? []
-      : [{ ticket, session, client: holderOf(ticket) }];
+      : [{ ticket, session, client }];
   });
+}
+
+/**
+ * Returns whether a fault explains the deletion. If the response that created the ticket is lost and etcd then
+ * rejects the client, the client cannot identify the ticket and only removes it. And a client that crashes as
+ * it gives up does not record that its call has ended.
+ */
+function isExcused(evidence: PlacesEvidence, { createdAt, deletedAt }: Life, client: string): boolean {
+  const isRejection = (id: string): boolean =>
+    evidence.operations.some((each) => each.id === id && each.client === client && each.error === 'AUTH');
+  return evidence.entries.some((entry) =>
+    entry.kind === 'return'
+      ? createdAt < entry.at && entry.at < deletedAt && isRejection(entry.id)
+      : entry.kind === 'note' && entry.what === 'sudden crash' && Math.abs(entry.at - deletedAt) < momentMs,
+  );
 }
 
 /** Returns the client name that is stored in a ticket. */

@@ -62,6 +62,17 @@ describe('I10, reasons', () => {
   });
 
   it.each([
+    [0, 0],
+    [400, 1],
+  ])('a lost session outlives its TTL, and its client is closed %i ms after the loss', (afterMs, count) => {
+    const changes = changesOf('s/1', 't/1', '-t/1', '-s/1').map((each, i) =>
+      i === 3 ? { ...each, at: 500 } : each,
+    );
+    const closedAt = lost.returnedAt + afterMs;
+    expect(judgeReasons([lost], livesOf(changes), { ...options, closedAt })).toHaveLength(count);
+  });
+
+  it.each([
     ['a', 105, 125, 0],
     ['b', 105, 125, 1],
     ['a', 105, 110, 1],

@@ -39,6 +39,8 @@ interface ReasonOptions {
    * cannot revoke the lease during the election, and the new leader restarts the TTL.
    */
   readonly changes?: readonly Change[];
+  /** When the clients were closed. A closed client no longer revokes a lost lease either. */
+  readonly closedAt?: number;
 }
 
 /**
@@ -48,7 +50,7 @@ interface ReasonOptions {
 export function judgeReasons(
   operations: readonly Operation[],
   lives: readonly Life[],
-  { sessions, ttlMs, stalls = [], changes = [] }: ReasonOptions,
+  { sessions, ttlMs, stalls = [], changes = [], closedAt = Infinity }: ReasonOptions,
 ): Violation[] {
   const own = lives.filter(({ key }) => key.startsWith(sessions) && !key.includes('/', sessions.length));
   const firstEnd = Math.min(...own.map(({ deletedAt }) => deletedAt));
@@ -74,7 +76,7 @@ export function judgeReasons(
         (by, { from, to }) => (from < by ? by + to - Math.max(from, returnedAt) : by),
         returnedAt + ttlMs,
       );
-    if (session.deletedAt <= revokedBy) return [];
+    if (Math.min(session.deletedAt, closedAt) <= revokedBy) return [];
     return complain(`${ticket.key} was reported lost on release, but its session stayed alive`);
   });
 }
