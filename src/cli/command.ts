@@ -1,6 +1,6 @@
 import type { Conclave } from '../index.js';
-import { type Arguments, parseArguments, type Syntax } from './args/arguments.js';
-import { withConclave, withEnvironment } from './args/connection.js';
+import { type Arguments, parseArguments, type Parsed, type Syntax } from './args/arguments.js';
+import { type CommonValues, withConclave, withEnvironment } from './args/connection.js';
 import { exitStatus, type StatusByCode } from './failure.js';
 import type { Description } from './args/help.js';
 import type { Options } from './args/option.js';
@@ -28,8 +28,13 @@ interface Definition<Operands extends readonly string[], Own extends Options, Re
   extends Syntax<Operands, Own>, Pick<Description, 'description' | 'examples' | 'statuses'> {
   /** Overrides for the default mapping from error codes to exit statuses. */
   readonly failures?: StatusByCode;
-  /** Validates the arguments and reads stdin before connecting. @default no further validation */
-  readonly prepare?: (args: Arguments<Operands, Own>) => Request | Promise<Request>;
+  /**
+   * Validates the arguments and reads stdin before connecting.
+   *
+   * @param common the global options as typed, without the environment
+   * @default no further validation
+   */
+  readonly prepare?: (args: Arguments<Operands, Own>, common: CommonValues) => Request | Promise<Request>;
   /** Returns the session TTL to connect with. @default the library's default TTL */
   readonly sessionTtlMs?: (request: Request) => number;
   /** Runs the command. Resolves to the exit status, or to nothing for status 0. */
@@ -49,14 +54,15 @@ export function command<
   Request = Arguments<Operands, Own>,
 >(definition: Definition<Operands, Own, Request>): Command {
   const { prepare, run, sessionTtlMs, failures, ...description } = definition;
-  const requestOf = async (own: Arguments<Operands, Own>): Promise<Request> =>
-    prepare ? await prepare(own) : (own as Request); // without `prepare`, Request defaults to Arguments
+  const requestOf = async ({ own, common }: Parsed<Operands, Own>): Promise<Request> =>
+    prepare ? await prepare(own, common) : (own as Request); // without `prepare`, Request defaults to Arguments
   return {
     ...description,
-    prepare: async (args) => requestOf(parseArguments(definition, args).own),
+    prepare: async (args) => requestOf(parseArguments(definition, args)),
     run: async (args) => {
-      const { common, own } = parseArguments(definition, args);
-      const request = await requestOf(own);
+      const parsed = parseArguments(definition, args);
+      const { common } = parsed;
+      const request = await requestOf(parsed);
       const settings = { failures, ...(sessionTtlMs && { sessionTtlMs: sessionTtlMs(request) }) };
       const isJson = common.json;
       const print = (json: unknown, ...lines: readonly string[]): void =>

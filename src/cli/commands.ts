@@ -18,12 +18,13 @@ import { ls } from './commands/ls.js';
 import { members } from './commands/members.js';
 import type { Options } from './args/option.js';
 import { queueCancel } from './commands/queue/cancel.js';
-import { queueDead, queueRetry } from './commands/queue/dead.js';
+import { queueDead, queueDrop, queueRetry } from './commands/queue/dead.js';
 import { queueJobs, queueShow } from './commands/queue/jobs.js';
 import { queueList } from './commands/queue/list.js';
 import { queuePush } from './commands/queue/push.js';
 import { queueStat } from './commands/queue/stat.js';
 import {
+  queueClear,
   queueDrain,
   queuePause,
   queueResume,
@@ -43,8 +44,9 @@ export const commands: readonly Command[] = [
   ...[lock, rwlock, semaphore, elect],
   ...[status, ls, inspect, release],
   ...barrierCommands,
-  ...[queuePush, queueWork, queueList, queueStat, queueJobs, queueShow, queueCancel, queueDead, queueRetry],
-  ...[queuePause, queueResume, queueDrain, queueSchedules, queueUnschedule],
+  ...[queuePush, queueWork, queueList, queueStat, queueJobs, queueShow, queueCancel],
+  ...[queueDead, queueRetry, queueDrop],
+  ...[queuePause, queueResume, queueClear, queueDrain, queueSchedules, queueUnschedule],
   members,
   ...configCommands,
   ...[kvGet, kvPut, kvDel, kvWatch, kvTxn],

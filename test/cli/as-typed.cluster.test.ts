@@ -60,12 +60,23 @@ it.each([
   expect(printed).toContain(`exit ${status}\n`);
 });
 
+it.each([
+  ['echo a >jobs; conclave queue push ignored <jobs', true],
+  ['echo a | conclave queue push ignored', true],
+  ['conclave queue push ignored </dev/null', false],
+  [`echo a | conclave queue push ignored ''`, false],
+])('%s warns that stdin is ignored: %s', async (line, isWarned) => {
+  const printed = await shell(line);
+  expect(printed.includes('stdin is ignored')).toBe(isWarned);
+  expect(printed).toContain('exit 0\n');
+});
+
 it('a result is worded for people on a terminal, and keeps its released wording when piped', async () => {
-  const piped = new ConclaveProgram(['queue', 'dead', 'none', '--all'], {
+  const piped = new ConclaveProgram(['queue', 'retry', 'none', '--all'], {
     CONCLAVE_ENDPOINTS: server.address,
   });
   expect((await piped.feed().ended).stdout).toBe('0 put back\n');
-  await using terminal = new Terminal('queue dead none --all', [server.address]);
+  await using terminal = new Terminal('queue retry none --all', [server.address]);
   await terminal.ended;
   expect(terminal.shown).toContain('0 retried');
 });

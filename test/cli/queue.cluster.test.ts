@@ -260,11 +260,30 @@ describe('conclave queue dead, retry and cancel', () => {
       /^ID +REASON +ATTEMPTS +SINCE +ERROR\na +failed +1 +\S+Z +Error: broken beyond repair\n/,
     );
     expect(await json('retry', 'a')).toEqual({ id: 'a', did: 'retry' });
-    expect(await run('dead', '--drop', 'b')).toMatchObject({ status: 0, stdout: 'dropped\n' });
+    expect(await run('drop', 'b')).toEqual({ status: 0, stdout: 'dropped\n', stderr: '' });
     const [line] = (await run('dead', '--json')).stdout.split('\n');
     expect(JSON.parse(line ?? '')).toMatchObject({ id: 'c', value: 'x', attempts: 1 });
-    expect(await json('dead', '--all')).toEqual({ retried: 2 });
+    expect(await run('retry', '--all', '--json')).toEqual({
+      status: 0,
+      stdout: '{"retried":2}\n',
+      stderr: '',
+    });
     expect(await queue.inspect()).toMatchObject({ ready: 3, dead: 0 });
+  });
+
+  it('keep their deprecated spellings, which name the replacement on stderr', async () => {
+    for (const id of ['a', 'b', 'c']) await bury(id);
+    const spellings = [
+      [['dead', '--retry', 'a'], 'put back\n', 'queue retry NAME ID'],
+      [['dead', '--drop', 'b'], 'dropped\n', 'queue drop NAME ID'],
+      [['dead', '--all'], '1 put back\n', 'queue retry NAME --all'],
+      [['drain'], '2 removed\n', 'queue clear'],
+    ] as const;
+    for (const [[word, ...args], stdout, replacement] of spellings) {
+      const ended = await run(word, ...args);
+      expect(ended).toMatchObject({ status: 0, stdout });
+      expect(ended.stderr).toMatch(mentioning('deprecated', replacement));
+    }
   });
 
   it('show the error of each attempt', async () => {
@@ -293,8 +312,7 @@ describe('conclave queue dead, retry and cancel', () => {
   it('exit with 66 if the job does not exist', async () => {
     const all: readonly (readonly [string, ...string[]])[] = [
       ['retry', 'x'],
-      ['dead', '--retry', 'x'],
-      ['dead', '--drop', 'x'],
+      ['drop', 'x'],
       ['cancel', 'x'],
     ];
     for (const args of all) {
@@ -363,8 +381,8 @@ describe('the queue management commands', () => {
     await queue.enqueueAll([{ value: 1 }, { value: 2 }]);
     expect(await run('pause')).toEqual({ status: 0, stdout: 'paused\n', stderr: '' });
     expect(await queue.inspect()).toMatchObject({ isPaused: true });
-    expect((await run('drain', '--older-than', '1h')).stdout).toBe('0 removed\n');
-    expect((await run('drain')).stdout).toBe('2 removed\n');
+    expect((await run('clear', '--older-than', '1h')).stdout).toBe('0 removed\n');
+    expect((await run('clear')).stdout).toBe('2 removed\n');
     expect((await run('resume')).stdout).toBe('resumed\n');
     expect(await queue.inspect()).toMatchObject({ isPaused: false, ready: 0 });
   });

@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
+import { queueRetry } from '../../src/cli/commands/queue/dead.js';
 import { queuePush } from '../../src/cli/commands/queue/push.js';
 import { queueWork } from '../../src/cli/commands/queue/work.js';
 import { progressBar, StatusLine, type Terminal } from '../../src/cli/io/status-line.js';
@@ -53,6 +54,13 @@ describe('queue push', () => {
     expect(await refusalOf(queuePush, args)).toMatch(mentioning(...parts));
   });
 });
+
+it.each([[['q']], [['q', 'a', '--all']]])(
+  'queue retry %j is rejected, because it needs either ID or --all',
+  async (args) => {
+    expect(await refusalOf(queueRetry, args)).toMatch(mentioning('ID', '--all'));
+  },
+);
 
 it('queue work runs one command at a time by default', async () => {
   expect(await queueWork.prepare(['q', '--', 'make', '-j'])).toEqual({

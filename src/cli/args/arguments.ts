@@ -3,6 +3,7 @@ import { didYouMean } from '../hints/did-you-mean.js';
 import type { Place } from '../../index.js';
 import { commonOptions, type CommonValues } from './connection.js';
 import { oneLine, usageError } from '../failure.js';
+import { warn } from '../io/printing.js';
 import type { Option, Options, OptionValues } from './option.js';
 
 /** The syntax of a command: its name, operands and options. */
@@ -62,10 +63,12 @@ export function parseArguments<const Operands extends readonly string[], const O
   const [before, command] = end < 0 ? [args, []] : [args.slice(0, end), args.slice(end + 1)];
   const known: Options = { ...commonOptions, ...options };
   const { values, positionals } = scan(syntax, known, before);
-  for (const [name, { excludes = [] }] of Object.entries(known)) {
+  for (const [name, { excludes = [], overrides = [] }] of Object.entries(known)) {
+    if (values[name] === undefined) continue;
     const other = excludes.find((each) => values[each] !== undefined);
-    if (values[name] !== undefined && other !== undefined)
-      throw usageError(`--${name} and --${other} cannot be used together`);
+    if (other !== undefined) throw usageError(`--${name} and --${other} cannot be used together`);
+    for (const ignored of overrides)
+      if (values[ignored] !== undefined) warn(`--${ignored} has no effect with --${name}`);
   }
   const isEmpty = command.length === 0 || command[0] === '';
   if (isEmpty && (end >= 0 || child === 'required'))
@@ -91,11 +94,18 @@ function scan(
     );
   }
   try {
-    const { values, positionals } = parseArgs({
+    const { values, positionals, tokens } = parseArgs({
       args: [...args],
       options: typesOf(known),
       allowPositionals: true,
+      tokens: true,
     });
+    const repeated = tokens.flatMap((token) =>
+      token.kind === 'option' && token.value !== undefined && token.value !== values[token.name]
+        ? [token.name]
+        : [],
+    );
+    for (const name of new Set(repeated)) warnAboutRepetition(name, known[name]);
     return { values, positionals };
   } catch (error) {
     // Drop the rest of Node's message, whose advice does not apply here.
@@ -105,6 +115,12 @@ function scan(
     const advice = `See conclave ${syntax.name} --help${didYouMean(unknown, names)}`;
     throw usageError(`${what}. ${advice}`, { cause: error });
   }
+}
+
+/** Omits the values, because an endpoint can contain a password. */
+function warnAboutRepetition(name: string, option: Option | undefined): void {
+  const advice = option?.value?.endsWith(',...') ? '. Separate several values with commas' : '';
+  warn(`--${name} is given more than once, and only its last value is used${advice}`);
 }
 
 /** Converts option definitions to the format that `parseArgs` expects. */

@@ -16,6 +16,8 @@ export interface Option {
   readonly isRequired?: true;
   /** The names of the options that conflict with this one. */
   readonly excludes?: readonly string[];
+  /** The names of the options that have no effect together with this one, which causes a warning. */
+  readonly overrides?: readonly string[];
 }
 
 export type Options = Readonly<Record<string, Option>>;

@@ -1,7 +1,7 @@
 import { isConclaveError } from '../../index.js';
 import { type Command, command } from '../command.js';
 import { exitStatus, Failure, oneLine } from '../failure.js';
-import { escapeControls, wording } from '../io/printing.js';
+import { escapeControls, warn, wording } from '../io/printing.js';
 import { progressBar, StatusLine } from '../io/status-line.js';
 
 export const snapshotSave: Command = command({
@@ -18,6 +18,11 @@ restore FILE").`,
   operands: ['FILE'],
   options: { force: { description: 'overwrite an existing FILE once the new snapshot is complete' } },
   statuses: { 73: 'FILE already exists (see --force) or cannot be written' },
+  prepare(args, { namespace }) {
+    if (namespace !== undefined)
+      warn('--namespace does not limit a snapshot, which contains all keys of etcd');
+    return args;
+  },
   async run({ store }, { operands: [path], options: { force: overwrite } }, { print, signals }) {
     using line = new StatusLine();
     const saving = store.maintenance.snapshot(path, {

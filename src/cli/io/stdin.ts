@@ -1,4 +1,15 @@
+import { fstatSync } from 'node:fs';
 import { TextReader } from './text-reader.js';
+
+/** Returns whether stdin is a pipe or a non-empty file. It reads nothing, because a read could block. */
+export function isStdinRedirected(): boolean {
+  try {
+    const stats = fstatSync(0);
+    return stats.isFIFO() || stats.isSocket() || (stats.isFile() && stats.size > 0);
+  } catch {
+    return false; // stdin is closed
+  }
+}
 
 /**
  * Reads all of stdin as raw bytes. Call this before connecting, while a signal still terminates the process.

@@ -11,7 +11,10 @@ ${keyHelp} Prints the number of deleted keys. It is not an error if no key match
   examples: ['conclave kv del app/color', 'conclave kv del app/ --prefix --prev-kv'],
   operands: ['KEY'],
   options: { ...rangeOptions, 'prev-kv': { description: 'also print the deleted keys and values' } },
-  prepare: ({ operands: [key], options }) => ({ target: rangeOf(key, options), prevKv: options['prev-kv'] }),
+  prepare: ({ operands: [key], options }, common) => ({
+    target: rangeOf(key, options, common),
+    prevKv: options['prev-kv'],
+  }),
   async run({ store }, { target, prevKv }, { isJson, signals }) {
     const signal = signals.interruption();
     const { deleted, prevKvs, header } = await store.remove(target, { prevKv, signal });

@@ -30,10 +30,14 @@ valueBase64.`,
       parse: parseSort,
     },
     'keys-only': { description: 'print only the keys' },
-    'count-only': { description: 'print only the number of keys' },
+    'count-only': { description: 'print only the number of keys', overrides: ['limit', 'sort', 'keys-only'] },
   },
   statuses: { 66: 'key not found, or the revision is compacted or in the future' },
-  prepare: ({ operands: [key], options }) => ({ key, target: rangeOf(key, options), options }),
+  prepare: ({ operands: [key], options }, common) => ({
+    key,
+    target: rangeOf(key, options, common),
+    options,
+  }),
   async run({ store }, { key, target, options }, { isJson, print, signals }) {
     const { rev: revision, limit, sort, 'keys-only': keysOnly, 'count-only': countOnly } = options;
     const { count, kvs, header } = await store.get(target, {

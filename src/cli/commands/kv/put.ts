@@ -1,10 +1,9 @@
 import { type Command, command } from '../../command.js';
-import { usageError } from '../../failure.js';
 import { parseInt64, parseSeconds } from '../../args/option-values.js';
 import { printJson, printLine } from '../../io/printing.js';
 import { readStdin } from '../../io/stdin.js';
 import { pairAsJson, printCells } from './printing.js';
-import { keyHelp } from './range.js';
+import { checkKey, keyHelp } from './range.js';
 
 export const kvPut: Command = command({
   name: 'kv put',
@@ -28,8 +27,8 @@ ${keyHelp} If VALUE is -, the value is read from stdin byte for byte. Prints the
     'prev-kv': { description: 'also print the previous key and value' },
   },
   statuses: { 66: 'lease not found' },
-  async prepare({ operands: [key, value], options }) {
-    if (key === '') throw usageError('KEY must not be empty');
+  async prepare({ operands: [key, value], options }, common) {
+    checkKey(key, common);
     return { key, value: value === '-' ? await readStdin() : value, options };
   },
   async run({ store }, { key, value, options }, { isJson, signals }) {

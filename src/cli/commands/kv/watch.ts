@@ -22,7 +22,7 @@ the revision in that object is reported.`,
     'prev-kv': { description: 'also print the previous value' },
   },
   statuses: { 66: 'the revision is compacted' },
-  prepare: ({ operands: [key], options }) => ({ target: rangeOf(key, options), options }),
+  prepare: ({ operands: [key], options }, common) => ({ target: rangeOf(key, options, common), options }),
   run: ({ store }, { target, options: { rev: startRevision = 0n, 'prev-kv': prevKv } }, context) =>
     context.signals.untilStopped(async (signal) => {
       for await (const notice of store.watch(target, { startRevision, prevKv, signal })) {

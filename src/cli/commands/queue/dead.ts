@@ -1,45 +1,77 @@
 import type { Conclave, DeadLetter } from '../../../index.js';
 import { type Command, command, type Context } from '../../command.js';
-import { oneLine } from '../../failure.js';
-import { printJson, printTable, wording } from '../../io/printing.js';
+import { oneLine, usageError } from '../../failure.js';
+import { printJson, printTable, warn, wording } from '../../io/printing.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
 
 const statuses = { 66: 'dead-letter job not found' };
 
 export const queueDead: Command = command({
   name: 'queue dead',
-  description: `List, retry or delete dead-letter jobs.
+  description: `List dead-letter jobs.
 
 Shows when and why each job failed. --json adds the job's value and the error of each attempt, which "conclave queue
-show" prints for a single job. Retrying a job resets its attempt count.`,
-  examples: ['conclave queue dead mails', 'conclave queue dead mails --all'],
+show" prints for a single job. Use "conclave queue retry" to retry jobs, and "conclave queue drop" to delete one.`,
+  examples: ['conclave queue dead mails'],
   operands: ['NAME'],
   options: {
-    retry: { value: 'ID', description: 'retry this job', excludes: ['all', 'drop'] },
-    all: { description: 'retry all dead-letter jobs and print the count', excludes: ['drop'] },
-    drop: { value: 'ID', description: 'delete this job' },
+    retry: { value: 'ID', description: 'deprecated: use "queue retry NAME ID"', excludes: ['all', 'drop'] },
+    all: { description: 'deprecated: RETRIES all jobs; use "queue retry NAME --all"', excludes: ['drop'] },
+    drop: { value: 'ID', description: 'deprecated: use "queue drop NAME ID"' },
   },
   statuses,
-  async run(conclave, { operands: [name], options: { retry, all, drop } }, context) {
+  prepare(args) {
+    const { retry, all, drop } = args.options;
+    if (all)
+      warn(
+        'queue dead --all is deprecated, because it retries all dead-letter jobs instead of listing them. Use conclave queue retry NAME --all, or omit --all to list the jobs',
+      );
+    if (retry !== undefined) warn('queue dead --retry is deprecated. Use conclave queue retry NAME ID');
+    if (drop !== undefined) warn('queue dead --drop is deprecated. Use conclave queue drop NAME ID');
+    return args;
+  },
+  run(conclave, { operands: [name], options: { retry, all, drop } }, context) {
     if (retry !== undefined) return settle(conclave, { name, id: retry, did: 'retry' }, context);
     if (drop !== undefined) return settle(conclave, { name, id: drop, did: 'drop' }, context);
-    if (!all) return list(conclave, name, context);
-    const retried = await conclave.queue(name).deadLetters.retryAll();
-    context.print({ retried }, wording({ terminal: `${retried} retried`, piped: `${retried} put back` }));
+    return all ? retryAll(conclave, name, context) : list(conclave, name, context);
   },
 });
 
 export const queueRetry: Command = command({
   name: 'queue retry',
-  description: `Retry a dead-letter job.
+  description: `Retry one or all dead-letter jobs.
 
 Moves the job back to the queue and resets its attempt count.`,
-  examples: ['conclave queue retry mails welcome-ada'],
+  examples: ['conclave queue retry mails welcome-ada', 'conclave queue retry mails --all'],
+  operands: ['NAME', '[ID]'],
+  options: { all: { description: 'retry all dead-letter jobs and print the count' } },
+  statuses,
+  prepare({ operands: [name, id], options: { all } }) {
+    if (all && id !== undefined) throw usageError('--all and ID cannot be used together');
+    if (!all && id === undefined)
+      throw usageError('missing ID. Pass the ID of a dead-letter job, or --all to retry all of them');
+    return { name, id };
+  },
+  run: (conclave, { name, id }, context) =>
+    id === undefined
+      ? retryAll(conclave, name, context)
+      : settle(conclave, { name, id, did: 'retry' }, context),
+});
+
+export const queueDrop: Command = command({
+  name: 'queue drop',
+  description: 'Delete a dead-letter job.',
+  examples: ['conclave queue drop mails welcome-ada'],
   operands: ['NAME', 'ID'],
   options: {},
   statuses,
-  run: (conclave, { operands: [name, id] }, context) => settle(conclave, { name, id, did: 'retry' }, context),
+  run: (conclave, { operands: [name, id] }, context) => settle(conclave, { name, id, did: 'drop' }, context),
 });
+
+async function retryAll(conclave: Conclave, name: string, { print }: Context): Promise<void> {
+  const retried = await conclave.queue(name).deadLetters.retryAll();
+  print({ retried }, wording({ terminal: `${retried} retried`, piped: `${retried} put back` }));
+}
 
 async function settle(
   conclave: Conclave,

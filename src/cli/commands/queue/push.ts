@@ -6,7 +6,7 @@ import { parseJson } from '../../io/json.js';
 import { oneOf, parseCount, parseDuration, unexpected } from '../../args/option-values.js';
 import { warn, wording } from '../../io/printing.js';
 import { progressBar, StatusLine } from '../../io/status-line.js';
-import { stdinText } from '../../io/stdin.js';
+import { isStdinRedirected, stdinText } from '../../io/stdin.js';
 
 const parseFormat = oneOf(['text', 'json']);
 
@@ -48,7 +48,13 @@ the ID of each job. On failure, reports on stderr how many jobs were enqueued.`,
     group: { value: 'G', description: 'job group; jobs in the same group run one at a time' },
     attempts: { value: 'N', description: 'maximum number of attempts (default 3)', parse: parseCount },
   },
-  prepare({ operands: [name, text = ''], options: { as, delay, ...others } }) {
+  prepare({ operands: [name, given], options: { as, delay, ...others } }) {
+    // With a VALUE, stdin usually belongs to a surrounding `while read` loop.
+    if (given === undefined && isStdinRedirected())
+      warn(
+        `stdin is ignored: without VALUE, queue push enqueues one job with an empty value. Pass - as VALUE to enqueue one job per line of stdin, or '' to silence this warning`,
+      );
+    const text = given ?? '';
     if (text === '-' && others.id !== undefined)
       throw usageError('--id applies to a single job and cannot be used when VALUE is -');
     let skipJsonWarning = as !== undefined;

@@ -1,6 +1,6 @@
 import { type Command, command } from '../../command.js';
 import { parseDuration } from '../../args/option-values.js';
-import { printJson, printTable, wording } from '../../io/printing.js';
+import { printJson, printTable, warn, wording } from '../../io/printing.js';
 import { notFoundFailure } from '../../hints/other-namespaces.js';
 
 export const queuePause: Command = command({
@@ -29,17 +29,17 @@ export const queueResume: Command = command({
   },
 });
 
-export const queueDrain: Command = command({
-  name: 'queue drain',
-  description: `Remove all waiting jobs.
+export const queueClear: Command = command({
+  name: 'queue clear',
+  description: `Delete all waiting jobs.
 
 Running jobs and dead-letter jobs are not affected. This command works even while etcd is over quota.`,
-  examples: ['conclave queue drain mails', 'conclave queue drain mails --older-than 24h'],
+  examples: ['conclave queue clear mails', 'conclave queue clear mails --older-than 24h'],
   operands: ['NAME'],
   options: {
     'older-than': {
       value: 'TIME',
-      description: 'remove only jobs enqueued at least this long ago',
+      description: 'delete only jobs enqueued at least this long ago',
       parse: parseDuration,
     },
   },
@@ -48,6 +48,19 @@ Running jobs and dead-letter jobs are not affected. This command works even whil
     print({ name, removed }, `${removed} removed`);
   },
 });
+
+export const queueDrain: Command = {
+  ...queueClear,
+  name: 'queue drain',
+  description: 'Deprecated name of "queue clear".',
+  examples: ['conclave queue drain mails'],
+  run(args) {
+    warn(
+      'queue drain is deprecated, because it deletes the waiting jobs instead of processing them. Use conclave queue clear to delete them, or conclave queue work --until-empty to process them',
+    );
+    return queueClear.run(args);
+  },
+};
 
 export const queueSchedules: Command = command({
   name: 'queue schedules',
