@@ -16,6 +16,7 @@
  *
  * @module conclave
  */
+export type { AbortOptions } from './base/abort-options.js';
 export { type ConnectOptions, connect } from './connect.js';
 export type { KeepAliveOptions } from './session/keep-alive-options.js';
 export type { FirstAnswerOptions } from './first-answer.js';

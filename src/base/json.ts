@@ -1,5 +1,6 @@
 import { toText } from './bytes.js';
 import { ConflictError } from './errors.js';
+import { warnOfJsonLoss } from './json-loss.js';
 
 /**
  * A constraint for types that survive a JSON round trip unchanged, used as `<Value extends Json<Value>>`.
@@ -30,20 +31,22 @@ const maxJsonBytes = 900_000;
 /**
  * Checks that a value can be stored as JSON, and returns it.
  *
+ * @param call if given, names the call in the warning of `warnOfJsonLoss`
  * @throws TypeError if it cannot be serialized; RangeError if it is too large
  */
-export function checkJson(value: unknown): unknown {
-  toJsonText(value);
+export function checkJson(value: unknown, call?: string): unknown {
+  toJsonText(value, call);
   return value;
 }
 
-/** Serializes a value that is to be stored. @throws the same errors as `checkJson` */
-export function toJsonText(value: unknown): string {
+/** Serializes a value that is to be stored. It warns and throws like `checkJson`. */
+export function toJsonText(value: unknown, call?: string): string {
   const text = asJson(value);
   if (text === undefined) throw new TypeError(`cannot serialize this value as JSON: ${typeof value}`);
   const bytes = Buffer.byteLength(text);
   if (bytes > maxJsonBytes)
     throw new RangeError(`the value is ${bytes} bytes of JSON, which exceeds the limit of ${maxJsonBytes}`);
+  if (call !== undefined) warnOfJsonLoss(value, call);
   return text;
 }
 

@@ -18,8 +18,7 @@ export function checkNumber(value: number, what: string): number {
 }
 
 /**
- * Validates and returns a duration in milliseconds that is never passed to a timer, and so may be months or
- * Infinity.
+ * Validates and returns a duration in milliseconds, which may be months or Infinity.
  *
  * @throws TypeError, RangeError
  */

@@ -13,6 +13,7 @@ export interface Runtime {
   now(): number;
   /** Returns wall-clock time in milliseconds since the Unix epoch. The value may jump. */
   wallNow(): number;
+  /** Calls `callback` after `delayMs`, which may exceed the 24 days that one Node timer can wait. */
   setTimer(delayMs: number, callback: () => void, options?: TimerOptions): Timer;
   /** Returns a uniformly distributed number in [0, 1). */
   random(): number;
@@ -96,9 +97,10 @@ export const systemRuntime: Runtime = {
   now: () => performance.now(),
   wallNow: () => Date.now(),
   setTimer(delayMs, callback, { background = false, isLimit = false } = {}) {
+    if (delayMs > maxTimerMs) return setLongTimer(delayMs, callback, { background, isLimit });
     let reading: NodeJS.Immediate | undefined;
     const readFirst = (): void => void (reading = setImmediate(callback));
-    const handle = setTimeout(isLimit ? readFirst : callback, Math.min(Math.max(delayMs, 0), maxTimerMs));
+    const handle = setTimeout(isLimit ? readFirst : callback, Math.max(delayMs, 0));
     if (background) handle.unref();
     return {
       cancel: () => {
@@ -121,6 +123,14 @@ export const systemRuntime: Runtime = {
   afterArrivals: (callback) => void realSetImmediate(callback),
   afterThisTurn: (callback) => void realSetImmediate(callback),
 };
+
+/** Waits longer than one Node timer can, with one timer after another. */
+function setLongTimer(delayMs: number, callback: () => void, options: TimerOptions): Timer {
+  const waitForRest = (): void =>
+    void (timer = systemRuntime.setTimer(delayMs - maxTimerMs, callback, options));
+  let timer = systemRuntime.setTimer(maxTimerMs, waitForRest, options);
+  return { cancel: () => timer.cancel() };
+}
 
 /** Filled in bulk, because a call to the random number generator costs more than the rest of creating a job. */
 const entropy = new BigUint64Array(128);

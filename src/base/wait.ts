@@ -1,6 +1,7 @@
 import { Cancellation, type Signal } from './cancellation.js';
+import { didYouMeanOption } from './did-you-mean.js';
 import { WaitTimeoutError } from './errors.js';
-import { checkNumber } from './numbers.js';
+import { checkDuration } from './numbers.js';
 import { type Clock, maxTimerMs, type Runtime, type Timer } from './runtime.js';
 import { whenAborted } from './when-aborted.js';
 
@@ -17,15 +18,18 @@ export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** @throws RangeError for NaN, a negative number, or a finite number above 2^31 - 1 */
+/** @throws RangeError for NaN or a negative number */
 export function checkTimeout(timeoutMs: number, what = 'timeoutMs'): number {
-  checkNumber(timeoutMs, what);
-  if (Number.isNaN(timeoutMs) || timeoutMs < 0)
-    throw new RangeError(`${what} must be 0 or more, got ${timeoutMs}`);
-  if (timeoutMs > maxTimerMs && timeoutMs !== Infinity) {
-    throw new RangeError(`${what} must be at most ${maxTimerMs} or Infinity, got ${timeoutMs}`);
-  }
-  return timeoutMs;
+  return checkDuration(timeoutMs, what);
+}
+
+/**
+ * Like `checkTimeout`, for a duration that other clients act on. Released versions cannot wait longer than one
+ * Node timer.
+ */
+export function checkSharedTimeout(timeoutMs: number, what: string): number {
+  if (checkTimeout(timeoutMs, what) <= maxTimerMs || timeoutMs === Infinity) return timeoutMs;
+  throw new RangeError(`${what} must be at most ${maxTimerMs} (24 days), got ${timeoutMs}`);
 }
 
 /**
@@ -40,9 +44,8 @@ export function checkOptions(options: unknown, known: readonly string[], what: s
   }
   for (const name of Object.keys(options)) {
     if (!known.includes(name)) {
-      throw new TypeError(
-        `${what}: unknown option ${JSON.stringify(name)}; valid options are ${known.join(', ')}`,
-      );
+      const unknown = `unknown option ${JSON.stringify(name)}; valid options are ${known.join(', ')}`;
+      throw new TypeError(`${what}: ${unknown}${didYouMeanOption(name, known)}`);
     }
   }
 }

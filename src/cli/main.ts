@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 import { readFileSync } from 'node:fs';
 import { commands, findCommand } from './commands.js';
-import { didYouMean } from './hints/did-you-mean.js';
+import { didYouMean } from '../base/did-you-mean.js';
 import { exitStatus, failureOf, usageError } from './failure.js';
 import { helpOf, overviewOf } from './args/help.js';
 import { warn } from './io/printing.js';

@@ -2,7 +2,7 @@ import { toText } from '../base/bytes.js';
 import { checkInt64 } from '../base/numbers.js';
 import { isConclaveError, UnsupportedError } from '../base/errors.js';
 import { messageKey, type Place, sessionKey, ticketNameIn } from '../base/keys.js';
-import { checkOptions, checkTimeout, type Wait } from '../base/wait.js';
+import { checkOptions, checkSharedTimeout, type Wait } from '../base/wait.js';
 import { compare, type Op, prefix, put, remove } from '../store/model/operations.js';
 import type { KeyValue } from '../store/model/results.js';
 import { withStoreTimeout } from './with-store-timeout.js';
@@ -176,7 +176,7 @@ export function messageOf(
   reason: string,
   deadlineMs: number = Infinity,
 ): ReleaseMessage {
-  const isFinite = checkTimeout(deadlineMs, 'deadlineMs') !== Infinity;
+  const isFinite = checkSharedTimeout(deadlineMs, 'deadlineMs') !== Infinity;
   return { by: options.holder, reason, at: runtime.wallNow(), ...(isFinite && { deadlineMs }) };
 }
 

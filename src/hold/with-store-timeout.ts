@@ -7,15 +7,16 @@ import type { ClientContext } from './client-context.js';
  * a session.
  *
  * @param what describes the call in messages
- * @throws UnavailableError on timeout; ClosedError; any error from `work`, including the timeout of another
- *   wait that aborted it
+ * @throws UnavailableError on timeout; ClosedError; the reason of `signal`; any error from `work`, including
+ *   the timeout of another wait that aborted it
  */
 export async function withStoreTimeout<T>(
   { store, closing }: ClientContext,
   what: string,
   work: (wait: Wait) => Promise<T>,
+  signal?: AbortSignal,
 ): Promise<T> {
-  const wait = Wait.start(store.limitClock, { timeoutMs: store.timeoutMs }, what);
+  const wait = Wait.start(store.limitClock, { timeoutMs: store.timeoutMs, signal }, what);
   wait.abortOn(closing);
   try {
     return await work(wait);

@@ -55,7 +55,7 @@ describe('argument validation before any request', () => {
       (options: object) => client.cyclicBarrier('b', { parties: 2 }).wait(options),
     ];
     for (const wait of waits) {
-      for (const timeoutMs of [NaN, -1, 2 ** 31])
+      for (const timeoutMs of [NaN, -1])
         expect(await outcome(wait({ timeoutMs }))).toBeInstanceOf(RangeError);
       for (const bad of [{ timeoutMs: '5' }, { timeoutMs: null }, { signal: 5 }, { timeout: 5 }, null])
         expect(await outcome(wait(bad as object))).toBeInstanceOf(TypeError);

@@ -9,11 +9,11 @@ const listeners = (signal: AbortSignal): number => getEventListeners(signal, 'ab
 const never = new Promise<never>(() => {});
 
 describe('a timeout', () => {
-  it.each([0, 0.5, 1, maxTimerMs, Infinity])('may be %d', (timeoutMs) => {
+  it.each([0, 0.5, 1, maxTimerMs + 1, Infinity])('may be %d', (timeoutMs) => {
     expect(checkTimeout(timeoutMs)).toBe(timeoutMs);
   });
 
-  it.each([NaN, -1, -Infinity, maxTimerMs + 1, Number.MAX_VALUE])('may not be %d', (timeoutMs) => {
+  it.each([NaN, -1, -Infinity])('may not be %d', (timeoutMs) => {
     expect(() => checkTimeout(timeoutMs, 'dialTimeoutMs')).toThrow(RangeError);
     expect(() => checkTimeout(timeoutMs, 'dialTimeoutMs')).toThrow(/dialTimeoutMs/);
   });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { commands, findCommand } from '../../src/cli/commands.js';
 import { helpOf, overviewOf } from '../../src/cli/args/help.js';
-import { didYouMean } from '../../src/cli/hints/did-you-mean.js';
+import { didYouMean } from '../../src/base/did-you-mean.js';
 
 describe('each command', () => {
   it.each(commands)('$name has examples that parse', async (command) => {

@@ -306,7 +306,7 @@ export function elections(start: () => Promise<Backend>): void {
       election.observe({ signal: {} as never }).next(),
     ];
     for (const call of wrong) expect(await outcome(call)).toBeInstanceOf(TypeError);
-    for (const timeoutMs of [NaN, -1, 2 ** 31])
+    for (const timeoutMs of [NaN, -1])
       expect(await outcome(election.campaign('a', { timeoutMs }))).toBeInstanceOf(RangeError);
     for (const priority of [NaN, Infinity, -Infinity])
       expect(await outcome(election.campaign('a', { priority }))).toBeInstanceOf(RangeError);

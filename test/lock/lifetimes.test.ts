@@ -141,7 +141,7 @@ describe('a wait', () => {
     expect(next.isHeld()).toBe(true);
   });
 
-  it.each([Number.NaN, -1, 2 ** 31])('rejects a timeout of %s before any request', async (timeoutMs) => {
+  it.each([Number.NaN, -1])('rejects a timeout of %s before any request', async (timeoutMs) => {
     await using world = await World.open();
     const client = await world.client();
 

@@ -234,7 +234,7 @@ export function lockContract(stage: Stage, { of, standing }: Subject): void {
 
   it('rejects invalid options before any request', async () => {
     const lock = of(stage.one, 'options');
-    for (const timeoutMs of [NaN, -1, 2 ** 31])
+    for (const timeoutMs of [NaN, -1])
       expect(await outcome(lock.acquire({ timeoutMs }))).toBeInstanceOf(RangeError);
     expect(await outcome(lock.acquire({ timeout: 5 } as WaitOptions))).toBeInstanceOf(TypeError);
     expect(await outcome(lock.tryAcquire({ timeoutMs: 5 } as object))).toBeInstanceOf(TypeError);

@@ -390,8 +390,7 @@ export function roundTrips(start: () => Promise<Backend>): void {
     expect(() => conclave.mutex('\ud800')).toThrow(TypeError);
     expect(() => conclave.mutex('x'.repeat(513))).toThrow(RangeError);
     const mutex = conclave.mutex(randomUUID());
-    for (const timeoutMs of [NaN, -1, 2 ** 31])
-      await expect(mutex.acquire({ timeoutMs })).rejects.toThrow(RangeError);
+    for (const timeoutMs of [NaN, -1]) await expect(mutex.acquire({ timeoutMs })).rejects.toThrow(RangeError);
     for (const ttlMs of [1_999, 2_500, 0, NaN, -1])
       await expect(conclave.withSession({ ttlMs })).rejects.toThrow(RangeError);
     const reason = new Error('enough');

@@ -257,7 +257,7 @@ it('a wrong password fails immediately with AuthError, even though the request w
   expect(asked()).toEqual(['a']);
 });
 
-it.each([NaN, -1, 2 ** 31])('rejects the timeout %d before any I/O', async (timeoutMs) => {
+it.each([NaN, -1])('rejects the timeout %d before any I/O', async (timeoutMs) => {
   await expect(caller.call('get', get('k'), { timeoutMs })).rejects.toBeInstanceOf(RangeError);
   expect(asked()).toEqual([]);
 });

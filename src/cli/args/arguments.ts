@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { didYouMean } from '../hints/did-you-mean.js';
+import { didYouMean } from '../../base/did-you-mean.js';
 import type { Place } from '../../index.js';
 import { commonOptions, type CommonValues } from './connection.js';
 import { oneLine, usageError } from '../failure.js';

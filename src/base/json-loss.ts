@@ -1,0 +1,83 @@
+import { warnOnce } from './warnings.js';
+
+/** A part of a value that JSON does not preserve. */
+interface Loss {
+  /** The path from the value to the part, such as `.items[2]`. */
+  readonly path: string;
+  readonly found: string;
+  readonly fix: string;
+}
+
+/**
+ * Warns if `JSON.stringify` silently lost a part of `value`, such as a promise, a Map or NaN. A property that
+ * is undefined and an object with `toJSON`, such as a Date, are serialized as their authors expect.
+ *
+ * @param value a value that was just serialized, and therefore has no cycle
+ * @param call names the call. It is warned about once for each kind of loss, so it must not contain a job id.
+ */
+export function warnOfJsonLoss(value: unknown, call: string): void {
+  let loss: Loss | undefined;
+  try {
+    loss = findLoss(value);
+  } catch {
+    return; // a getter threw on its second call, which must not fail a valid write
+  }
+  if (!loss) return;
+  const { path, found, fix } = loss;
+  warnOnce(`${call}: value${path} is ${found}, which JSON does not preserve. ${fix}.`, `${call}: ${found}`);
+}
+
+function findLoss(value: unknown): Loss | undefined {
+  if (typeof value === 'object') return value === null ? undefined : findInObject(value);
+  if (typeof value === 'number' && !Number.isFinite(value))
+    return lost(String(value), 'It is stored as null; use a finite number or a string');
+  if (typeof value === 'function') return lost('a function', 'Call it, or omit it');
+  if (typeof value === 'symbol') return lost('a symbol', 'Use a string');
+  return undefined;
+}
+
+function findInObject(value: object): Loss | undefined {
+  if (Array.isArray(value)) return findInArray(value);
+  const fields = value as Readonly<Record<string, unknown>>;
+  if (typeof fields['toJSON'] === 'function' && !ArrayBuffer.isView(value)) {
+    const isInvalidDate = value instanceof Date && Number.isNaN(value.getTime());
+    return isInvalidDate ? lost('an invalid Date', 'It is stored as null; check its input') : undefined;
+  }
+  if (typeof fields['then'] === 'function') return lost('a promise', 'Await it first');
+  const loss = value.constructor === Object ? undefined : lossOfBuiltIn(value);
+  if (loss) return loss;
+  for (const name in fields) {
+    const inner = findLoss(fields[name]);
+    if (inner && Object.hasOwn(fields, name)) return { ...inner, path: `${accessor(name)}${inner.path}` };
+  }
+  return undefined;
+}
+
+function findInArray(items: readonly unknown[]): Loss | undefined {
+  for (let index = 0; index < items.length; index++) {
+    const item = items[index];
+    const inner = item === undefined ? lost('undefined', 'It is stored as null; omit it') : findLoss(item);
+    if (inner) return { ...inner, path: `[${index}]${inner.path}` };
+  }
+  return undefined;
+}
+
+/** Recognizes classes by their tag, because `instanceof` fails across realms, as under Jest. */
+function lossOfBuiltIn(value: object): Loss | undefined {
+  const tag = Object.prototype.toString.call(value).slice('[object '.length, -1);
+  if (['Object', 'String', 'Number', 'Boolean'].includes(tag)) return undefined;
+  if (tag === 'Map') return lost('a Map', 'Convert it with Object.fromEntries(map)');
+  if (tag === 'Set') return lost('a Set', 'Convert it with [...set]');
+  if (tag === 'Error') return lost('an Error', 'Store its message');
+  if (ArrayBuffer.isView(value)) return lost('binary data', 'Encode it as a string, such as base64');
+  if (Object.keys(value).length > 0) return undefined;
+  return lost(`an instance of ${tag}`, 'It is stored as {}; convert it to plain data');
+}
+
+function lost(found: string, fix: string): Loss {
+  return { path: '', found, fix };
+}
+
+function accessor(name: string): string {
+  return /^[a-z_$][\w$]*$/i.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`;
+}

@@ -1,0 +1,26 @@
+import { expect, it } from 'vitest';
+import { checkOptions } from '../../src/base/wait.js';
+
+const known = ['id', 'delayMs', 'timeZone', 'timeoutMs', 'sessionTtlMs', 'attempts', 'signal', 'concurrency'];
+
+it.each([
+  ['timezone', 'timeZone'],
+  ['ID', 'id'],
+  ['delay', 'delayMs'],
+  ['timeout', 'timeoutMs'],
+  ['timeout_ms', 'timeoutMs'],
+  ['timeoutSeconds', 'timeoutMs'],
+  ['timout', 'timeoutMs'],
+  ['singal', 'signal'],
+  ['concurency', 'concurrency'],
+  ['jobId', 'id'],
+  ['tz', 'timeZone'],
+  ['ttl', 'sessionTtlMs'],
+  ['maxRetries', 'attempts'],
+])('suggests for the option %s the option %s', (typed, meant) => {
+  expect(() => checkOptions({ [typed]: 1 }, known, 'call')).toThrow(`Did you mean ${meant}?`);
+});
+
+it.each(['color', 'x', 'constructor', 'prefix'])('suggests nothing for %s', (typed) => {
+  expect(() => checkOptions({ [typed]: 1 }, known, 'call')).toThrow(/concurrency$/);
+});
