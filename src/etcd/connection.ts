@@ -6,7 +6,7 @@ import type { ActiveCall, ActiveCalls, RequestHeaders } from './calls.js';
 import type { Dialer } from './dialer.js';
 import type { Http2Connection } from './http2.js';
 import { GrpcCall, type GrpcCallListener } from './grpc-call.js';
-import { secret } from './secret.js';
+import { checkedPassword, secret } from './secret.js';
 import type { Login, Settings } from './settings.js';
 import { asTransportError, errorText } from './transport-error.js';
 import { loginRpc, type RpcDefinition, toFrame } from './wire/rpcs.js';
@@ -191,7 +191,7 @@ export class EtcdConnection implements Tokens {
   async #logIn({ username, password }: Login): Promise<Token> {
     try {
       return await this.#withDialTimeout('authentication', async (call) => {
-        const given = await secret('password', password);
+        const given = await secret('password', async () => checkedPassword(await password()));
         const logIn = (text: string): Promise<Token> =>
           this.unary(
             call,
@@ -203,10 +203,16 @@ export class EtcdConnection implements Tokens {
         // newline. Try the trimmed value first, then the original, because those characters may be part of
         // the password.
         const trimmed = given.replace(/^\ufeff|\r?\n$/g, '');
-        return logIn(trimmed).catch((error: unknown) => {
-          if (trimmed !== given && isWrongPassword(error)) return logIn(given);
-          throw error;
-        });
+        return logIn(trimmed)
+          .catch((error: unknown) => {
+            if (trimmed !== given && isWrongPassword(error)) return logIn(given);
+            throw error;
+          })
+          .catch((error: unknown) => {
+            // An empty password is not rejected in advance, because etcd may have authentication disabled.
+            if (trimmed !== '' || !isWrongPassword(error)) throw error;
+            throw new TransportError(error.status, `${error.detail} (empty password)`, { cause: error });
+          });
       });
     } catch (error) {
       if (error instanceof TransportError && error.detail === 'etcdserver: authentication is not enabled')
@@ -237,6 +243,6 @@ export class EtcdConnection implements Tokens {
   }
 }
 
-function isWrongPassword(error: unknown): boolean {
+function isWrongPassword(error: unknown): error is TransportError {
   return error instanceof TransportError && error.detail.includes('invalid user ID or password');
 }

@@ -12,3 +12,12 @@ export async function secret<T>(option: string, read: () => T | Promise<T>): Pro
     });
   }
 }
+
+/** @throws TypeError unless `password` is a string. The message names only its type. */
+export function checkedPassword(password: unknown): string {
+  if (typeof password === 'string') return password;
+  const found = ArrayBuffer.isView(password)
+    ? "a Buffer; read the file with the encoding 'utf8'"
+    : typeof password;
+  throw new TypeError(`password must be a string, got ${found}`);
+}

@@ -1,8 +1,10 @@
 import { createSecureContext } from 'node:tls';
 
+import { warnOnce } from '../base/warnings.js';
+import { keyProblem, type PemKind, pemProblem } from './pem.js';
 import { errorText } from './transport-error.js';
 
-/** TLS settings. Certificates and keys must be in PEM format. */
+/** TLS settings. Certificates and keys must be in PEM format, and the key must not be encrypted. */
 export interface TlsOptions {
   /**
    * The certificate authority that signed the server certificates.
@@ -21,50 +23,63 @@ export interface TlsOptions {
   readonly serverName?: string;
 }
 
-/** @throws TypeError for an invalid certificate or key, or if only one of `cert` and `key` is set */
-export function checkedTls(tls: TlsOptions): TlsOptions {
+const knownOptions: readonly string[] = ['ca', 'cert', 'key', 'serverName'];
+
+type NameOf = (option: 'ca' | 'cert' | 'key') => string;
+
+/**
+ * @param nameOf returns what to call an option in a message
+ * @throws TypeError for an invalid certificate or key, or if only one of `cert` and `key` is set
+ */
+export function checkedTls(tls: TlsOptions, nameOf: NameOf = (option) => `tls.${option}`): TlsOptions {
   const { ca, cert, key } = tls;
+  for (const [name, value] of Object.entries(tls))
+    if (value !== undefined && !knownOptions.includes(name))
+      warnOnce(`connect: tls.${name} is ignored. The supported options are ${knownOptions.join(', ')}`);
   if ((cert === undefined) !== (key === undefined))
-    throw new TypeError('tls.cert and tls.key must be specified together');
+    throw new TypeError(`${nameOf('cert')} and ${nameOf('key')} must be specified together`);
   // Node treats an invalid CA as an empty list, and then reports the server certificate as untrusted.
-  if (ca !== undefined) checkPem('tls.ca', ca, 'certificate');
-  if (cert !== undefined) checkPem('tls.cert', cert, 'certificate');
-  if (key !== undefined) checkPem('tls.key', key, 'private key');
-  try {
-    createSecureContext({
-      ...(ca && { ca: toBuffer(ca) }),
-      ...(cert && { cert: toBuffer(cert) }),
-      ...(key && { key: toBuffer(key) }),
-    });
-  } catch (cause) {
-    throw new TypeError(`tls contains an invalid certificate or key: ${errorText(cause)}`, { cause });
-  }
+  if (ca !== undefined) checkedPem(nameOf('ca'), ca, 'certificate');
+  if (cert !== undefined && key !== undefined)
+    checkIdentity(
+      checkedPem(nameOf('cert'), cert, 'certificate'),
+      checkedPem(nameOf('key'), key, 'private key'),
+      nameOf,
+    );
   return tls;
 }
 
-const pemKinds = {
-  certificate: /^(X509 |TRUSTED )?CERTIFICATE$/,
-  'private key': /PRIVATE KEY$/,
-};
-
-/**
- * Checks a PEM value for common mistakes.
- *
- * @throws TypeError that describes the mistake
- */
-function checkPem(name: string, value: string | Uint8Array, kind: keyof typeof pemKinds): void {
-  const text = toBuffer(value).toString('latin1');
-  const labels = [...text.matchAll(/-----BEGIN ([A-Z0-9 ]+)-----/g)].map(([, label = '']) => label);
-  if (labels.length === 0 && text.replaceAll('\0', '').includes('-----BEGIN'))
+function checkedPem(name: string, value: string | Uint8Array, kind: PemKind): Buffer {
+  if (typeof value !== 'string' && !ArrayBuffer.isView(value))
     throw new TypeError(
-      `${name} is encoded as UTF-16, as PowerShell does when it saves text: save it as UTF-8`,
+      `${name} must be a string or a Buffer in PEM format. Join several certificates into one`,
     );
-  if (labels.length === 0)
-    throw new TypeError(`${name} is not a ${kind} in PEM format: it has no -----BEGIN line`);
-  if (!labels.some((label) => pemKinds[kind].test(label)))
-    throw new TypeError(`${name} is not a ${kind}: its PEM label is ${labels.join(', ')}`);
-  if (text.includes('-----\\n'))
-    throw new TypeError(`${name} contains literal \\n sequences: replace them with real line breaks`);
+  const bytes = toBuffer(value);
+  const problem = pemProblem(bytes, kind);
+  if (problem !== undefined) throw new TypeError(`${name} ${problem}`);
+  return bytes;
+}
+
+function checkIdentity(cert: Buffer, key: Buffer, nameOf: NameOf): void {
+  try {
+    createSecureContext({ cert });
+  } catch (cause) {
+    throw damaged(nameOf('cert'), cause);
+  }
+  try {
+    createSecureContext({ cert, key });
+  } catch (cause) {
+    const problem = /values.mismatch/i.test(errorText(cause))
+      ? `does not belong to the first certificate in ${nameOf('cert')}`
+      : keyProblem(key);
+    throw problem === undefined
+      ? damaged(nameOf('key'), cause)
+      : new TypeError(`${nameOf('key')} ${problem}`, { cause });
+  }
+}
+
+function damaged(name: string, cause: unknown): TypeError {
+  return new TypeError(`${name} is not a usable certificate or key (${errorText(cause)})`, { cause });
 }
 
 /**

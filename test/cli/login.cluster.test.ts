@@ -1,3 +1,4 @@
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -81,4 +82,32 @@ it('reports which file cannot be read', async () => {
   const { status, stderr } = await ls(['--username', 'root', '--password-file', join(folder, 'missing')]);
   expect(status).toBe(64);
   expect(stderr).toMatch(mentioning('--password-file', 'ENOENT'));
+});
+
+it('names the file that is in DER format, encrypted or empty', async () => {
+  const saved = (name: string, content: string | Buffer): string => {
+    writeFileSync(join(folder, name), content);
+    return join(folder, name);
+  };
+  const { authority, client } = certificates;
+  const encrypted = createPrivateKey(client.key).export({
+    type: 'pkcs8',
+    format: 'pem',
+    cipher: 'aes-128-cbc',
+    passphrase: 'open sesame',
+  });
+  const [der, locked, empty] = await Promise.all([
+    ls(['--ca', saved('ca.cer', new X509Certificate(authority.cert).raw)]),
+    ls(['--key', saved('locked.key', encrypted)]),
+    ls(['--username', 'root', '--password-file', saved('nothing', '\n')]),
+  ]);
+  expect([der.status, locked.status, empty.status]).toEqual([65, 64, 77]);
+  expect(der.stderr).toMatch(mentioning('ca.cer', 'DER', 'openssl x509'));
+  expect(locked.stderr).toMatch(mentioning('locked.key', 'encrypted', 'openssl pkey'));
+  expect(empty.stderr).toMatch(mentioning('--password-file', 'nothing', 'empty'));
+});
+
+it('warns about a password without a user name', async () => {
+  const { stderr } = await ls([], { CONCLAVE_PASSWORD: password });
+  expect(stderr).toMatch(mentioning('CONCLAVE_PASSWORD', 'ignored'));
 });

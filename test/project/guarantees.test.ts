@@ -41,13 +41,13 @@ const citations = readdirSync(join(root, 'test'), { recursive: true, encoding: '
 const isCited = (page: string, id: string): boolean =>
   citations.some((each) => each.page === page && each.id === id);
 
-it.each<[string, RegExp, readonly string[]]>([
-  ['guarantees.md', guarantee, []],
-  ['migration.md', section, ['from-redis', 'from-bullmq']],
-])('every guarantee of %s has a unique id and a test', (page, pattern, untested) => {
+it.each([
+  ['guarantees.md', guarantee],
+  ['migration.md', section],
+])('every guarantee of %s has a unique id and a test', (page, pattern) => {
   const ids = idsIn(read(page), pattern);
   expect(ids).toEqual([...new Set(ids)]);
-  expect(ids.filter((id) => !isCited(page, id))).toEqual(untested);
+  expect(ids.filter((id) => !isCited(page, id))).toEqual([]);
 });
 
 it.each([

@@ -1,10 +1,8 @@
-import { readFileSync } from 'node:fs';
-import { type Conclave, connect, type ConnectOptions } from '../../index.js';
-import { Failure, failureOf, oneLine, type StatusByCode, usageError, withAdvice } from '../failure.js';
+import { type Conclave, connect, type ConnectOptions, isConclaveError } from '../../index.js';
+import { Failure, failureOf, type StatusByCode, usageError, withAdvice } from '../failure.js';
 import { defined, type OptionValues } from './option.js';
-import { promptForPassword } from '../io/password.js';
+import { loginOf } from './login.js';
 import { Signals } from '../signals.js';
-import { readText } from '../io/text-reader.js';
 
 /** The global options, which every command accepts. */
 export const commonOptions = {
@@ -88,9 +86,15 @@ async function open(given: CommonValues, options: ConnectOptions): Promise<Concl
   const { namespace, holder } = values;
   try {
     const endpoints = endpointsOf(values);
-    return await connect({ ...options, ...login, ...defined({ namespace, holder }), endpoints });
+    return await connect({ ...options, ...login.options, ...defined({ namespace, holder }), endpoints });
   } catch (error) {
     const { status, message } = failureOf(error);
+    if (
+      login.whyEmpty !== undefined &&
+      isConclaveError(error, 'AUTH') &&
+      /password is empty/.test(error.message)
+    )
+      throw new Failure(status, withAdvice(error.message, login.whyEmpty), { cause: error });
     const settings = Object.keys(variables) as Setting[];
     const read = settings.filter((name) => given[name] === undefined && values[name] !== undefined);
     const unmentioned = read.map((name) => variables[name]).filter((variable) => !message.includes(variable));
@@ -100,24 +104,6 @@ async function open(given: CommonValues, options: ConnectOptions): Promise<Concl
   }
 }
 
-/** @param sourceOf returns the option or variable that supplied a setting, for error messages */
-async function loginOf(
-  values: CommonValues,
-  sourceOf: (name: Setting) => string,
-): Promise<Pick<ConnectOptions, 'username' | 'password' | 'tls'>> {
-  const { username, 'password-file': passwordFile } = values;
-  if (passwordFile !== undefined && username === undefined)
-    throw usageError(`${sourceOf('password-file')} requires --username`);
-  const contentOf = (name: 'ca' | 'cert' | 'key' | 'password-file'): string | undefined => {
-    const file = values[name];
-    return file === undefined ? undefined : readOptionFile(file, sourceOf(name));
-  };
-  const tls = defined({ ca: contentOf('ca'), cert: contentOf('cert'), key: contentOf('key') });
-  const password =
-    username === undefined ? undefined : await passwordOf(username, contentOf('password-file'));
-  return { ...defined({ username, password }), ...(Object.keys(tls).length > 0 && { tls }) };
-}
-
 /** Returns the endpoints in the format that `connect` accepts. */
 export function endpointsOf({ endpoints = '' }: CommonValues): string {
   if (/^[\s"']*memory:/i.test(endpoints))
@@ -125,28 +111,4 @@ export function endpointsOf({ endpoints = '' }: CommonValues): string {
       'memory: endpoints exist only inside one process. Use an etcd endpoint, or start one with conclave dev',
     );
   return endpoints === '' ? '127.0.0.1:2379' : endpoints;
-}
-
-/** @param file the contents of the password file, whose first line is the password */
-async function passwordOf(username: string, file: string | undefined): Promise<string> {
-  if (file !== undefined) return file.split(/\r?\n/, 1)[0] ?? '';
-  return (
-    process.env['CONCLAVE_PASSWORD'] ?? (await promptForPassword(`Password for etcd user ${username}: `))
-  );
-}
-
-/**
- * Reads the text file that an option points to.
- *
- * @param source the option or variable that supplied the path, for error messages
- * @throws Failure if the file cannot be read or decoded
- */
-export function readOptionFile(path: string, source: string): string {
-  let bytes: Buffer;
-  try {
-    bytes = readFileSync(path);
-  } catch (error) {
-    throw usageError(`${source}: cannot read the file (${oneLine(error)})`, { cause: error });
-  }
-  return readText(bytes, `${source} ${path}`);
 }

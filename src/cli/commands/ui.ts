@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import { type Command, command } from '../command.js';
-import { readOptionFile } from '../args/connection.js';
+import { readOptionFile } from '../args/login.js';
 import { exitStatus, Failure, oneLine, usageError } from '../failure.js';
 import { defined, onlyNamespaces } from '../args/option.js';
 import { parsePort, unexpected } from '../args/option-values.js';

@@ -80,6 +80,7 @@ const knownErrors: readonly KnownError[] = [
     error: denied,
     meaning: "permission denied; the user's roles do not allow this request",
   },
+  { pattern: /\(empty password\)/, error: denied, meaning: 'the password is empty, and etcd rejected it' },
   { pattern: /invalid user ID or password/, error: denied, meaning: 'wrong user name or password' },
   { pattern: /user name is empty/, error: denied, meaning: 'etcd requires a user name and password' },
   {

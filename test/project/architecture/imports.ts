@@ -35,7 +35,17 @@ const mayImport: Layers = {
   'node-cron': ['conclave.ts', ...foundation],
   outbox: ['queue', 'election', ...foundation],
   testing: ['index.ts', ...library, 'memory', 'etcd', 'server'],
-  cli: ['index.ts', 'base/etcd-versions.ts', 'base/format.ts', 'base/quota.ts', 'server', 'overview', 'ui'],
+  cli: [
+    'index.ts',
+    'base/etcd-versions.ts',
+    'base/format.ts',
+    'base/quota.ts',
+    'etcd/pem.ts',
+    'etcd/tls.ts',
+    'server',
+    'overview',
+    'ui',
+  ],
 };
 
 /** Layers that most applications never need, and the layers that may load them on demand with `import()`. */

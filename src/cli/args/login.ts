@@ -1,0 +1,78 @@
+import { readFileSync } from 'node:fs';
+import { binaryProblem } from '../../etcd/pem.js';
+import { checkedTls } from '../../etcd/tls.js';
+import type { ConnectOptions } from '../../index.js';
+import { exitStatus, Failure, oneLine, usageError } from '../failure.js';
+import { promptForPassword } from '../io/password.js';
+import { warn } from '../io/printing.js';
+import { readText } from '../io/text-reader.js';
+import { defined } from './option.js';
+
+type Setting = 'username' | 'password-file' | 'ca' | 'cert' | 'key';
+type Values = Readonly<Record<Setting, string | undefined>>;
+
+/** Returns the option or variable that supplied a setting, for error messages. */
+type SourceOf = (name: Setting) => string;
+
+export interface Login {
+  readonly options: Pick<ConnectOptions, 'username' | 'password' | 'tls'>;
+  /** Explains why the password is empty, if it is. That is no error by itself, because etcd may accept it. */
+  readonly whyEmpty?: string;
+}
+
+/** Reads the credentials and certificates. @throws Failure or TypeError that names the file at fault */
+export async function loginOf(values: Values, sourceOf: SourceOf): Promise<Login> {
+  const { username, 'password-file': file } = values;
+  if (file !== undefined && username === undefined)
+    throw usageError(`${sourceOf('password-file')} requires --username`);
+  const tls = tlsOf(values, sourceOf);
+  const variable = process.env['CONCLAVE_PASSWORD'];
+  if (username === undefined) {
+    if (variable) warn('CONCLAVE_PASSWORD is ignored without --username or CONCLAVE_USERNAME');
+    return { options: tls };
+  }
+  const withPassword = (password: string, whyEmpty: string): Login => ({
+    options: { ...tls, username, password },
+    ...(password === '' && { whyEmpty }),
+  });
+  if (file !== undefined) {
+    const source = sourceOf('password-file');
+    const [firstLine = ''] = readOptionFile(file, source).split(/\r?\n/, 1);
+    return withPassword(firstLine, `the first line of ${source} ${file} is empty`);
+  }
+  if (variable !== undefined) return withPassword(variable, 'CONCLAVE_PASSWORD is set, but empty');
+  return withPassword(await promptForPassword(`Password for etcd user ${username}: `), 'nothing was typed');
+}
+
+function tlsOf(values: Values, sourceOf: SourceOf): Pick<ConnectOptions, 'tls'> {
+  const nameOf = (name: Setting): string =>
+    values[name] === undefined ? `--${name}` : `${sourceOf(name)} ${values[name]}`;
+  const read = (name: 'ca' | 'cert' | 'key'): string | undefined => {
+    const file = values[name];
+    if (file === undefined) return undefined;
+    const bytes = readBytes(file, sourceOf(name));
+    const problem = binaryProblem(bytes, name === 'key' ? 'private key' : 'certificate');
+    if (problem !== undefined) throw new Failure(exitStatus.badData, `${nameOf(name)} ${problem}`);
+    return readText(bytes, nameOf(name));
+  };
+  const tls = defined({ ca: read('ca'), cert: read('cert'), key: read('key') });
+  return Object.keys(tls).length === 0 ? {} : { tls: checkedTls(tls, nameOf) };
+}
+
+/**
+ * Reads the text file that an option points to.
+ *
+ * @param source the option or variable that supplied the path, for error messages
+ * @throws Failure if the file cannot be read or decoded
+ */
+export function readOptionFile(path: string, source: string): string {
+  return readText(readBytes(path, source), `${source} ${path}`);
+}
+
+function readBytes(path: string, source: string): Uint8Array {
+  try {
+    return readFileSync(path);
+  } catch (error) {
+    throw usageError(`${source}: cannot read the file (${oneLine(error)})`, { cause: error });
+  }
+}
