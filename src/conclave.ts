@@ -3,7 +3,7 @@ import { checkNamespace, type Place, sessionKey } from './base/keys.js';
 import { keepProcessAlive, type Runtime } from './base/runtime.js';
 import { checkNumber } from './base/numbers.js';
 import { checkOptions, checkTimeout } from './base/wait.js';
-import { type CloseOptions, ClientContext } from './hold/client-context.js';
+import { type CloseOptions, ClientContext, defaultDrainTimeoutMs } from './hold/client-context.js';
 import {
   forceRelease,
   type ForceReleaseOptions,
@@ -21,6 +21,13 @@ import type { Session } from './session/session.js';
 import type { TicketInfo } from './line/ticket-value.js';
 import { Store } from './store/store.js';
 import type { Transport } from './store/transport.js';
+import {
+  abortTimeoutMs,
+  checkShutdownOptions,
+  ClientDrain,
+  type ShutdownOptions,
+} from './shutdown/shutdown.js';
+import { shutdownOnSignals, type SignalShutdownOptions } from './shutdown/signals.js';
 import { Primitives } from './primitives.js';
 
 export interface ConclaveOptions extends KeepAliveOptions {
@@ -85,6 +92,7 @@ export class Conclave extends Primitives implements AsyncDisposable {
   /** Closes the resources that only this Conclave uses. */
   readonly #closeStore: () => Promise<void>;
   #closed: Promise<void> | undefined;
+  #drain: ClientDrain | undefined;
 
   /**
    * Creates a Conclave over any transport, without performing I/O. Used by `connect` and by simulations.
@@ -125,6 +133,11 @@ export class Conclave extends Primitives implements AsyncDisposable {
   /** The prefix of every key that this Conclave creates. */
   get namespace(): string {
     return this.connection.namespace;
+  }
+
+  /** Aborts with `ClosedError` when `shutdown` or `close` starts. A readiness probe should fail from then on. */
+  get stopping(): AbortSignal {
+    return this.connection.stopping;
   }
 
   /**
@@ -225,7 +238,48 @@ export class Conclave extends Primitives implements AsyncDisposable {
   }
 
   /**
-   * Shuts down gracefully. New calls and pending waits reject with `ClosedError`. Running callbacks are
+   * Lets running work finish, and then closes the client.
+   *
+   * 1. `work`, `workBatches`, `lead`, `shards.run` and `relayOutbox` stop taking work, and resolve when their
+   *    callbacks have returned. `stopping` aborts, on this Conclave and on every hold. All other calls keep
+   *    working, so running work can still acquire locks and enqueue jobs.
+   * 2. The call waits up to `drainTimeoutMs` for `onDrain` and all callbacks. The `signal` of a job or of a
+   *    `run` callback does not abort in this time, unless its hold is lost. The `signal` of a leader or a shard
+   *    aborts immediately, unless its call has `drain: true`.
+   * 3. The client closes. Callbacks that are still running are named in a process warning, aborted, and given
+   *    another 5 s to return.
+   *
+   * Holds from `acquire`, `campaign` and `receive` have no callback, so they are released in step 3 without
+   * delaying it. To wait for the code that uses them, return its promise from `onDrain`.
+   *
+   * @throws the error of `onDrain`, after the client has closed
+   * @throws TypeError, RangeError for invalid options, in which case nothing is stopped
+   */
+  async shutdown(options: ShutdownOptions = {}): Promise<void> {
+    checkShutdownOptions(options, 'shutdown');
+    const { drainTimeoutMs = defaultDrainTimeoutMs, onDrain } = options;
+    const drain = (this.#drain ??= new ClientDrain(this.connection));
+    drain.start(onDrain);
+    await this.close({ drainTimeoutMs });
+    drain.throwIfFailed();
+  }
+
+  /**
+   * Runs `shutdown` when the process receives SIGTERM, SIGINT or SIGUSR2, and then exits the process. The exit
+   * code is 1 if `onDrain` or `afterClose` fails. Another signal, at least a second after the first, exits
+   * immediately. Closing the client removes the signal listeners.
+   *
+   * If other code listens to the same signal, the process exits when its event loop is empty, or when
+   * `drainTimeoutMs` has elapsed and the client has closed.
+   *
+   * @throws TypeError, RangeError for invalid options
+   */
+  shutdownOnSignals(options: SignalShutdownOptions = {}): void {
+    shutdownOnSignals((each) => this.shutdown(each), this.connection.closed, options);
+  }
+
+  /**
+   * Closes the client. New calls and pending waits reject with `ClosedError`. Running callbacks are
    * signaled to stop and keep their holds while `close` waits for them. All holds are then released by
    * deleting their keys. A callback that is still running after `drainTimeoutMs` keeps its key until the
    * lease expires. Idempotent.
@@ -238,10 +292,19 @@ export class Conclave extends Primitives implements AsyncDisposable {
    * resolves once all other holds are released. The remaining holds are released when those callbacks return,
    * which completes the shutdown. For any other caller, `close` resolves when the shutdown is complete.
    *
+   * During a `shutdown`, `close` first waits for the drain. Only an explicit `drainTimeoutMs` shortens it.
+   *
    * @throws RangeError for an invalid `drainTimeoutMs`, in which case nothing is closed
    */
   async close(options: CloseOptions = {}): Promise<void> {
     checkOptions(options, ['drainTimeoutMs'], 'close');
+    if (!this.#drain) return this.#close(options);
+    const { drainTimeoutMs = Infinity } = options;
+    await this.#drain.wait(checkTimeout(drainTimeoutMs, 'drainTimeoutMs'));
+    return this.#close({ drainTimeoutMs: abortTimeoutMs });
+  }
+
+  #close(options: CloseOptions): Promise<void> {
     this.#closed ??= this.connection.close(options).then(() => this.#closeStore());
     const others = this.connection.closedExceptCallers();
     return others ? Promise.race([this.#closed, others]) : this.#closed;

@@ -23,6 +23,8 @@ export type { FirstAnswerOptions } from './first-answer.js';
 export { Conclave, type ConclaveOptions, type FoundationOptions, type SessionConclave } from './conclave.js';
 export type { JobHappening, Pass, QueueHappening, Roll, Trip } from './deprecated.js';
 export type { CloseOptions } from './hold/client-context.js';
+export type { ShutdownOptions } from './shutdown/shutdown.js';
+export type { SignalShutdownOptions } from './shutdown/signals.js';
 export type { ForceReleaseOptions, RequestReleaseOptions } from './hold/request-release.js';
 export type { DatabaseUsage } from './base/quota.js';
 export type { Health, HealthOptions } from './hold/health.js';

@@ -70,8 +70,9 @@ export class DoubleBarrier {
     const { connection } = this.#arrival;
     // Start the callback in the same turn in which the party enters, so that `close` knows about it.
     const { running } = await this.#arrival.enter(options, (entered) => ({
-      running: connection.runCallback(() =>
-        new BarrierEntry(this.#arrival, entered).during(work, options.signal),
+      running: connection.runCallback(
+        () => new BarrierEntry(this.#arrival, entered).during(work, options.signal),
+        this.#arrival.keys.title,
       ),
     }));
     return running;

@@ -14,7 +14,7 @@ export interface LeadOptions extends WheneverHeldOptions {
   readonly priority?: number;
 }
 
-const knownOptions = ['value', 'signal', 'priority', 'drainTimeoutMs', 'pauseMs', 'onError'];
+const knownOptions = ['value', 'signal', 'priority', 'drain', 'drainTimeoutMs', 'pauseMs', 'onError'];
 
 /** The part of an election that `lead` depends on. */
 export interface Campaigner {

@@ -169,7 +169,7 @@ export class Acquirer {
   async run<H extends Hold, T>(acquire: () => Promise<H>, work: (hold: H) => T | Promise<T>): Promise<T> {
     if (typeof work !== 'function') throw new TypeError('run requires a function');
     const hold = await acquire();
-    return this.connection.runCallback(() => hold.runAndRelease(work));
+    return this.connection.runCallback(() => hold.runAndRelease(work), hold.title);
   }
 
   /** Starts the timeout of a blocking call. @throws ClosedError, RangeError, the signal's reason */

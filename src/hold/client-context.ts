@@ -1,8 +1,10 @@
+import { setMaxListeners } from 'node:events';
 import { Mutex } from 'async-mutex';
 import { whenAborted } from '../base/when-aborted.js';
 import { CallOrder } from '../base/call-order.js';
 import { Cancellation } from '../base/cancellation.js';
 import { ClosedError } from '../base/errors.js';
+import { PublicAbortController } from '../base/outside-callbacks.js';
 import type { Runtime } from '../base/runtime.js';
 import { checkTimeout, settledWithin } from '../base/wait.js';
 import type { Store } from '../store/store.js';
@@ -24,7 +26,7 @@ interface Origin {
   readonly isForOneSession?: boolean;
 }
 
-const defaultDrainTimeoutMs = 10_000;
+export const defaultDrainTimeoutMs = 10_000;
 const idleBatchDelayMs = 10_000;
 
 /**
@@ -32,12 +34,23 @@ const idleBatchDelayMs = 10_000;
  * determined.
  */
 class Task {
+  /** Describes a user's callback. Undefined for the library's own work, for which a drain does not wait. */
+  readonly title: string | undefined;
   readonly ended: Cancellation = new Cancellation();
   /**
    * Aborts when the task itself calls `close`. The task may be awaiting that call, so two tasks that both call
    * `close` would deadlock if they waited for each other.
    */
   readonly calledClose: Cancellation = new Cancellation();
+
+  constructor(title: string | undefined) {
+    this.title = title;
+  }
+
+  /** Resolves when the task has ended or is itself waiting for `close`. */
+  untilDone(): Promise<void> {
+    return Promise.race([this.ended, this.calledClose].map(untilAborted));
+  }
 }
 
 function untilAborted(signal: Cancellation): Promise<void> {
@@ -66,11 +79,16 @@ export class ClientContext {
   readonly lockDelayClock: LockDelayClock;
   /** If true, a lost session is not replaced. */
   readonly isForOneSession: boolean;
+  /** Aborts with `ClosedError` when a drain starts or `close` is called. Long-running calls then stop. */
+  readonly stopping: AbortSignal;
+  /** Aborts when a drain ends, which is when `close` follows it. */
+  readonly drained: Cancellation = new Cancellation();
   /** Aborts with `ClosedError` when `close` is called and new calls start being rejected. */
   readonly closing: AbortSignal;
   /** Aborts when `close` has finished waiting for callbacks. */
   readonly closed: AbortSignal;
 
+  readonly #stopper = new PublicAbortController();
   readonly #closer = new AbortController();
   readonly #closedController = new AbortController();
   readonly #opening = new Mutex();
@@ -85,10 +103,13 @@ export class ClientContext {
   readonly #tasks = new Set<Task>();
   #session: Session | undefined;
   #closed: Promise<void> | undefined;
+  #shutdownReason: Error | undefined;
 
   constructor(store: Store, options: SessionOptions, { parent, isForOneSession = false }: Origin = {}) {
     this.store = store;
-    this.options = options;
+    this.stopping = this.#stopper.signal;
+    setMaxListeners(0, this.stopping); // every part of an application may listen to it
+    this.options = { ...options, stopping: this.stopping };
     this.runtime = options.runtime;
     this.views = new LineViews(store, options.runtime);
     this.idleViews = new LineViews(store, options.runtime, { batchDelayMs: idleBatchDelayMs });
@@ -159,6 +180,7 @@ export class ClientContext {
     this.closing.throwIfAborted();
     const connection = new ClientContext(this.store, options, { parent: this, isForOneSession });
     this.#children.add(connection);
+    if (this.#shutdownReason) connection.startDrain();
     return connection;
   }
 
@@ -173,9 +195,11 @@ export class ClientContext {
   /**
    * Calls `start`, which runs a callback under a hold and then releases the hold. `close` waits for the
    * returned promise.
+   *
+   * @param title describes a user's callback, for which a drain waits too
    */
-  runCallback<T>(start: () => Promise<T>): Promise<T> {
-    const task = new Task();
+  runCallback<T>(start: () => Promise<T>, title?: string): Promise<T> {
+    const task = new Task(title);
     this.#tasks.add(task);
     const work = tasksInContext.run(() => (this.#tasks.has(task) ? task : undefined), start);
     const onEnd = (): void => {
@@ -184,6 +208,38 @@ export class ClientContext {
     };
     work.then(onEnd, onEnd);
     return work;
+  }
+
+  /** Stops the long-running calls of this context and its children. Other calls keep working. Idempotent. */
+  startDrain(): void {
+    if (this.stopping.aborted) return;
+    this.#shutdownReason = new ClosedError('this Conclave is shutting down');
+    this.#stopper.abort(this.#shutdownReason);
+    for (const child of this.#children) child.startDrain();
+  }
+
+  /** Checks whether a call was stopped by a drain, in which case it resolves instead of rejecting. */
+  isShutdown(reason: unknown): boolean {
+    return reason !== undefined && reason === this.#shutdownReason;
+  }
+
+  /** Resolves when no callback of a user is running, except for those that are waiting for `close`. */
+  async untilCallbacksEnd(): Promise<void> {
+    this.#excuseCallers();
+    for (let tasks = this.#callbacks(); tasks.length > 0; tasks = this.#callbacks())
+      await Promise.all(tasks.map((task) => task.untilDone()));
+  }
+
+  /** Returns the titles of the callbacks for which `untilCallbacksEnd` is waiting. */
+  runningCallbacks(): string[] {
+    return this.#callbacks().flatMap(({ title }) => title ?? []);
+  }
+
+  #callbacks(): Task[] {
+    const own = [...this.#tasks].filter(
+      ({ title, calledClose }) => title !== undefined && !calledClose.aborted,
+    );
+    return [...own, ...[...this.#children].flatMap((child) => child.#callbacks())];
   }
 
   /**
@@ -202,10 +258,14 @@ export class ClientContext {
    * @returns undefined if `close` does not wait for the caller
    */
   closedExceptCallers(): Promise<void> | undefined {
+    return this.#excuseCallers().length > 0 ? this.#othersClosed() : undefined;
+  }
+
+  /** Marks the enclosing callbacks as waiting for `close`, and returns them. */
+  #excuseCallers(): Task[] {
     const callers = tasksInContext.around().filter((task) => this.#waitsFor(task));
-    if (callers.length === 0) return undefined;
     for (const task of callers) task.calledClose.abort(undefined);
-    return this.#othersClosed();
+    return callers;
   }
 
   #waitsFor(task: Task): boolean {
@@ -215,9 +275,7 @@ export class ClientContext {
   async #othersClosed(): Promise<void> {
     await Promise.all([
       ...[...this.#children].map((child) => child.#othersClosed()),
-      ...[...this.#tasks].map(({ ended, calledClose }) =>
-        Promise.race([ended, calledClose].map(untilAborted)),
-      ),
+      ...[...this.#tasks].map((task) => task.untilDone()),
       // `close` has already started to release the holds that have no callback.
       this.#opening.waitForUnlock().then(() => this.#session?.untilBackgroundWorkEnds()),
     ]);
@@ -227,6 +285,8 @@ export class ClientContext {
     const reason = new ClosedError('this Conclave has been closed');
     const children = [...this.#children];
     this.#closer.abort(reason);
+    this.#stopper.abort(reason);
+    if (this.#shutdownReason) this.drained.abort(reason);
     await Promise.all([
       ...children.map((child) => child.close({ drainTimeoutMs })),
       this.#closeSession(reason, drainTimeoutMs),

@@ -1,10 +1,11 @@
 import { Activity, type Scope, within } from '../base/activity.js';
-import { Cancellation } from '../base/cancellation.js';
+import { Cancellation, type Signal } from '../base/cancellation.js';
 import { report } from '../base/diagnostics.js';
 import { HoldLostError, isConclaveError } from '../base/errors.js';
 import { type Compare, type Op } from '../store/model/operations.js';
 import type { Answer, TxnResult } from '../store/model/results.js';
 import { isSpaceExceeded } from '../store/request/outcome.js';
+import type { StopSignals } from './drain.js';
 import type { Grant } from './grant.js';
 import type { TicketSpec } from '../line/ticket-spec.js';
 import type { Link } from '../base/linked-list.js';
@@ -16,8 +17,8 @@ import type { Session } from '../session/session.js';
 import { type ContextGrant, heldInContext } from './callback-context.js';
 
 interface CallbackOptions {
-  /** Signals the callback to stop when it aborts. */
-  readonly ending?: AbortSignal;
+  /** The signals of the long-running call that runs the callback. */
+  readonly stop?: StopSignals;
   /** Makes `release` only signal the callback to stop. The hold is released when the callback returns. */
   readonly defersRelease?: boolean;
 }
@@ -45,14 +46,30 @@ export class Hold implements AsyncDisposable {
    * Aborts when the work under this hold should stop:
    *
    * - With `HoldLostError` when the hold is lost or may be lost. The error's `cause` gives the reason.
-   * - When the application is asked to stop while it still has the hold. `close()` aborts it with
-   *   `ClosedError`, so this happens on every deploy.
+   * - When the application is asked to stop while it still has the hold. `close()` aborts it immediately with
+   *   `ClosedError`. `shutdown()` first lets running work finish.
    *
    * Pass it only to work that is safe to interrupt and repeat (a payment, for example, is not). A release
    * aborts it only in the callback of a leader or a shard.
    */
   get signal(): AbortSignal {
     return this.#stopped.signal;
+  }
+
+  /**
+   * Aborts when the work under this hold should start nothing new. That is when `signal` aborts, or earlier
+   * if running work is allowed to finish: when `shutdown()` starts, or when a call with `drain: true` is
+   * stopped. Use it as the condition of a loop, and pass `signal` to the requests in that loop.
+   */
+  get stopping(): AbortSignal {
+    if (!this.#stopping) {
+      const stopping = (this.#stopping = new Cancellation());
+      const abortOn = (cause: Signal): (() => void) => whenAborted(cause, () => stopping.abort(cause.reason));
+      abortOn(this.#stopped);
+      const source = this.#stopSignals?.stopping ?? this.session.options.stopping;
+      if (source) this.#whenFinished(abortOn(source)); // the source outlives the hold
+    }
+    return this.#stopping.signal;
   }
 
   /**
@@ -77,6 +94,8 @@ export class Hold implements AsyncDisposable {
   /** The callback that is running under this hold, if any. */
   #body: Promise<unknown> | undefined;
   #defersRelease = false;
+  #stopSignals: StopSignals | undefined;
+  #stopping: Cancellation | undefined;
   #ended: Cancellation | undefined;
   /**
    * Shared by all holds that replaced each other through upgrades and downgrades. They do not refer to each
@@ -217,8 +236,9 @@ export class Hold implements AsyncDisposable {
    *   finished
    */
   async runAndRelease<T>(work: (hold: this) => T | Promise<T>, options: CallbackOptions = {}): Promise<T> {
-    const { ending, defersRelease = false } = options;
-    const forget = ending && whenAborted(ending, () => this.requestStop(ending.reason));
+    const { stop, defersRelease = false } = options;
+    const forget = stop && whenAborted(stop.ending, () => this.requestStop(stop.ending.reason));
+    if (stop?.stopping.aborted) this.requestStop(stop.stopping.reason);
     // The hold was lost or signaled to stop before the callback started.
     if (this.#stopped.aborted) {
       forget?.();
@@ -226,6 +246,7 @@ export class Hold implements AsyncDisposable {
       throw this.signal.reason;
     }
     this.#defersRelease = defersRelease;
+    this.#stopSignals = stop;
     const body = heldInContext.run(
       () => this.#latest().#granted(),
       () => toPromise(() => within(this.#activity, () => work(this))),
@@ -253,6 +274,11 @@ export class Hold implements AsyncDisposable {
   /** Aborts together with `signal`, but is much cheaper to create. @internal */
   get stopped(): Cancellation {
     return this.#stopped;
+  }
+
+  /** Describes the held resource in messages. @internal */
+  get title(): string {
+    return this.grant.ticket.title;
   }
 
   /** The session that owns the ticket. @internal */
@@ -302,6 +328,12 @@ export class Hold implements AsyncDisposable {
   #granted(): ContextGrant | undefined {
     this.#checkForLoss();
     return this.#state === 'held' ? { grant: this.grant, spec: this.spec } : undefined;
+  }
+
+  /** Calls `listener` when this hold and all holds that replace it have ended. */
+  #whenFinished(listener: () => void): void {
+    const latest = this.#latest();
+    whenAborted(latest.ended, () => (latest === this.#latest() ? listener() : this.#whenFinished(listener)));
   }
 
   /** Returns this hold, or the latest hold that replaced it. */
@@ -394,7 +426,7 @@ export class Hold implements AsyncDisposable {
   }
 
   async #stop(reason: Error): Promise<void> {
-    this.requestStop(reason);
+    if (!this.#stopSignals?.outlastsClose) this.requestStop(reason);
     // A hold from `acquire()` has nothing to wait for. A callback is awaited, and its hold is released when
     // it returns.
     if (this.#body) await this.#body.catch(() => {});

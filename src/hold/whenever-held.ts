@@ -1,8 +1,9 @@
 import { isConclaveError } from '../base/errors.js';
 import { inOwnContext } from '../base/in-own-context.js';
 import { sleep } from '../base/runtime.js';
-import { checkTimeout, raceSignal, settledWithin, Wait } from '../base/wait.js';
+import { checkTimeout, raceSignal, Wait } from '../base/wait.js';
 import type { ClientContext } from './client-context.js';
+import { checkDrainOptions, Drain, isCausedByDrain } from './drain.js';
 import type { Hold } from './hold.js';
 import { isTransient } from './is-transient.js';
 import { backoffMs } from '../store/request/retry.js';
@@ -11,7 +12,19 @@ import { backoffMs } from '../store/request/retry.js';
 export interface WheneverHeldOptions {
   /** Stops the loop when it aborts. @default runs until the Conclave is closed */
   readonly signal?: AbortSignal | undefined;
-  /** How long to wait for the callback to finish after `signal` aborts, in milliseconds. @default 10000 */
+  /**
+   * Whether the callback may finish its current work when the call is stopped by `signal`, `shutdown` or
+   * `close`. With true, `hold.stopping` aborts, and `hold.signal` aborts only after `drainTimeoutMs`, so the
+   * callback must watch `stopping`. With false, both abort immediately.
+   *
+   * @default false
+   */
+  readonly drain?: boolean;
+  /**
+   * How long to wait for the callback to finish after the call is stopped, in milliseconds.
+   *
+   * @default 10000, or the limit of `Conclave.shutdown` if that stops the call
+   */
   readonly drainTimeoutMs?: number;
   /** The minimum delay before acquiring again after the callback returns, in milliseconds. @default 1000 */
   readonly pauseMs?: number;
@@ -34,6 +47,10 @@ export interface WheneverHeldParts<H extends Hold> {
    * @default only permanent errors, such as a revoked permission, are final
    */
   readonly isFinal?: (error: unknown) => boolean;
+  /** If true, the call waits for a callback beyond `drainTimeoutMs`, until `close` finishes. @default false */
+  readonly awaitsCallback?: boolean;
+  /** If true, the call keeps running during a shutdown, until the client closes. @default false */
+  readonly outlastsDrain?: boolean;
 }
 
 const maxBackoffMs = 60_000;
@@ -45,8 +62,8 @@ type HoldOutcome = 'done' | 'lost' | { readonly error: unknown };
 
 /** @throws TypeError, RangeError */
 export function checkWheneverHeld(work: unknown, options: WheneverHeldOptions, what: string): void {
-  const { drainTimeoutMs, pauseMs, onError } = options;
-  if (drainTimeoutMs !== undefined) checkTimeout(drainTimeoutMs, 'drainTimeoutMs');
+  const { pauseMs, onError } = options;
+  checkDrainOptions(options, what);
   if (pauseMs !== undefined) checkTimeout(pauseMs, 'pauseMs');
   if (typeof work !== 'function') throw new TypeError(`${what} requires a function`);
   if (onError !== undefined && typeof onError !== 'function')
@@ -57,23 +74,27 @@ export function checkWheneverHeld(work: unknown, options: WheneverHeldOptions, w
  * Runs `work` whenever the resource is held, until `signal` aborts. Acquires again after a loss and after
  * `work` returns. It never runs `work` concurrently with itself, and releases only after `work` has finished.
  *
- * When `signal` aborts, `hold.signal` aborts with the same reason while the hold is still valid. The promise
- * resolves when `work` finishes or `drainTimeoutMs` elapses. If `work` is still running at that point, the
- * hold is released when it finishes.
+ * When `signal` aborts or a shutdown starts, `work` is signaled to stop while the hold is still valid. The
+ * promise resolves when `work` finishes or `drainTimeoutMs` elapses. If `work` is still running at that point,
+ * the hold is released when it finishes.
  *
  * @throws the error thrown by `work`, unless `onError` is set; ClosedError; AuthError; SessionLostError if
  *   the context is bound to a single session; any error that `isFinal` matches
  */
 export async function wheneverHeld<H extends Hold>(
   connection: ClientContext,
-  { title, acquire, work, isFinal = () => false }: WheneverHeldParts<H>,
-  { signal, drainTimeoutMs = 10_000, pauseMs = 1_000, onError }: WheneverHeldOptions,
+  parts: WheneverHeldParts<H>,
+  options: WheneverHeldOptions,
 ): Promise<void> {
+  const { title, acquire, isFinal = () => false } = parts;
+  const { signal, pauseMs = 1_000, onError } = options;
+  const clientStop = parts.outlastsDrain ? connection.closing : connection.stopping;
   connection.closing.throwIfAborted();
-  if (signal?.aborted) return;
+  if (signal?.aborted || clientStop.aborted) return;
   const { runtime } = connection;
   const lifetime = Wait.start(runtime, { signal }, title);
-  lifetime.abortOn(connection.closing);
+  lifetime.abortOn(clientStop);
+  const drain = new Drain(connection, lifetime.signal, { ...options, callbacks: 'endless' });
   /** The number of consecutive errors. */
   let failures = 0;
   const backOff = (shortestMs: number): Promise<void> => {
@@ -88,7 +109,7 @@ export async function wheneverHeld<H extends Hold>(
         // CONFLICT means that another client removed the ticket. The next attempt creates a new one.
         if (isFinal(error) || !isTransient(connection, error, 'CONFLICT')) throw error;
       });
-      const outcome = hold && (await runWhileHeld(connection, hold, work, lifetime.signal, drainTimeoutMs));
+      const outcome = hold && (await runWhileHeld(connection, hold, parts, drain));
       if (outcome === 'done') {
         failures = 0;
         await sleep(runtime, pauseMs, { signal: lifetime.signal });
@@ -102,7 +123,7 @@ export async function wheneverHeld<H extends Hold>(
       }
     }
   } catch (error) {
-    if (!signal?.aborted || error !== signal.reason) throw error;
+    if (!connection.isShutdown(error) && (!signal?.aborted || error !== signal.reason)) throw error;
   } finally {
     lifetime.end();
   }
@@ -112,25 +133,25 @@ export async function wheneverHeld<H extends Hold>(
 async function runWhileHeld<H extends Hold>(
   connection: ClientContext,
   hold: H,
-  work: (hold: H) => unknown,
-  signal: AbortSignal,
-  drainTimeoutMs: number,
+  { title, work, awaitsCallback, outlastsDrain }: WheneverHeldParts<H>,
+  drain: Drain,
 ): Promise<HoldOutcome> {
   let outcome: HoldOutcome = 'done';
   const callback = (): unknown => inOwnContext(() => work(hold));
   const finished = connection
-    .runCallback(() => hold.runAndRelease(callback, { ending: signal, defersRelease: true }))
+    .runCallback(
+      () => hold.runAndRelease(callback, { stop: drain, defersRelease: true }),
+      outlastsDrain ? undefined : title,
+    )
     .catch((error: unknown) => {
-      outcome = isCausedByStop(error, hold) ? 'lost' : { error };
+      outcome = isCausedByStop(error, hold) || isCausedByDrain(error, drain.stopping) ? 'lost' : { error };
     });
   try {
-    await raceSignal(finished, signal);
+    await raceSignal(finished, drain.stopping);
   } catch {
-    // The callback was signaled to stop, so wait up to `drainTimeoutMs` for it, or until `close` finishes. A
-    // callback that takes longer releases its hold when it returns.
-    const draining = raceSignal(finished, connection.closed);
-    if (drainTimeoutMs === Infinity) await draining.catch(() => {});
-    else await settledWithin(connection.runtime, draining, drainTimeoutMs);
+    // A callback that outlasts the drain releases its hold when it returns.
+    await drain.wait(finished);
+    if (awaitsCallback) await raceSignal(finished, connection.closed).catch(() => {});
   }
   return outcome;
 }

@@ -132,8 +132,11 @@ export class Membership<T = StandardSchema<string>> implements AsyncDisposable {
           return registration;
         },
         work: async (registration: Registration) => this.#untilEnded(registration),
+        awaitsCallback: true,
+        // Running work may depend on the membership, for example through its shards.
+        outlastsDrain: true,
       },
-      { signal: this.#leaving.signal, drainTimeoutMs: Infinity },
+      { signal: this.#leaving.signal },
     );
   }
 

@@ -11,7 +11,7 @@ import type { ShardsLayout } from './shards-layout.js';
 /** A callback that processes one shard while the shard is held. */
 export type ShardWork = (shard: number, hold: Hold) => unknown;
 
-export interface ShardWorkersOptions extends Pick<WheneverHeldOptions, 'pauseMs' | 'onError'> {
+export interface ShardWorkersOptions extends Omit<WheneverHeldOptions, 'signal'> {
   readonly work: ShardWork;
   /** Called when the work on a shard has failed permanently. */
   readonly onFailed: (error: unknown) => void;
@@ -73,7 +73,7 @@ export class ShardWorkers {
   }
 
   async #run(shard: number, signal: AbortSignal): Promise<void> {
-    const { work, pauseMs, onError } = this.#options;
+    const { work } = this.#options;
     const line = this.#layout.lineOf(shard);
     const title = `shard ${shard}: ${line.title}`;
     const acquirer = new Acquirer(this.#connection, {
@@ -92,14 +92,9 @@ export class ShardWorkers {
     };
     await wheneverHeld(
       this.#connection,
-      { title, acquire, work: (hold) => work(shard, hold) },
-      {
-        signal,
-        // A shard is never released while its work is running.
-        drainTimeoutMs: Infinity,
-        ...(pauseMs !== undefined && { pauseMs }),
-        ...(onError && { onError }),
-      },
+      // The next run on this shard must not start while its work is still running.
+      { title, acquire, work: (hold) => work(shard, hold), awaitsCallback: true },
+      { ...this.#options, signal },
     );
   }
 

@@ -1,9 +1,10 @@
 import { toText } from '../base/bytes.js';
 import { ClosedError } from '../base/errors.js';
-import { checkOptions, raceSignal, settledWithin, Wait } from '../base/wait.js';
+import { checkOptions, Wait } from '../base/wait.js';
 import { whenAborted } from '../base/when-aborted.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { ClientContext } from '../hold/client-context.js';
+import { Drain } from '../hold/drain.js';
 import { handledOnClose } from '../hold/handled-on-close.js';
 import { Hold } from '../hold/hold.js';
 import { isTransient } from '../hold/is-transient.js';
@@ -115,12 +116,16 @@ export class Shards<Membership extends ShardMember = ShardMember> {
 
   async #run(work: ShardWork, options: ShardRunOptions<Membership>): Promise<void> {
     const { title } = this.#layout;
-    checkOptions(options, ['member', 'signal', 'drainTimeoutMs', 'pauseMs', 'onError'], `${title}: run`);
+    checkOptions(
+      options,
+      ['member', 'signal', 'drain', 'drainTimeoutMs', 'pauseMs', 'onError'],
+      `${title}: run`,
+    );
     const { member, ...others } = options;
     checkWheneverHeld(work, others, 'run');
     const { signal } = others;
     this.#connection.closing.throwIfAborted();
-    if (signal?.aborted) return;
+    if (signal?.aborted || this.#connection.stopping.aborted) return;
     const joined = member ?? (await this.#joinUnless(signal));
     if (!joined) return;
     try {
@@ -166,7 +171,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
   async #joinUnless(signal: AbortSignal | undefined): Promise<Membership | undefined> {
     const connection = this.#connection;
     const wait = Wait.start(connection.runtime, { signal }, this.#layout.title);
-    wait.abortOn(connection.closing);
+    wait.abortOn(connection.stopping);
     try {
       return await retry(connection.runtime, () => this.#join(signal), {
         signal: wait.ended,
@@ -174,7 +179,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
         shouldRetry: (error) => isTransient(connection, error, 'CONFLICT'),
       });
     } catch (error) {
-      if (signal?.aborted && error === signal.reason) return undefined;
+      if (connection.isShutdown(error) || (signal?.aborted && error === signal.reason)) return undefined;
       throw error;
     } finally {
       wait.end();
@@ -182,8 +187,9 @@ export class Shards<Membership extends ShardMember = ShardMember> {
   }
 
   async #runAs(member: ShardMember, work: ShardWork, options: WheneverHeldOptions): Promise<void> {
-    const { signal, drainTimeoutMs = 10_000, ...others } = options;
-    const { runtime, closed } = this.#connection;
+    const { signal, ...others } = options;
+    const connection = this.#connection;
+    const { stopping } = connection;
     const controller = new AbortController();
     let failure: { readonly error: unknown } | undefined;
     const end = (error: unknown): void => {
@@ -192,6 +198,9 @@ export class Shards<Membership extends ShardMember = ShardMember> {
       controller.abort(error);
     };
     const forgetStop = signal && whenAborted(signal, () => controller.abort(signal.reason));
+    const forgetShutdown = whenAborted(stopping, () => {
+      if (connection.isShutdown(stopping.reason)) controller.abort(stopping.reason);
+    });
     const forgetLeft = whenAborted(member.ending, () =>
       member.signal.aborted ? end(member.signal.reason) : controller.abort(left),
     );
@@ -208,8 +217,9 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     workers.want(new Set(), controller.signal.reason);
     forgetStop?.();
     forgetLeft();
-    const ended = raceSignal(Promise.all([participating, workers.ended()]), closed);
-    await settledWithin(runtime, ended, drainTimeoutMs);
+    forgetShutdown();
+    const drain = new Drain(connection, controller.signal, { ...options, callbacks: 'endless' });
+    await drain.wait(Promise.all([participating, workers.ended()]));
     if (failure) throw failure.error;
   }
 
@@ -217,7 +227,7 @@ export class Shards<Membership extends ShardMember = ShardMember> {
     await this.#plans.confirmCount(hold);
     // The session may have come into doubt since the grant. This check must run in the tick that starts `work`.
     while (!hold.session.isValid()) await hold.session.untilValid(hold.stopped);
-    hold.signal.throwIfAborted();
+    hold.stopping.throwIfAborted();
     return work(shard, hold);
   }
 

@@ -1,4 +1,5 @@
 import { toText } from '../base/bytes.js';
+import type { Signal } from '../base/cancellation.js';
 import { isConclaveError, NotFoundError, UnavailableError } from '../base/errors.js';
 import { sessionKey } from '../base/keys.js';
 import type { Runtime } from '../base/runtime.js';
@@ -20,6 +21,8 @@ export interface SessionOptions {
   readonly holder: Holder;
   /** The number of keys at which a lease is full. See `withRoom`. @default no limit */
   readonly keysPerLease?: number | undefined;
+  /** Aborts when the session's client starts to shut down or close. @default never */
+  readonly stopping?: Signal;
   /** Keeps the session alive while the event loop is blocked. @internal */
   readonly thread?: KeepAliveThread | undefined;
 }

@@ -5,6 +5,7 @@ import { checkDuration } from '../../base/numbers.js';
 import { type Timer, toDate } from '../../base/runtime.js';
 import { checkOptions, raceWithGrace } from '../../base/wait.js';
 import { whenAborted } from '../../base/when-aborted.js';
+import { isCausedByDrain, type StopSignals } from '../../hold/drain.js';
 import { commitExactlyOnce } from '../../hold/exactly-once.js';
 import { Grant } from '../../hold/grant.js';
 import { Hold } from '../../hold/hold.js';
@@ -309,7 +310,7 @@ export class Delivery<T = unknown> extends Hold {
    */
   async handle(
     handler: (delivery: this) => unknown,
-    { ending, graceMs, onHandled }: HandleOptions,
+    { stop, graceMs, onHandled }: HandleOptions,
   ): Promise<Trouble | undefined> {
     if (this.isCancelled) {
       await this.release();
@@ -324,7 +325,7 @@ export class Delivery<T = unknown> extends Hold {
     let trouble: Trouble | undefined;
     await this.runAndRelease(
       async () => {
-        const running = this.#run(handler, ending);
+        const running = this.#run(handler, stop);
         const grace = { signal: this.#unwanted, graceMs };
         try {
           trouble = await raceWithGrace(runtime, running, grace);
@@ -333,13 +334,13 @@ export class Delivery<T = unknown> extends Hold {
         }
         onHandled();
       },
-      { ending },
+      { stop },
     );
     return this.#timeoutError ? { error: this.#timeoutError, hasFailed: true } : trouble;
   }
 
   /** Runs the handler and decides how to settle the job. Never rejects. */
-  async #run(handler: (delivery: this) => unknown, ending: AbortSignal): Promise<Trouble | undefined> {
+  async #run(handler: (delivery: this) => unknown, stop: StopSignals): Promise<Trouble | undefined> {
     try {
       const result = await handler(this);
       // If an `ack` that the handler did not await turns out to be invalid, the attempt fails.
@@ -352,7 +353,7 @@ export class Delivery<T = unknown> extends Hold {
         return undefined;
       }
       if (error instanceof FailJob) this.#decision.decide('fail', this.#dead(error));
-      else if (ending.aborted) return undefined;
+      else if (stop.ending.aborted || isCausedByDrain(error, stop.stopping)) return undefined;
       else this.#decision.decide('retry', this.#afterFailure({ error }));
       return { error, hasFailed: true };
     }
@@ -501,8 +502,8 @@ export interface DeliveryOptions {
 }
 
 export interface HandleOptions {
-  /** Aborts when the worker stops. If the handler throws after that, the job is returned to the queue. */
-  readonly ending: AbortSignal;
+  /** If the handler throws because of one of these signals, the job is returned to the queue. */
+  readonly stop: StopSignals;
   /** How long to wait for a handler whose job is canceled, lost or timed out. */
   readonly graceMs: number;
   /** Called when the handler has finished, before the job is settled. */

@@ -3,37 +3,38 @@ import { isConclaveError } from '../../base/errors.js';
 import { inOwnContext } from '../../base/in-own-context.js';
 import { outsideCallbacks } from '../../base/outside-callbacks.js';
 import { keepProcessAlive } from '../../base/runtime.js';
-import { abortWith, checkTimeout, raceSignal, settledWithin, Wait } from '../../base/wait.js';
+import { abortWith, raceSignal, Wait } from '../../base/wait.js';
+import { defaultDrainTimeoutMs } from '../../hold/client-context.js';
+import { checkDrainOptions, Drain, type DrainOptions } from '../../hold/drain.js';
 import { isTransient } from '../../hold/is-transient.js';
 import { checkRate, type Rate } from '../../hold/tokens/rate.js';
 import { TokenSupply } from '../../hold/tokens/token-supply.js';
 import { isSpaceExceeded } from '../../store/request/outcome.js';
 import type { QueueContext } from '../model/context.js';
 import type { Delivery } from './delivery.js';
-
-export const defaultDrainTimeoutMs = 10_000;
+import { ErrorWarnings } from './error-warnings.js';
 
 /** The minimum interval between reports that etcd is over quota, unless a job was claimed in between. */
 const quotaReportMs = 60_000;
 
 /** See `WorkOptions`. */
-interface SupervisorOptions {
+interface SupervisorOptions extends DrainOptions {
   readonly rate?: Rate;
-  readonly signal?: AbortSignal | undefined;
-  readonly drainTimeoutMs?: number;
   readonly onError?: (error: unknown, delivery?: Delivery) => void;
 }
 
 /** Starts, stops and drains the loops of one `work` or `workBatches` call, and handles their errors. */
 export class Supervisor {
-  /** Aborts with the caller's signal, on close, or with an error that stops all loops. */
+  /** Aborts with the caller's signal, on shutdown or close, or with an error that stops all loops. */
   readonly stop: AbortController = new AbortController();
+  readonly drain: Drain;
   readonly drainTimeoutMs: number;
+  readonly title: string;
   /** Undefined if the worker has no `rate`. */
   readonly tokens: TokenSupply | undefined;
   readonly #context: QueueContext;
   readonly #options: SupervisorOptions;
-  readonly #title: string;
+  readonly #warnings: ErrorWarnings;
   #quotaReportedAt = -Infinity;
 
   /** @throws TypeError, RangeError for an invalid option */
@@ -42,8 +43,11 @@ export class Supervisor {
     const { rate, drainTimeoutMs = defaultDrainTimeoutMs, onError } = options;
     this.#context = context;
     this.#options = options;
-    this.#title = title;
-    this.drainTimeoutMs = checkTimeout(drainTimeoutMs, 'drainTimeoutMs');
+    this.#warnings = new ErrorWarnings(connection.runtime, title);
+    this.title = title;
+    checkDrainOptions(options, title);
+    this.drain = new Drain(connection, this.stop.signal, { ...options, callbacks: 'finite' });
+    this.drainTimeoutMs = drainTimeoutMs;
     if (onError !== undefined && typeof onError !== 'function')
       throw new TypeError('onError must be a function');
     const supply = { prefix: layout.rate, title: `${layout.title}: rate` };
@@ -55,21 +59,20 @@ export class Supervisor {
     const { connection } = this.#context;
     const { signal } = this.#options;
     connection.closing.throwIfAborted();
-    if (signal?.aborted) return;
+    if (signal?.aborted || connection.stopping.aborted) return;
 
     const { runtime } = connection;
-    const lifetime = Wait.start(runtime, { signal }, this.#title);
+    const lifetime = Wait.start(runtime, { signal }, this.title);
     const keepAlive = keepProcessAlive(runtime);
-    lifetime.abortOn(connection.closing);
+    lifetime.abortOn(connection.stopping);
     abortWith(this.stop, lifetime.signal);
     const loops = start();
     try {
       await raceSignal(Promise.all(loops), this.stop.signal);
     } catch (error) {
       // A handler that outlasts this wait still settles its job. `close` may cut the wait short.
-      const drained = raceSignal(Promise.allSettled(loops), connection.closed);
-      await settledWithin(runtime, drained, this.drainTimeoutMs);
-      if (!signal?.aborted || error !== signal.reason) throw error;
+      await this.drain.wait(Promise.allSettled(loops));
+      if (!connection.isShutdown(error) && (!signal?.aborted || error !== signal.reason)) throw error;
     } finally {
       keepAlive.cancel();
       lifetime.end();
@@ -102,11 +105,12 @@ export class Supervisor {
     report('conclave:job-failed', () => ({ queue: this.#context.layout.title, id, attempt, error }));
   }
 
-  /** Calls `onError`, and stops the worker if that throws. */
+  /** Calls `onError`, and stops the worker if that throws. Without `onError`, emits a warning. */
   report(error: unknown, delivery?: Delivery): void {
     const { onError } = this.#options;
+    if (!onError) return this.#warnings.report(error, delivery);
     try {
-      inOwnContext(() => onError?.(error, delivery));
+      inOwnContext(() => onError(error, delivery));
     } catch (thrown) {
       this.stop.abort(thrown);
     }

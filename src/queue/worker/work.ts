@@ -32,16 +32,25 @@ export interface WorkOptions {
   /** Stops the worker when it aborts. @default never */
   readonly signal?: AbortSignal | undefined;
   /**
+   * Whether running jobs may finish when the worker stops. With true, `delivery.stopping` aborts, and
+   * `delivery.signal` aborts only after `drainTimeoutMs`. With false, both abort immediately.
+   *
+   * @default true for `Conclave.shutdown`, and false for `signal` and `Conclave.close`
+   */
+  readonly drain?: boolean;
+  /**
    * How long to wait for a handler to stop, in milliseconds, after `signal` aborts or its job is canceled,
    * lost or timed out. After this time, `work` continues without the handler, or returns.
    *
-   * @default 10000
+   * @default 10000, or the limit of `Conclave.shutdown` if that stops the worker
    */
   readonly drainTimeoutMs?: number;
   /**
    * Called with the errors that handlers throw, and with other errors that do not stop the worker. These
    * include a job that cannot be settled, a result that cannot be stored, and etcd being over quota. If
    * `onError` throws, `work` stops and rejects with that error.
+   *
+   * @default emits a process warning, at most once per minute
    */
   readonly onError?: (error: unknown, delivery?: Delivery) => void;
 }
@@ -51,6 +60,7 @@ export const knownOptions: readonly (keyof WorkOptions)[] = [
   'prefetch',
   'rate',
   'signal',
+  'drain',
   'drainTimeoutMs',
   'onError',
 ];
@@ -197,8 +207,11 @@ class Worker<T> {
   async #handle(delivery: Delivery<T>, onHandled: () => void): Promise<void> {
     const { connection } = this.#context;
     const supervisor = this.#supervisor;
-    const handling = { ending: supervisor.stop.signal, graceMs: supervisor.drainTimeoutMs, onHandled };
-    const trouble = await connection.runCallback(() => delivery.handle(this.#handler, handling));
+    const handling = { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled };
+    const trouble = await connection.runCallback(
+      () => delivery.handle(this.#handler, handling),
+      supervisor.title,
+    );
     if (!trouble) return;
     if (trouble.hasFailed) supervisor.publishFailure(trouble.error, delivery);
     supervisor.report(trouble.error, delivery);

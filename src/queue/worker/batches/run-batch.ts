@@ -1,7 +1,8 @@
-import { Cancellation } from '../../../base/cancellation.js';
+import { Cancellation, type Signal } from '../../../base/cancellation.js';
 import { inOwnContext } from '../../../base/in-own-context.js';
 import { raceWithGrace } from '../../../base/wait.js';
 import { whenAborted } from '../../../base/when-aborted.js';
+import { isCausedByDrain } from '../../../hold/drain.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
 import { FailJob } from '../fail-job.js';
@@ -10,10 +11,13 @@ import type { Supervisor } from '../supervisor.js';
 /** The second argument of a batch handler. */
 export interface BatchContext {
   /**
-   * Aborts when the worker is stopping, or when every job that the handler has not settled is canceled, lost
-   * or timed out. If that happens to only some of the jobs, only their own `delivery.signal` aborts.
+   * Aborts when a stopping worker interrupts its handlers, or when every job that the handler has not settled
+   * is canceled, lost or timed out. If that happens to only some of the jobs, only their own `delivery.signal`
+   * aborts.
    */
   readonly signal: AbortSignal;
+  /** Aborts with `signal`, or earlier if the worker lets running jobs finish. See `Hold.stopping`. */
+  readonly stopping: AbortSignal;
 }
 
 /** The handler of `Queue.workBatches`. The array is never empty, and the return value is ignored. */
@@ -33,7 +37,7 @@ export interface BatchRun<T> {
  */
 export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: BatchRun<T>): Promise<void> {
   const { context, supervisor, handler, onHandled } = run;
-  const { signal: ending } = supervisor.stop;
+  const { drain } = supervisor;
   const unwanted = whenAllUnwanted(deliveries);
   let finish: (failure: Failure | undefined) => void = () => {};
   const outcome = new Promise<Failure | undefined>((resolve) => (finish = resolve));
@@ -41,9 +45,13 @@ export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: Batch
   const settled = deliveries.map((delivery) => handleJob(delivery, outcome, supervisor));
 
   const stopped = new Cancellation();
-  const forget = [ending, unwanted].map((cause) => whenAborted(cause, () => stopped.abort(cause.reason)));
+  const stopping = new Cancellation();
+  const forget = [
+    ...abortOn(stopped, [drain.ending, unwanted]),
+    ...abortOn(stopping, [drain.stopping, stopped]),
+  ];
   const call = async (): Promise<undefined> => {
-    await handler(deliveries, { signal: stopped.signal });
+    await handler(deliveries, { signal: stopped.signal, stopping: stopping.signal });
     return undefined;
   };
   const grace = { signal: unwanted, graceMs: supervisor.drainTimeoutMs };
@@ -51,11 +59,17 @@ export async function runBatch<T>(deliveries: readonly Delivery<T>[], run: Batch
   const failure = await running.catch((error: unknown) => ({ error }));
   for (const each of forget) each();
   // As in `work`, a handler is expected to throw once it has been signaled to stop.
-  const isReported = failure && (!stopped.aborted || failure.error instanceof FailJob);
+  const isExpected = stopped.aborted || isCausedByDrain(failure?.error, drain.stopping);
+  const isReported = failure && (!isExpected || failure.error instanceof FailJob);
   finish(failure);
   onHandled();
   await Promise.all(settled);
   if (isReported) supervisor.report(failure.error);
+}
+
+/** @returns the functions that remove the listeners */
+function abortOn(target: Cancellation, causes: readonly Signal[]): (() => void)[] {
+  return causes.map((cause) => whenAborted(cause, () => target.abort(cause.reason)));
 }
 
 /** Wraps the error, because any value can be thrown, including undefined. */
@@ -75,9 +89,8 @@ async function handleJob(
     const isSettledByHandler = delivery.over.aborted && !delivery.isTakenAway;
     if (failure && !isSettledByHandler) throw failure.error;
   };
-  const { signal: ending } = supervisor.stop;
   try {
-    const handling = { ending, graceMs: supervisor.drainTimeoutMs, onHandled: () => {} };
+    const handling = { stop: supervisor.drain, graceMs: supervisor.drainTimeoutMs, onHandled: () => {} };
     const trouble = await delivery.handle(awaitBatch, handling);
     if (!trouble) return;
     if (trouble.hasFailed) supervisor.publishFailure(trouble.error, delivery);
@@ -86,7 +99,7 @@ async function handleJob(
     if (!isOfBatch || (delivery.unwanted.aborted && delivery.unwanted.reason === trouble.error))
       supervisor.report(trouble.error, delivery);
   } catch (error) {
-    if (!ending.aborted) supervisor.stopOrReport(error, delivery);
+    if (!supervisor.stop.signal.aborted) supervisor.stopOrReport(error, delivery);
   }
 }
 

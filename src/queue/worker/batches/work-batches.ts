@@ -8,7 +8,7 @@ import type { Receive, WorkOptions } from '../work.js';
 import { BatchBuffer } from './batch-buffer.js';
 import { type BatchHandler, runBatch } from './run-batch.js';
 
-export interface BatchWorkOptions extends Pick<WorkOptions, 'rate' | 'signal' | 'drainTimeoutMs'> {
+export interface BatchWorkOptions extends Pick<WorkOptions, 'rate' | 'signal' | 'drain' | 'drainTimeoutMs'> {
   /** The maximum number of jobs in a batch. @default 50 */
   readonly maxBatchSize?: number;
   /**
@@ -33,6 +33,7 @@ const knownOptions: readonly (keyof BatchWorkOptions)[] = [
   'concurrency',
   'rate',
   'signal',
+  'drain',
   'drainTimeoutMs',
   'onError',
 ];
@@ -144,7 +145,7 @@ class BatchWorker<T> {
     const { handler } = this.#settings;
     const run = { context: this.#context, supervisor: this.#supervisor, handler, onHandled };
     // One callback covers all jobs, so that `close` does not wait for any of them if the handler calls it.
-    const batch = connection.runCallback(() => runBatch(deliveries, run));
+    const batch = connection.runCallback(() => runBatch(deliveries, run), this.#supervisor.title);
     this.#batches.add(batch);
     void batch.then(() => this.#batches.delete(batch));
   }

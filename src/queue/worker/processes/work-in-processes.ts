@@ -5,7 +5,7 @@ import { whenAborted } from '../../../base/when-aborted.js';
 import { backoffMs, restartBackoff } from '../../../store/request/retry.js';
 import type { QueueContext } from '../../model/context.js';
 import type { Delivery } from '../delivery.js';
-import { defaultDrainTimeoutMs } from '../supervisor.js';
+import { defaultDrainTimeoutMs } from '../../../hold/client-context.js';
 import { knownOptions, type Receive, work } from '../work.js';
 import { type HandlerProcess, handlerVariable } from './handler-process.js';
 import { Pool } from './pool.js';
@@ -78,7 +78,7 @@ export async function workInProcesses<T>(
     try {
       return await child.run(delivery);
     } finally {
-      if (!options.signal?.aborted) unsettled.delete(delivery);
+      if (!options.signal?.aborted && !context.connection.stopping.aborted) unsettled.delete(delivery);
       pool.release(child);
     }
   };

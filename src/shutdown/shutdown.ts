@@ -1,0 +1,83 @@
+import { Cancellation } from '../base/cancellation.js';
+import { checkOptions, checkTimeout, raceSignal, settledWithin } from '../base/wait.js';
+import { warn } from '../base/warnings.js';
+import { type ClientContext, defaultDrainTimeoutMs } from '../hold/client-context.js';
+import { untilServersClose } from './servers.js';
+
+export interface ShutdownOptions {
+  /** How long running work may take to finish before it is aborted, in milliseconds. @default 10000 */
+  readonly drainTimeoutMs?: number;
+  /**
+   * Called when the drain starts, to stop the other sources of work. The client stays usable until the
+   * returned promise settles. If the result is a Node server, as with `() => server.close()`, or an array of
+   * servers, the drain also waits until their last connection has closed.
+   */
+  readonly onDrain?: () => unknown;
+}
+
+export const shutdownOptions: readonly (keyof ShutdownOptions)[] = ['drainTimeoutMs', 'onDrain'];
+
+/** How long callbacks that were aborted at the drain timeout have to return and release their holds. */
+export const abortTimeoutMs = 5_000;
+
+/** @throws TypeError, RangeError */
+export function checkShutdownOptions(
+  options: ShutdownOptions,
+  what: string,
+  known = shutdownOptions as readonly string[],
+): void {
+  checkOptions(options, known, what);
+  const { drainTimeoutMs = defaultDrainTimeoutMs, onDrain } = options;
+  checkTimeout(drainTimeoutMs, `${what}: drainTimeoutMs`);
+  if (onDrain !== undefined && typeof onDrain !== 'function')
+    throw new TypeError(`${what}: onDrain must be a function, such as () => server.close()`);
+}
+
+/** The first stage of a shutdown, in which the client takes no new work but still serves all other calls. */
+export class ClientDrain {
+  readonly #connection: ClientContext;
+  readonly #ended = new Cancellation();
+  #failure: { readonly error: unknown } | undefined;
+
+  constructor(connection: ClientContext) {
+    this.#connection = connection;
+  }
+
+  /** Starts the drain unless it has started, and makes it wait for `onDrain`. */
+  start(onDrain: ShutdownOptions['onDrain']): void {
+    this.#connection.startDrain();
+    if (!onDrain) return;
+    const run = async (): Promise<void> => untilServersClose(await onDrain());
+    this.#connection.runCallback(run, 'onDrain').catch((error: unknown) => (this.#failure ??= { error }));
+  }
+
+  /** Resolves when no callback is running, or when the timeout of any caller has elapsed. Never rejects. */
+  async wait(timeoutMs: number): Promise<void> {
+    const connection = this.#connection;
+    const idle = raceSignal(connection.untilCallbacksEnd(), this.#ended);
+    if (timeoutMs === Infinity) await idle.catch(() => {});
+    else await settledWithin(connection.runtime, idle, timeoutMs);
+    const running = connection.runningCallbacks();
+    if (running.length > 0 && !this.#ended.aborted) warn(timeoutMessage(running, timeoutMs));
+    this.#ended.abort(undefined);
+  }
+
+  /** @throws the first error of an `onDrain` */
+  throwIfFailed(): void {
+    if (this.#failure) throw this.#failure.error;
+  }
+}
+
+const maxListed = 5;
+
+function timeoutMessage(running: readonly string[], timeoutMs: number): string {
+  const titles = [...new Set(running)];
+  const more = titles.length > maxListed ? ` and ${titles.length - maxListed} more` : '';
+  return (
+    `shutdown: aborting work that did not finish within ${timeoutMs} ms: ${titles.slice(0, maxListed).join(', ')}${more}. ` +
+    'Raise drainTimeoutMs, or make long callbacks return when their `stopping` signal aborts.' +
+    (titles.includes('onDrain')
+      ? ' onDrain must not wait for open streams, or for close() or shutdown().'
+      : '')
+  );
+}
