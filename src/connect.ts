@@ -1,8 +1,10 @@
-import { normalizeAddresses } from './base/addresses.js';
+import { addressText, normalizeAddresses } from './base/addresses.js';
 import { report } from './base/diagnostics.js';
 import { UnsupportedError } from './base/errors.js';
+import { defaultNamespace } from './base/keys.js';
 import { clockOriginMs, type Runtime, systemRuntime } from './base/runtime.js';
 import { checkOptions, raceSignal } from './base/wait.js';
+import { warn } from './base/warnings.js';
 import { Conclave, type ConclaveOptions, type FoundationOptions } from './conclave.js';
 import type { EtcdTransportOptions } from './etcd/options.js';
 import { EtcdTransport } from './etcd/transport.js';
@@ -20,7 +22,20 @@ import type { Transport } from './store/transport.js';
 import type { Launcher } from './thread/launcher.js';
 
 export interface ConnectOptions
-  extends ConclaveOptions, FirstAnswerOptions, Omit<EtcdTransportOptions, 'runtime' | 'dialTimeoutMs'> {}
+  extends
+    ConclaveOptions,
+    FirstAnswerOptions,
+    Omit<EtcdTransportOptions, 'endpoints' | 'runtime' | 'dialTimeoutMs'> {
+  /**
+   * The endpoints of one cluster, as an array or a comma-separated string. Each is `http://host:port`,
+   * `https://host:port`, `unix:///path` or `unixs:///path`, as a string or a `URL`. A bare `host:port` uses
+   * `https` if `tls` is set, and `http` otherwise. Specify either `endpoints` or `etcd3`, not both.
+   */
+  readonly endpoints?: string | URL | readonly (string | URL)[];
+}
+
+/** The options after each `URL` was converted to a string. */
+type TextOptions = ConnectOptions & Pick<EtcdTransportOptions, 'endpoints'>;
 
 const knownOptions = [
   ...['endpoints', 'etcd3', 'username', 'password', 'tls', 'dialTimeoutMs'],
@@ -56,13 +71,13 @@ const keptRevisions = 10_000;
  * @throws AuthError for a wrong password, an untrusted certificate, or a role that does not cover the
  *   namespace
  */
-export function connect(target: string | ConnectOptions): Promise<Conclave>;
-export async function connect(target: string | ConnectOptions, ...ignored: unknown[]): Promise<Conclave> {
-  warnOfIgnored(ignored[0]);
-  const options = (typeof target === 'string' ? { endpoints: target } : target) as ConnectOptions | null;
-  if (typeof options !== 'object' || options === null)
-    throw new TypeError('connect requires an endpoint string or an options object');
-  checkOptions(options, knownOptions, 'connect');
+export function connect(target: string | URL | ConnectOptions): Promise<Conclave>;
+export async function connect(
+  target: string | URL | ConnectOptions,
+  ...ignored: unknown[]
+): Promise<Conclave> {
+  const options = optionsOf(target);
+  warnOfIgnored(ignored[0], options);
   checkFirstAnswerOptions(options);
   const runtime = options.runtime ?? systemRuntime;
   const hasThread = maxStallOf(options) !== undefined;
@@ -70,10 +85,7 @@ export async function connect(target: string | ConnectOptions, ...ignored: unkno
     throw new TypeError(
       "keepAlive: 'thread' cannot be combined with runtime, because the thread uses the system clocks",
     );
-  const endpoints: readonly unknown[] = [options.endpoints ?? []].flat();
-  if (!endpoints.every((each) => typeof each === 'string'))
-    throw new TypeError('endpoints must be a string or an array of strings');
-  const [first, ...others] = normalizeAddresses(endpoints);
+  const [first, ...others] = normalizeAddresses(options.endpoints ?? []);
   if (first?.startsWith(memoryScheme)) {
     if (others.length > 0) throw new TypeError(`"${first}" cannot be combined with other endpoints`);
     if (hasThread)
@@ -86,21 +98,41 @@ export async function connect(target: string | ConnectOptions, ...ignored: unkno
   return connectEtcd(runtime, options);
 }
 
+/** @throws TypeError */
+function optionsOf(target: string | URL | ConnectOptions | null): TextOptions {
+  const options = typeof target === 'string' || target instanceof URL ? { endpoints: target } : target;
+  if (typeof options !== 'object' || options === null)
+    throw new TypeError('connect requires an endpoint string, a URL or an options object');
+  checkOptions(options, knownOptions, 'connect');
+  const given = [options.endpoints ?? []].flat();
+  if (given.every((each) => typeof each === 'string')) return options as TextOptions;
+  const endpoints = given.map(addressText);
+  if (endpoints.every((each) => typeof each === 'string')) return { ...options, endpoints };
+  throw new TypeError('endpoints must be a string, a URL or an array of them');
+}
+
 /**
  * Warns that options passed as a second argument are ignored. Throwing would break applications that already
  * pass them. Applying them could change the namespace, so that new replicas would use different keys than old
  * ones.
  */
-function warnOfIgnored(second: unknown): void {
-  const names = typeof second === 'object' && second !== null ? Object.keys(second).join(', ') : '';
+function warnOfIgnored(second: unknown, { namespace = defaultNamespace }: ConnectOptions): void {
+  if (typeof second !== 'object' || second === null) return;
+  const names = Object.keys(second).join(', ');
   if (names === '') return;
-  process.emitWarning(
-    `connect takes one argument and ignores ${names} in the second. Use connect({ endpoints, ${names} }) instead.`,
-    'ConclaveWarning',
+  const wanted = 'namespace' in second ? second.namespace : undefined;
+  const consequence =
+    typeof wanted === 'string' && wanted !== namespace
+      ? `, not ${JSON.stringify(wanted)}. It shares no locks or queues with clients in that namespace, so both ` +
+        'can hold a lock of the same name at once. Stop all clients that share them before you change it'
+      : '';
+  warn(
+    `connect takes one argument and ignores ${names} in the second. Use connect({ endpoints, ${names} }) instead. ` +
+      `This client uses the namespace ${JSON.stringify(namespace)}${consequence}.`,
   );
 }
 
-async function connectEtcd(runtime: Runtime, options: ConnectOptions): Promise<Conclave> {
+async function connectEtcd(runtime: Runtime, options: TextOptions): Promise<Conclave> {
   const dialTimeoutMs = options.dialTimeoutMs ?? defaultDialTimeoutMs;
   const resolved = { ...options, runtime, dialTimeoutMs, keepsAlive: true };
   if (options.keepAlive !== 'thread') return openConclave(new EtcdTransport(resolved), resolved);

@@ -175,19 +175,16 @@ export {
   type Compare,
   type CompareResult,
   fromKey,
-  get,
   type GetOp,
   type GetOptions,
   type KeyRange,
   type NumberCompare,
   type Op,
   prefix,
-  put,
   type PutOp,
   type PutOptions,
   range,
   type RangeLike,
-  remove,
   type RemoveOp,
   type RemoveOptions,
   type SortOrder,
@@ -197,6 +194,7 @@ export {
   type TxnParts,
   type ValueCompare,
 } from './store/model/operations.js';
+export { get, put, remove } from './store/model/checked-operations.js';
 export type {
   Answer,
   GetResult,

@@ -1,3 +1,4 @@
+import { warnOfIgnoredOptions } from './base/abort-options.js';
 import type { Json, NotJson } from './base/json.js';
 import type { Place } from './base/keys.js';
 import { checkOptions } from './base/wait.js';
@@ -89,7 +90,9 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name
    */
-  election(place: Place): Election {
+  election(place: Place): Election;
+  election(place: Place, ignored?: unknown): Election {
+    warnOfIgnoredOptions(ignored, 'conclave.election');
     return new Election(this.connection, place);
   }
 
@@ -99,7 +102,9 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name
    */
-  gate(place: Place): Gate {
+  gate(place: Place): Gate;
+  gate(place: Place, ignored?: unknown): Gate {
+    warnOfIgnoredOptions(ignored, 'conclave.gate');
     return new Gate(this.connection, place);
   }
 
@@ -192,7 +197,9 @@ export abstract class Primitives {
    *
    * @throws TypeError, RangeError for an invalid name
    */
-  counter(name: string): Counter {
+  counter(name: string): Counter;
+  counter(name: string, ignored?: unknown): Counter {
+    warnOfIgnoredOptions(ignored, 'conclave.counter');
     return new Counter(this.connection, name);
   }
 

@@ -1,3 +1,4 @@
+import { type AbortOptions, checkSignal, signalOf } from '../base/abort-options.js';
 import { AlreadyExistsError, isConclaveError } from '../base/errors.js';
 import { gateKey, type Place, placeText } from '../base/keys.js';
 import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
@@ -18,7 +19,7 @@ import type { KeyValue, OpResult } from '../store/model/results.js';
 import { commitIdempotent } from './commit-idempotent.js';
 import { SharedWaits } from './shared-waits.js';
 
-export interface CloseGateOptions {
+export interface CloseGateOptions extends AbortOptions {
   /**
    * Whether the gate opens automatically when this process's session ends, for example after a crash. This
    * keeps waiters from blocking forever on a dead process. If false, the gate stays closed until it is opened
@@ -76,10 +77,11 @@ export class Gate {
    */
   async close(options: CloseGateOptions = {}): Promise<void> {
     const what = `${this.#line.title}: close`;
-    checkOptions(options, ['whileAlive'], what);
+    checkOptions(options, ['whileAlive', 'signal'], what);
     const { whileAlive = false } = options;
     if (typeof whileAlive !== 'boolean') throw new TypeError(`${what}: whileAlive must be true or false`);
-    const result = await this.#inOrder(what, (wait) => this.#closeOnce(whileAlive, wait));
+    const signal = checkSignal(options, what);
+    const result = await this.#inOrder(what, signal, (wait) => this.#closeOnce(whileAlive, wait));
     if (!result.isDone) throw this.#alreadyClosedError(result.responses);
   }
 
@@ -90,9 +92,9 @@ export class Gate {
    * @throws UnavailableError (nothing was changed); OutcomeUnknownError (the gate may or may not have been
    *   opened); AuthError
    */
-  async open(): Promise<void> {
+  async open(options?: AbortOptions): Promise<void> {
     const what = `${this.#line.title}: open`;
-    return this.#inOrder(what, async (wait) => {
+    return this.#inOrder(what, signalOf(options, 'gate.open'), async (wait) => {
       const { kvs } = await this.#connection.store.get(this.#key, { signal: wait.signal });
       if (kvs[0]) await this.#openIfUnchanged(kvs[0], wait);
     });
@@ -144,9 +146,12 @@ export class Gate {
     return now;
   }
 
-  #inOrder<T>(what: string, work: (wait: Wait) => Promise<T>): Promise<T> {
-    return withStoreTimeout(this.#connection, what, (wait) =>
-      this.#connection.callOrder.run(this.#key, wait.ended, () => work(wait)),
+  #inOrder<T>(what: string, signal: AbortSignal | undefined, work: (wait: Wait) => Promise<T>): Promise<T> {
+    return withStoreTimeout(
+      this.#connection,
+      what,
+      (wait) => this.#connection.callOrder.run(this.#key, wait.ended, () => work(wait)),
+      signal,
     );
   }
 

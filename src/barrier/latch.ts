@@ -1,8 +1,9 @@
+import { type AbortOptions, signalOf } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { ConflictError } from '../base/errors.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { encodeName, linePrefix, type Place, placeText } from '../base/keys.js';
-import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
+import { checkOptions, raceSignal, type Wait, type WaitOptions } from '../base/wait.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { Line } from '../line/line.js';
@@ -94,17 +95,21 @@ export class CountDownLatch {
    * @throws OutcomeUnknownError if the arrival may or may not have been counted. It is safe to retry with the
    *   same id
    */
-  async arrive(id?: string): Promise<boolean> {
+  async arrive(id?: string, options?: AbortOptions): Promise<boolean> {
     const what = `${this.#line.title}: arrive`;
     const name = id === undefined ? this.#connection.runtime.id().toString(16) : encodeName(id);
-    return withStoreTimeout(this.#connection, what, (wait) =>
-      this.#connection.callOrder.runShared(this.#countKey, wait.ended, () =>
-        generations(this.#connection).use(
-          `${this.#count} ${this.#countKey}`,
-          () => ({ createRevision: 0n }),
-          (generation) => this.#arrive(generation, name, wait),
+    return withStoreTimeout(
+      this.#connection,
+      what,
+      (wait) =>
+        this.#connection.callOrder.runShared(this.#countKey, wait.ended, () =>
+          generations(this.#connection).use(
+            `${this.#count} ${this.#countKey}`,
+            () => ({ createRevision: 0n }),
+            (generation) => this.#arrive(generation, name, wait),
+          ),
         ),
-      ),
+      signalOf(options, 'latch.arrive'),
     );
   }
 
@@ -129,12 +134,17 @@ export class CountDownLatch {
    * @throws ConflictError if the latch was created with a different count
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  async remaining(): Promise<number> {
+  async remaining(options?: AbortOptions): Promise<number> {
     const { callOrder, closing } = this.#connection;
     closing.throwIfAborted();
-    await callOrder.afterExclusive(this.#countKey, closing);
+    const signal = signalOf(options, 'latch.remaining');
+    const ordered = callOrder.afterExclusive(this.#countKey, closing);
+    await (signal ? raceSignal(ordered, signal) : ordered);
     const arrivals = get(prefix(this.#line.keyOf('')), { countOnly: true });
-    const { responses } = await this.#connection.store.txn({ then: [get(this.#countKey), arrivals] });
+    const { responses } = await this.#connection.store.txn(
+      { then: [get(this.#countKey), arrivals] },
+      { signal },
+    );
     const [counted, arrived] = responses;
     const latch = counted?.kvs[0];
     const conflict = this.#countMismatch(latch);
@@ -171,9 +181,12 @@ export class CountDownLatch {
    * @throws UnavailableError (nothing was changed); OutcomeUnknownError (the latch may or may not have been
    *   deleted); AuthError
    */
-  async reset(): Promise<void> {
-    return withStoreTimeout(this.#connection, `${this.#line.title}: reset`, (wait) =>
-      this.#connection.callOrder.run(this.#countKey, wait.ended, () => this.#reset(wait)),
+  async reset(options?: AbortOptions): Promise<void> {
+    return withStoreTimeout(
+      this.#connection,
+      `${this.#line.title}: reset`,
+      (wait) => this.#connection.callOrder.run(this.#countKey, wait.ended, () => this.#reset(wait)),
+      signalOf(options, 'latch.reset'),
     );
   }
 

@@ -1,3 +1,6 @@
+import { unescape } from 'node:querystring';
+import { fileURLToPath } from 'node:url';
+
 const surroundingQuotes = /^[\s"']+|[\s"']+$/g;
 const schemes = /^(https?:\/\/|unixs?:)/i;
 
@@ -18,6 +21,22 @@ export function normalizeAddresses(given: string | readonly string[], hasTls = f
     const address = full.replace(/^[a-z]+:/i, (each) => each.toLowerCase());
     return address.startsWith('http') ? address.replace(/\/+$/, '') : address;
   });
+}
+
+/** Converts a `URL` to an address. A `URL` omits the default port of its scheme and escapes its path. */
+export function addressText<Other>(given: URL | Other): string | Other {
+  if (!(given instanceof URL)) return given;
+  const { protocol, host, port, href } = given;
+  if (protocol !== 'http:' && protocol !== 'https:') return unescape(href);
+  const origin = `${protocol}//${host}`;
+  // Keep credentials, a path or a query, so that they are rejected as they are in a string.
+  if (href !== `${origin}/`) return href;
+  return port === '' ? `${origin}:${protocol === 'http:' ? 80 : 443}` : origin;
+}
+
+/** Converts a `file:` URL to a path. @throws TypeError for a URL with another scheme */
+export function pathText<Other>(given: URL | Other): string | Other {
+  return given instanceof URL ? fileURLToPath(given) : given;
 }
 
 function splitAddresses(text: string): readonly string[] {

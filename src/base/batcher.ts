@@ -1,8 +1,11 @@
+import { whenAborted } from './when-aborted.js';
+
 /** A call that is waiting for its result. */
 export interface Batched<Input, Output> {
   readonly input: Input;
   readonly resolve: (output: Output) => void;
   readonly reject: (error: unknown) => void;
+  readonly signal: AbortSignal | undefined;
 }
 
 /** Settles each call of a batch. If it rejects, the calls that are still pending reject with its error. */
@@ -18,11 +21,24 @@ export class Batcher<Input, Output> {
     this.#serve = serve;
   }
 
-  add(input: Input): Promise<Output> {
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ input, resolve, reject });
+  /** @param signal rejects the call while it waits for its batch. After that, `serve` must observe it. */
+  add(input: Input, signal?: AbortSignal): Promise<Output> {
+    let forget: (() => void) | undefined;
+    const output = new Promise<Output>((resolve, reject) => {
+      const call = { input, resolve, reject, signal };
+      this.#waiting.push(call);
+      forget = signal && whenAborted(signal, () => this.#withdraw(call));
       if (!this.#isBusy) void this.#drain();
     });
+    if (forget) output.then(forget, forget);
+    return output;
+  }
+
+  #withdraw(call: Batched<Input, Output>): void {
+    const index = this.#waiting.indexOf(call);
+    if (index === -1) return;
+    this.#waiting.splice(index, 1);
+    call.reject(call.signal?.reason);
   }
 
   async #drain(): Promise<void> {

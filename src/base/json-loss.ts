@@ -1,3 +1,4 @@
+import { toWallMs } from './runtime.js';
 import { warnOnce } from './warnings.js';
 
 /** A part of a value that JSON does not preserve. */
@@ -40,7 +41,7 @@ function findInObject(value: object): Loss | undefined {
   if (Array.isArray(value)) return findInArray(value);
   const fields = value as Readonly<Record<string, unknown>>;
   if (typeof fields['toJSON'] === 'function' && !ArrayBuffer.isView(value)) {
-    const isInvalidDate = value instanceof Date && Number.isNaN(value.getTime());
+    const isInvalidDate = Number.isNaN(toWallMs(value));
     return isInvalidDate ? lost('an invalid Date', 'It is stored as null; check its input') : undefined;
   }
   if (typeof fields['then'] === 'function') return lost('a promise', 'Await it first');

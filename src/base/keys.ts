@@ -16,6 +16,8 @@ export type LineFolder =
   | 'group'
   | 'rate';
 
+export const defaultNamespace = 'conclave';
+
 /**
  * Identifies a primitive: either a name within the namespace, or a raw key prefix that is shared with other
  * etcd clients (using the Go client's layout, `<path>/<ticket>`).

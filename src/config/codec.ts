@@ -43,7 +43,7 @@ export class Codec<T> {
    * @throws InvalidValueError; TypeError, RangeError if JSON cannot represent the value
    */
   async encode(value: unknown): Promise<string> {
-    const text = textOf(value);
+    const text = toJsonText(value, this.#title);
     // Validate the value as readers will see it. For example, a Date is a string by then.
     await this.#check(JSON.parse(text), `the value for ${this.#title}`);
     return text;
@@ -55,7 +55,7 @@ export class Codec<T> {
    * @throws the same errors as `encode`, synchronously or as a rejection
    */
   fallback(value: unknown): ValidValue<T> | Promise<ValidValue<T>> {
-    const json = JSON.parse(textOf(value)) as unknown;
+    const json = JSON.parse(toJsonText(value, `the fallback of ${this.#title}`)) as unknown;
     const toValidValue = (output: unknown): ValidValue<T> => ({ ...frozen<T>(output, json), revision: 0n });
     if (!this.#schema) return toValidValue(json);
     const output = validateMaybeSync(this.#schema, structuredClone(json), `the fallback of ${this.#title}`);
@@ -75,10 +75,6 @@ const maxLevels = 500;
 /** Checks whether two values have the same JSON, ignoring whitespace and key order. */
 export function isSame(one: ValidValue<unknown>, other: ValidValue<unknown>): boolean {
   return one === other || isDeepStrictEqual(one.json, other.json);
-}
-
-function textOf(value: unknown): string {
-  return toJsonText(value);
 }
 
 const decoder = new TextDecoder('utf-8', { fatal: true }); // also strips a byte order mark, which some editors write

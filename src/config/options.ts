@@ -1,3 +1,4 @@
+import { checkSignal } from '../base/abort-options.js';
 import { checkSchema, type StandardSchema } from '../base/schema.js';
 import { checkOptions } from '../base/wait.js';
 
@@ -44,9 +45,5 @@ export function checkConfigOptions(options: ConfigOptions, known: readonly strin
  */
 export function checkReadOptions(options: ReadOptions, what: string): AbortSignal | undefined {
   checkOptions(options, ['signal'], what);
-  const { signal } = options;
-  if (signal !== undefined && !(signal instanceof AbortSignal))
-    throw new TypeError(`${what}: signal must be an AbortSignal`);
-  signal?.throwIfAborted();
-  return signal;
+  return checkSignal(options, what);
 }

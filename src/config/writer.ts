@@ -1,3 +1,4 @@
+import { type AbortOptions } from '../base/abort-options.js';
 import { CallOrder } from '../base/call-order.js';
 import { ConflictError } from '../base/errors.js';
 import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
@@ -17,7 +18,7 @@ const updateBackoff: BackoffPolicy = { minMs: 20, maxMs: 200, jitter: 'full' };
  * Controls which value a write may overwrite. By default, it overwrites only the value that this object last
  * saw, so no change is silently lost.
  */
-export interface SetOptions {
+export interface SetOptions extends AbortOptions {
   /** Overwrites only the value with this revision. With 0n, stores the value only if none exists. */
   readonly ifRevision?: bigint;
   /**
@@ -75,14 +76,18 @@ export class ConfigWriter {
   async put(key: string, encode: () => Promise<string>, options: SetOptions): Promise<bigint> {
     const expected = this.#expected(key, options, 'set');
     const guard = expected === undefined ? [] : [compare.modRevision(key, '=', expected)];
-    const { isDone, revision, found } = await this.#withTimeout('set', (wait) => {
-      // Encode before queuing: the caller may mutate the value, and an invalid one should fail immediately.
-      const encoding = encode();
-      encoding.catch((error: unknown) => wait.ended.abort(error));
-      return this.#inCallOrder(key, wait, async () =>
-        this.#commitOnce(key, guard, put(key, await wait.race(encoding)), wait),
-      );
-    });
+    const { isDone, revision, found } = await this.#withTimeout(
+      'set',
+      (wait) => {
+        // Encode before queuing: the caller may mutate the value, and an invalid one should fail immediately.
+        const encoding = encode();
+        encoding.catch((error: unknown) => wait.ended.abort(error));
+        return this.#inCallOrder(key, wait, async () =>
+          this.#commitOnce(key, guard, put(key, await wait.race(encoding)), wait),
+        );
+      },
+      options.signal,
+    );
     if (!isDone) throw this.#conflict(key, found, options);
     return this.#recordWrite(key, revision, revision);
   }
@@ -95,8 +100,10 @@ export class ConfigWriter {
   async remove(key: string, options: SetOptions): Promise<void> {
     const expected = this.#expected(key, options, 'delete');
     const isExpected = compare.modRevision(key, expected === undefined ? '!=' : '=', expected ?? 0n);
-    const { isDone, revision, found } = await this.#withTimeout('delete', (wait) =>
-      this.#inCallOrder(key, wait, () => this.#commitOnce(key, [isExpected], remove(key), wait)),
+    const { isDone, revision, found } = await this.#withTimeout(
+      'delete',
+      (wait) => this.#inCallOrder(key, wait, () => this.#commitOnce(key, [isExpected], remove(key), wait)),
+      options.signal,
     );
     if (found && expected !== undefined) throw this.#conflict(key, found, options);
     if (isDone && expected !== 0n) await this.#recordWrite(key, revision, 0n);
@@ -142,8 +149,8 @@ export class ConfigWriter {
     });
   }
 
-  #withTimeout<T>(verb: string, work: (wait: Wait) => Promise<T>): Promise<T> {
-    return withStoreTimeout(this.#connection, `${this.#title}: ${verb}`, work);
+  #withTimeout<T>(verb: string, work: (wait: Wait) => Promise<T>, signal?: AbortSignal): Promise<T> {
+    return withStoreTimeout(this.#connection, `${this.#title}: ${verb}`, work, signal);
   }
 
   async #read(key: string, signal: AbortSignal): Promise<KeyValue | undefined> {
@@ -173,7 +180,7 @@ export class ConfigWriter {
    */
   #expected(key: string, options: SetOptions, verb: string): bigint | undefined {
     const what = `${this.#title}: ${verb}`;
-    checkOptions(options, ['ifRevision', 'force'], what);
+    checkOptions(options, ['ifRevision', 'force', 'signal'], what);
     const { ifRevision, force = false } = options;
     if (typeof force !== 'boolean') throw new TypeError(`${what}: force must be true or false`);
     if (ifRevision !== undefined && typeof ifRevision !== 'bigint')

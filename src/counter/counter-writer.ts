@@ -1,4 +1,6 @@
 import { type Batched, Batcher } from '../base/batcher.js';
+import type { Wait } from '../base/wait.js';
+import { whenAborted } from '../base/when-aborted.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { withStoreTimeout } from '../hold/with-store-timeout.js';
 import { isInRange } from './number-value.js';
@@ -26,8 +28,8 @@ export class CounterWriter {
   }
 
   /** @returns the value after the change, or undefined if it would overflow or its comparison failed */
-  write(change: Change): Promise<Result> {
-    return this.#batcher.add(change);
+  write(change: Change, signal?: AbortSignal): Promise<Result> {
+    return this.#batcher.add(change, signal);
   }
 
   /** A `set` must succeed even if the stored value is unreadable, so the calls before it commit separately. */
@@ -39,7 +41,10 @@ export class CounterWriter {
   }
 
   /** Settles the calls, and never rejects. */
-  async #commit(calls: Calls): Promise<void> {
+  async #commit(batch: Calls): Promise<void> {
+    for (const { signal, reject } of batch) if (signal?.aborted) reject(signal.reason);
+    const calls = batch.filter(({ signal }) => !signal?.aborted);
+    if (calls.length === 0) return;
     const { stored } = this;
     const kind = calls[0]?.input.kind;
     let results: readonly Result[] = [];
@@ -52,16 +57,37 @@ export class CounterWriter {
       });
       return results.findLast((result) => result !== undefined);
     };
+    let forget = (): void => {};
     try {
       await withStoreTimeout<unknown>(this.#connection, `${stored.title}: ${kind}`, (wait) => {
+        forget = abortOnceAllAbort(wait, calls);
         const value = kind === 'set' ? next(0n) : undefined; // does not depend on the stored value
         return value === undefined ? stored.replace(next, wait) : stored.overwrite(value, wait);
       });
       calls.forEach(({ resolve }, i) => resolve(results[i]));
     } catch (error) {
-      for (const { reject } of calls) reject(error);
+      for (const { reject, signal } of calls) reject(error === allAborted ? signal?.reason : error);
+    } finally {
+      forget();
     }
   }
+}
+
+const allAborted = new Error('every call in the transaction was aborted');
+
+/**
+ * Aborts a shared transaction only when no caller wants it anymore. Until then, a call that was aborted gets
+ * the outcome of the transaction.
+ *
+ * @returns a function that stops listening
+ */
+function abortOnceAllAbort(wait: Wait, calls: Calls): () => void {
+  let wanted = calls.length;
+  const onAbort = (): void => {
+    if (--wanted === 0) wait.ended.abort(allAborted);
+  };
+  const listeners = calls.flatMap(({ signal }) => (signal ? whenAborted(signal, onAbort) : []));
+  return () => listeners.forEach((forget) => forget());
 }
 
 function resultOf(change: Change, value: bigint): Result {

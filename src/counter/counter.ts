@@ -1,3 +1,4 @@
+import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import { ConflictError } from '../base/errors.js';
 import { counterKey } from '../base/keys.js';
 import type { ClientContext } from '../hold/client-context.js';
@@ -51,15 +52,15 @@ export class Counter {
    *
    * @param amount the amount to add, which may be negative @default 1
    * @returns the value after the addition
-   * @throws UnavailableError, in which case nothing was added
+   * @throws UnavailableError or the signal's reason, in which case nothing was added
    * @throws OutcomeUnknownError, in which case the addition may or may not have been applied
    * @throws ConflictError if the sum would overflow 64 bits, or if the stored value is not a number
    * @throws AuthError, ClosedError
    * @throws TypeError, RangeError for an invalid amount
    */
-  async add(amount: bigint | number = 1n): Promise<bigint> {
+  async add(amount: bigint | number = 1n, options?: AbortOptions): Promise<bigint> {
     const checked = toInt64(amount, 'amount');
-    const sum = await this.#write({ kind: 'add', amount: checked });
+    const sum = await this.#write({ kind: 'add', amount: checked }, signalOf(options, 'counter.add'));
     if (sum !== undefined) return sum;
     const { title } = this.#writer.stored;
     throw new ConflictError(`${title}: adding ${checked} would overflow 64 bits; nothing was added`);
@@ -71,8 +72,8 @@ export class Counter {
    * @throws ConflictError if the stored value is not a number
    * @throws UnavailableError if etcd is unreachable
    */
-  async get(): Promise<CounterState> {
-    return this.#withWriter(({ stored }) => stored.read());
+  async get(options?: AbortOptions): Promise<CounterState> {
+    return abortableRead(options, 'counter.get', () => this.#withWriter(({ stored }) => stored.read()));
   }
 
   /**
@@ -81,9 +82,14 @@ export class Counter {
    * @returns true if the counter was set
    * @throws the same errors as `add`
    */
-  async compareAndSet(expected: bigint | number, value: bigint | number): Promise<boolean> {
+  async compareAndSet(
+    expected: bigint | number,
+    value: bigint | number,
+    options?: AbortOptions,
+  ): Promise<boolean> {
     const [from, to] = [toInt64(expected, 'expected'), toInt64(value, 'value')];
-    return (await this.#write({ kind: 'compareAndSet', expected: from, value: to })) !== undefined;
+    const signal = signalOf(options, 'counter.compareAndSet');
+    return (await this.#write({ kind: 'compareAndSet', expected: from, value: to }, signal)) !== undefined;
   }
 
   /**
@@ -91,8 +97,8 @@ export class Counter {
    *
    * @throws the same errors as `add`
    */
-  async set(value: bigint | number): Promise<void> {
-    await this.#write({ kind: 'set', value: toInt64(value, 'value') });
+  async set(value: bigint | number, options?: AbortOptions): Promise<void> {
+    await this.#write({ kind: 'set', value: toInt64(value, 'value') }, signalOf(options, 'counter.set'));
   }
 
   /**
@@ -117,8 +123,8 @@ export class Counter {
     }
   }
 
-  #write(change: Change): Promise<bigint | undefined> {
-    return this.#withWriter((writer) => writer.write(change));
+  #write(change: Change, signal: AbortSignal | undefined): Promise<bigint | undefined> {
+    return this.#withWriter((writer) => writer.write(change, signal));
   }
 
   #withWriter<T>(work: (writer: CounterWriter) => Promise<T>): Promise<T> {

@@ -1,3 +1,4 @@
+import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { idsKey } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { checkOptions } from '../base/wait.js';
@@ -63,9 +64,9 @@ export class Ids {
    * @throws ConflictError if the stored value is not a number, or if the 64-bit range is exhausted
    * @throws OutcomeUnknownError, AuthError, ClosedError
    */
-  async next(): Promise<bigint> {
-    const [id] = await this.nextMany(1);
-    return id ?? 0n; // `nextMany(1)` always returns one ID
+  async next(options?: AbortOptions): Promise<bigint> {
+    const [id] = await abortableRead(options, 'ids.next', () => this.#take(1));
+    return id ?? 0n; // `#take(1)` always returns one ID
   }
 
   /**
@@ -74,8 +75,13 @@ export class Ids {
    * @param count from 1 to 1,000,000
    * @throws RangeError for an invalid count, and the same errors as `next`
    */
-  async nextMany(count: number): Promise<bigint[]> {
+  async nextMany(count: number, options?: AbortOptions): Promise<bigint[]> {
     checkIntegerRange(count, 'count', { max: maxBatchSize });
+    return abortableRead(options, 'ids.nextMany', () => this.#take(count));
+  }
+
+  /** An aborted call leaves a gap, because its IDs are issued anyway. */
+  #take(count: number): Promise<bigint[]> {
     this.#connection.closing.throwIfAborted();
     return idPools(this.#connection).use(
       `${this.#block} ${this.#stored.key}`,

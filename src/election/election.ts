@@ -1,3 +1,4 @@
+import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { type Place, placeName } from '../base/keys.js';
 import { checkNumber } from '../base/numbers.js';
@@ -153,10 +154,10 @@ export class Election {
    *
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  async leader(): Promise<Leader | undefined> {
+  async leader(options?: AbortOptions): Promise<Leader | undefined> {
     this.#connection.closing.throwIfAborted();
     const oldest = get(prefix(this.#line.prefix), { sort: ['create', 'ascend'], limit: 1 });
-    const { kvs } = await this.#connection.store.do(oldest);
+    const { kvs } = await this.#connection.store.do(oldest, { signal: signalOf(options, 'election.leader') });
     return kvs[0] && this.#leaderOf(kvs[0]);
   }
 
@@ -167,8 +168,8 @@ export class Election {
    * @throws ConflictError if a ticket was written by a newer version of Conclave
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  async candidates(): Promise<readonly Candidate[]> {
-    const [state] = await this.#acquirer.read();
+  async candidates(options?: AbortOptions): Promise<readonly Candidate[]> {
+    const [state] = await abortableRead(options, 'election.candidates', () => this.#acquirer.read());
     return (state?.tickets ?? []).map((ticket) => this.#candidateOf(ticket));
   }
 

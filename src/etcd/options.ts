@@ -4,11 +4,7 @@ import type { TlsOptions } from './tls.js';
 
 /** Options for connecting and authenticating to etcd. All of them are validated before any I/O. */
 export interface EtcdTransportOptions {
-  /**
-   * The endpoints of one cluster, as an array or a comma-separated string. Each is `http://host:port`,
-   * `https://host:port`, `unix:///path` or `unixs:///path`. A bare `host:port` uses `https` if `tls` is set,
-   * and `http` otherwise. Specify either `endpoints` or `etcd3`, not both.
-   */
+  /** The endpoints of one cluster, as in `ConnectOptions`. */
   readonly endpoints?: string | readonly string[];
   /** The name of the etcd user. Requires `password`. @default no authentication */
   readonly username?: string;

@@ -1,3 +1,4 @@
+import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { type Place, placeName } from '../base/keys.js';
 import { Acquirer } from '../hold/acquirer.js';
 import type { Grant } from '../hold/grant.js';
@@ -74,8 +75,8 @@ export class MultiLock extends Lock<MultiHold> {
    * @throws ConflictError if a ticket was written by a newer version of Conclave
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  async inspect(): Promise<MultiLockState> {
-    const states = await this.acquirer.read();
+  async inspect(options?: AbortOptions): Promise<MultiLockState> {
+    const states = await abortableRead(options, 'multiLock.inspect', () => this.acquirer.read());
     return new Map(this.#mutexes.map(({ name, line }, i) => [name, mutexState(line, states[i])]));
   }
 }

@@ -1,3 +1,4 @@
+import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { delayKey, type Place, placeName } from '../base/keys.js';
 import { Acquirer } from '../hold/acquirer.js';
@@ -81,8 +82,8 @@ export class Mutex extends Lock<Hold> {
    * @throws ConflictError if a ticket was written by a newer version of Conclave
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  async inspect(): Promise<MutexState> {
-    const [state] = await this.acquirer.read();
+  async inspect(options?: AbortOptions): Promise<MutexState> {
+    const [state] = await abortableRead(options, 'mutex.inspect', () => this.acquirer.read());
     return mutexState(this.#line, state);
   }
 }

@@ -1,3 +1,4 @@
+import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { AlreadyHeldError } from '../base/errors.js';
 import { type Place, placeName } from '../base/keys.js';
 import { checkOptions, raceSignal } from '../base/wait.js';
@@ -75,8 +76,8 @@ export class RwLock {
    * @throws ConflictError if a ticket was written by a newer version of Conclave
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  async inspect(): Promise<RwLockState> {
-    const [state] = await this.#acquirer.read();
+  async inspect(options?: AbortOptions): Promise<RwLockState> {
+    const [state] = await abortableRead(options, 'rwLock.inspect', () => this.#acquirer.read());
     if (!state) throw new TypeError('the read returned no wait queue');
     const { holders, waiters } = divide(readersShare, state);
     return { revision: state.revision, holders: holders.map(readTicket), waiters: waiters.map(readTicket) };

@@ -1,3 +1,4 @@
+import { abortableRead, type AbortOptions, signalOf } from '../base/abort-options.js';
 import { ConflictError } from '../base/errors.js';
 import { type Place, placeName } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
@@ -149,12 +150,16 @@ export class Semaphore {
    * @throws OutcomeUnknownError if the outcome could not be determined in time
    * @throws AuthError
    */
-  async resize(limit: number): Promise<void> {
+  async resize(limit: number, options?: AbortOptions): Promise<void> {
     checkIntegerRange(limit, 'limit');
-    return withStoreTimeout(this.#connection, `${this.#line.title}: resize`, (wait) =>
-      this.#connection.callOrder.run(this.#limitKey, wait.ended, async () => {
-        while (!(await this.#tryResize(limit, wait.signal)));
-      }),
+    return withStoreTimeout(
+      this.#connection,
+      `${this.#line.title}: resize`,
+      (wait) =>
+        this.#connection.callOrder.run(this.#limitKey, wait.ended, async () => {
+          while (!(await this.#tryResize(limit, wait.signal)));
+        }),
+      signalOf(options, 'semaphore.resize'),
     );
   }
 
@@ -164,8 +169,8 @@ export class Semaphore {
    * @throws ConflictError if a ticket was written by a newer version of Conclave
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  async inspect(): Promise<SemaphoreState> {
-    const [state] = await this.#acquirer.read();
+  async inspect(options?: AbortOptions): Promise<SemaphoreState> {
+    const [state] = await abortableRead(options, 'semaphore.inspect', () => this.#acquirer.read());
     if (!state) throw new TypeError('the read returned no wait queue');
     const limit = limitIn(state.settings);
     const { holders, waiters } = dividePermits(state);

@@ -1,3 +1,4 @@
+import { type AbortOptions, signalOf } from '../base/abort-options.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { checkSchema, type InputOf, type OutputOf, type StandardSchema } from '../base/schema.js';
 import { checkOptions, Wait, type WaitOptions } from '../base/wait.js';
@@ -108,9 +109,10 @@ export class Group<T = StandardSchema<string>> {
    *
    * @throws ClosedError; UnavailableError; AuthError
    */
-  async members(): Promise<MemberList<OutputOf<T>>> {
+  async members(options?: AbortOptions): Promise<MemberList<OutputOf<T>>> {
     this.#connection.closing.throwIfAborted();
-    const { header, kvs } = await this.#connection.store.get(this.#layout.range);
+    const signal = signalOf(options, 'group.members');
+    const { header, kvs } = await this.#connection.store.get(this.#layout.range, { signal });
     const { revision, members, unreadable } = await this.#reader().reset(header.revision, kvs);
     return { revision, members, unreadable };
   }

@@ -1,3 +1,4 @@
+import { abortableRead, type AbortOptions } from '../base/abort-options.js';
 import { toText } from '../base/bytes.js';
 import { ClosedError } from '../base/errors.js';
 import { checkOptions, Wait } from '../base/wait.js';
@@ -140,14 +141,15 @@ export class Shards<Membership extends ShardMember = ShardMember> {
    *
    * @throws UnavailableError if etcd is unreachable for `dialTimeoutMs`
    */
-  async inspect(): Promise<{ readonly revision: bigint; readonly shards: readonly ShardState[] }> {
+  async inspect(
+    options?: AbortOptions,
+  ): Promise<{ readonly revision: bigint; readonly shards: readonly ShardState[] }> {
     const { planKey, linesPrefix, shards } = this.#layout;
     const { store, closing } = this.#connection;
     closing.throwIfAborted();
-    const { revision, results } = await readTogether(store, [
-      get(planKey),
-      get(prefix(linesPrefix), { sort: ['create', 'ascend'] }),
-    ]);
+    const { revision, results } = await abortableRead(options, 'shards.inspect', () =>
+      readTogether(store, [get(planKey), get(prefix(linesPrefix), { sort: ['create', 'ascend'] })]),
+    );
     const [planned, tickets] = results;
     const assignment = readPlan(planned.kvs[0], shards);
     const owners = new Map<number, TicketInfo>();

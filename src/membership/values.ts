@@ -1,5 +1,6 @@
 import { InvalidValueError } from '../base/errors.js';
 import { checkTextSize } from '../base/json.js';
+import { warnOfJsonLoss } from '../base/json-loss.js';
 import { type StandardSchema, validate } from '../base/schema.js';
 
 /** Encodes member values: as plain strings, or as JSON if there is a schema. */
@@ -29,6 +30,7 @@ export class Values {
     // Validate the value as readers will see it. For example, a Date is a string by then. Readers would not
     // see a member whose value they cannot read.
     await validate(this.#schema, JSON.parse(text), what);
+    warnOfJsonLoss(value, 'group.join or membership.update');
     return text;
   }
 

@@ -1,6 +1,7 @@
+import { checkSignal } from '../base/abort-options.js';
 import { linePrefix } from '../base/keys.js';
 import { checkIntegerRange } from '../base/numbers.js';
-import { checkOptions, type Wait, type WaitOptions } from '../base/wait.js';
+import { checkOptions, raceSignal, type Wait, type WaitOptions } from '../base/wait.js';
 import type { ClientContext } from '../hold/client-context.js';
 import { keepRecent, type PerConnection, perConnection } from '../hold/per-connection.js';
 import { checkRate, type Rate } from '../hold/tokens/rate.js';
@@ -93,11 +94,14 @@ export class RateLimiter {
    * @returns false if no token is available
    * @throws RangeError if `tokens` exceeds `max`
    * @throws UnavailableError if etcd does not respond; ResourceExhaustedError if it is over quota
-   * @throws ClosedError; AuthError; SessionLostError on a Conclave that has only one session
+   * @throws the signal's reason; ClosedError; AuthError; SessionLostError on a Conclave that has only one session
    */
-  async tryTake(options: Pick<TakeOptions, 'tokens'> = {}): Promise<boolean> {
-    const { tokens } = this.#checked(options, ['tokens']);
-    return this.#withSource((source) => source.tryTake(tokens));
+  async tryTake(options: Pick<TakeOptions, 'tokens' | 'signal'> = {}): Promise<boolean> {
+    const { tokens } = this.#checked(options, ['tokens', 'signal']);
+    const signal = checkSignal(options, this.#title);
+    return this.#withSource((source) =>
+      signal ? raceSignal(source.tryTake(tokens, signal), signal) : source.tryTake(tokens),
+    );
   }
 
   #withSource<T>(work: (source: TokenSource) => Promise<T>): Promise<T> {

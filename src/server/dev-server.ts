@@ -1,5 +1,6 @@
 import { createServer, type Server, type Socket } from 'node:net';
 
+import { pathText } from '../base/addresses.js';
 import { checkIntegerRange } from '../base/numbers.js';
 import { type Runtime, systemRuntime } from '../base/runtime.js';
 import { checkOptions } from '../base/wait.js';
@@ -29,11 +30,11 @@ export interface DevServerOptions {
    */
   readonly port?: number;
   /**
-   * The path of a file in which to persist the data.
+   * The path or `file:` URL of a file in which to persist the data.
    *
    * @default none, so data is kept only in memory
    */
-  readonly data?: string;
+  readonly data?: string | URL;
   /** @default systemRuntime */
   readonly runtime?: Runtime;
   /**
@@ -88,7 +89,7 @@ export class DevServer implements AsyncDisposable {
     checkOptions(options, ['port', 'data', 'runtime', 'progressNotifyMs'], 'devServer');
     const { runtime = systemRuntime, port = 0, data } = options;
     checkIntegerRange(port, 'port', { min: 0, max: 65_535 });
-    const store = await openBackend(data, { runtime, keptRevisions });
+    const store = await openBackend(pathText(data), { runtime, keptRevisions });
     const server = new DevServer(store, options);
     try {
       await server.#listen(port);

@@ -1,6 +1,7 @@
 import type { Bytes } from '../base/bytes.js';
 import { checkInt64 } from '../base/numbers.js';
 import { checkOptions, checkTimeout } from '../base/wait.js';
+import { operationOptions } from './model/checked-operations.js';
 import type { Clock, Runtime } from '../base/runtime.js';
 import { AdminCaller } from './admin/admin-caller.js';
 import { Auth } from './admin/auth.js';
@@ -90,12 +91,11 @@ export interface CommitOptions extends CallOptions {
 }
 
 const call = ['signal', 'timeoutMs'];
-const restrictions = ['minModRevision', 'maxModRevision', 'minCreateRevision', 'maxCreateRevision'];
 const allowedOptions = {
   call,
-  put: [...call, 'lease', 'prevKv', 'ignoreValue', 'ignoreLease'],
-  get: [...call, 'limit', 'revision', 'sort', 'serializable', 'keysOnly', 'countOnly', ...restrictions],
-  remove: [...call, 'prevKv'],
+  put: [...call, ...operationOptions.put],
+  get: [...call, ...operationOptions.get],
+  remove: [...call, ...operationOptions.remove],
   // `kind` is allowed so that the result of `txn()` can be passed directly.
   parts: ['if', 'then', 'else', 'kind'],
   compact: [...call, 'physical'],

@@ -1,3 +1,4 @@
+import { addressText } from '../../base/addresses.js';
 import type { Runtime } from '../../base/runtime.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
 import type { CallOptions } from '../request/caller.js';
@@ -66,7 +67,7 @@ export class Cluster {
    *   the change, for example a second learner
    */
   async add(
-    peerUrls: readonly string[],
+    peerUrls: readonly (string | URL)[],
     options: AddMemberOptions = {},
   ): Promise<MembersResult & { readonly member: ClusterMember }> {
     return this.#caller.call('cluster.add', options, () => ({
@@ -91,7 +92,11 @@ export class Cluster {
    *
    * @throws NotFoundError; AlreadyExistsError if another member has one of these URLs
    */
-  async update(id: bigint, peerUrls: readonly string[], options?: CallOptions): Promise<MembersResult> {
+  async update(
+    id: bigint,
+    peerUrls: readonly (string | URL)[],
+    options?: CallOptions,
+  ): Promise<MembersResult> {
     return this.#caller.call('cluster.update', options, () => ({
       id: checkMemberId(id, 'id'),
       peerUrls: checkUrls(peerUrls),
@@ -159,13 +164,14 @@ export class Cluster {
 
 const url = /^https?:\/\/(?:\[[\da-fA-F:.]+\]|[^\s/:,@?#[\]]+):\d{1,5}$/;
 
-function checkUrls(peerUrls: readonly string[]): readonly string[] {
+function checkUrls(peerUrls: readonly (string | URL)[]): readonly string[] {
   if (!Array.isArray(peerUrls) || peerUrls.length === 0)
     throw new TypeError('peerUrls must be an array of at least one URL');
-  for (const each of peerUrls as readonly unknown[])
+  const texts = (peerUrls as readonly (string | URL)[]).map(addressText);
+  for (const each of texts as readonly unknown[])
     if (typeof each !== 'string' || !url.test(each))
       throw new TypeError(`a peer URL must be http(s)://host:port, got ${JSON.stringify(each)}`);
-  return [...(peerUrls as readonly string[])];
+  return texts;
 }
 
 const maxMemberId = 2n ** 64n - 1n;

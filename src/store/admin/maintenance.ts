@@ -1,3 +1,4 @@
+import { pathText } from '../../base/addresses.js';
 import { isConclaveError, UnavailableError } from '../../base/errors.js';
 import { type Runtime, sleep } from '../../base/runtime.js';
 import { checkOptions, checkTimeout } from '../../base/wait.js';
@@ -136,10 +137,10 @@ export class Maintenance {
    * @throws AlreadyExistsError if the file exists and `overwrite` is not set; UnavailableError, including for
    *   an interrupted or corrupted stream; the Node.js error if a file system operation fails
    */
-  async snapshot(path: string, options: SnapshotOptions = {}): Promise<SavedSnapshot> {
+  async snapshot(path: string | URL, options: SnapshotOptions = {}): Promise<SavedSnapshot> {
     return saveSnapshot(
       { caller: this.#caller, endpoints: this.#endpoints, runtime: this.#runtime },
-      path,
+      pathText(path),
       options,
     );
   }

@@ -1,3 +1,4 @@
+import { warnOfIgnoredOptions } from '../../base/abort-options.js';
 import { type Bytes, toBytes, toText } from '../../base/bytes.js';
 import { ClosedError } from '../../base/errors.js';
 import type { ChangeSet, KnownKey } from './change-set.js';
@@ -107,6 +108,7 @@ export class Staged implements Transaction {
 
   put(key: Bytes, value: Bytes, options: StagedPutOptions = {}): void {
     this.#assertOpen();
+    warnOfIgnoredOptions(options, 'transaction.put', ['lease', 'ignoreLease']);
     const { lease = 0n, ignoreLease = false } = options;
     const op = put(key, value, { lease, ignoreLease });
     this.#writes.set(keyText(op.key), op);

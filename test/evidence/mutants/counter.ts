@@ -85,4 +85,18 @@ export const counterMutants: readonly Mutant[] = [
     replace: '',
     test: 'store-38',
   },
+  {
+    name: "counter: one caller's abort ends a shared transaction",
+    file: 'src/counter/counter-writer.ts',
+    find: 'if (--wanted === 0) wait',
+    replace: 'wait',
+    test: 'counter-shared-abort',
+  },
+  {
+    name: 'counter: a withdrawn call removes a call of the next batch',
+    file: 'src/base/batcher.ts',
+    find: 'if (index === -1) return;',
+    replace: '',
+    test: 'counter-abort-in-flight',
+  },
 ];

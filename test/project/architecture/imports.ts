@@ -39,6 +39,7 @@ const mayImport: Layers = {
   cli: [
     'index.ts',
     'base/etcd-versions.ts',
+    'base/did-you-mean.ts',
     'base/format.ts',
     'base/quota.ts',
     'etcd/pem.ts',

@@ -1,0 +1,170 @@
+import { describe, expect, it } from 'vitest';
+import { type AbortOptions, type Conclave, OutcomeUnknownError, put } from '../../src/index.js';
+import { World } from '../../src/testing/index.js';
+import { mentioning } from '../support/mentioning.js';
+import { collectWarnings } from '../support/warnings.js';
+
+type Call = (conclave: Conclave, options: AbortOptions) => Promise<unknown>;
+
+const calls = Object.entries<Call>({
+  'counter.add': (c, options) => c.counter('n').add(1, options),
+  'counter.get': (c, options) => c.counter('n').get(options),
+  'counter.set': (c, options) => c.counter('n').set(1, options),
+  'counter.compareAndSet': (c, options) => c.counter('n').compareAndSet(0, 1, options),
+  'ids.next': (c, options) => c.ids('n').next(options),
+  'ids.nextMany': (c, options) => c.ids('n').nextMany(2, options),
+  'rateLimiter.tryTake': (c, options) => c.rateLimiter('n', { max: 1, perMs: 1_000 }).tryTake(options),
+  'gate.close': (c, options) => c.gate('n').close(options),
+  'gate.open': (c, options) => c.gate('n').open(options),
+  'latch.arrive': (c, options) => c.latch('n', { count: 2 }).arrive('a', options),
+  'latch.remaining': (c, options) => c.latch('n', { count: 2 }).remaining(options),
+  'latch.reset': (c, options) => c.latch('n', { count: 2 }).reset(options),
+  'config.set': (c, options) => c.config('n').set(1, options),
+  'config.clear': (c, options) => c.config('n').clear(options),
+  'settings.set': (c, options) => c.settings('n').set('a', 1, options),
+  'settings.delete': (c, options) => c.settings('n').delete('a', options),
+  'mutex.inspect': (c, options) => c.mutex('n').inspect(options),
+  'multiLock.inspect': (c, options) => c.multiLock(['a', 'b']).inspect(options),
+  'rwLock.inspect': (c, options) => c.rwLock('n').inspect(options),
+  'semaphore.inspect': (c, options) => c.semaphore('n').inspect(options),
+  'semaphore.resize': (c, options) => c.semaphore('n').resize(2, options),
+  'election.leader': (c, options) => c.election('n').leader(options),
+  'election.candidates': (c, options) => c.election('n').candidates(options),
+  'group.members': (c, options) => c.group('n').members(options),
+  'shards.inspect': (c, options) => c.group('n').shards(2).inspect(options),
+});
+
+const reason = new Error('the request was canceled');
+const outcomeOf = (call: Promise<unknown>): Promise<unknown> => call.catch((error: unknown) => error);
+
+describe.each(calls)('%s', (_name, call) => {
+  it('rejects with the reason of an aborted signal, and writes nothing', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const before = world.revision;
+
+    const outcome = outcomeOf(call(client, { signal: AbortSignal.abort(reason) }));
+    await world.advance(100);
+
+    expect(await outcome).toBe(reason);
+    expect(world.revision).toBe(before);
+  });
+
+  it('stops waiting for an unreachable etcd when the signal aborts', async () => {
+    await using world = await World.open();
+    const client = await world.client();
+    const controller = new AbortController();
+    world.partition(client);
+    const outcome = outcomeOf(call(client, { signal: controller.signal }));
+    await world.advance(100);
+
+    controller.abort(reason);
+
+    expect(await world.run(outcome, { limitMs: 10 })).toBe(reason);
+    world.heal(client);
+    await world.advance(20_000);
+  });
+});
+
+describe('an aborted addition', () => {
+  async function slowCounter(world: World) {
+    const client = await world.client();
+    const counter = client.counter('n');
+    await world.run(counter.set(0));
+    world.latency(client, { replyMs: 100 });
+    return { client, counter, controller: new AbortController() };
+  }
+
+  it('resolves if it was sent and applied #counter-abort-in-flight', async () => {
+    await using world = await World.open();
+    const { counter, controller } = await slowCounter(world);
+    const sent = counter.add(1, { signal: controller.signal });
+    await world.advance(10);
+    const next = counter.add(10);
+
+    controller.abort(reason);
+
+    expect(await world.run(Promise.all([sent, next]))).toEqual([1n, 11n]);
+  });
+
+  it('is withdrawn while it waits for an earlier addition', async () => {
+    await using world = await World.open();
+    const { counter, controller } = await slowCounter(world);
+    const sent = counter.add(1);
+    await world.advance(10);
+    const queued = outcomeOf(counter.add(10, { signal: controller.signal }));
+
+    controller.abort(reason);
+
+    expect(await queued).toBe(reason);
+    expect(await world.run(Promise.all([sent, counter.add(100)]))).toEqual([1n, 101n]);
+  });
+
+  it('has an unknown outcome if it was sent and etcd stops responding', async () => {
+    await using world = await World.open();
+    const { client, counter, controller } = await slowCounter(world);
+    world.partition(client, { blocks: 'replies' });
+    const sent = outcomeOf(counter.add(1, { signal: controller.signal }));
+    await world.advance(10);
+
+    controller.abort(reason);
+
+    expect(await world.run(sent)).toBeInstanceOf(OutcomeUnknownError);
+    world.heal(client);
+    await world.advance(20_000);
+  });
+
+  it('does not fail the additions that share its transaction #counter-shared-abort', async () => {
+    await using world = await World.open();
+    const { counter, controller } = await slowCounter(world);
+    await world.run((await world.client()).counter('n').set(100)); // forces a second attempt
+    const both = Promise.all([counter.add(1, { signal: controller.signal }), counter.add(10)]);
+    await world.advance(10);
+
+    controller.abort(reason);
+
+    expect(await world.run(both)).toEqual([101n, 111n]);
+  });
+});
+
+it('waits for a timeout of 30 days', async () => {
+  await using world = await World.open();
+  const client = await world.client();
+  await world.run(client.gate('n').close());
+  const waiting = client.gate('n').wait({ timeoutMs: 30 * 24 * 3_600_000 });
+  await world.advance(60_000);
+
+  await world.run(client.gate('n').open());
+
+  await expect(world.run(waiting)).resolves.toBeUndefined();
+});
+
+describe('an argument that released versions ignored', () => {
+  it.each([0, null, 'text', [1], new Date(0), { signal: null }])('is still ignored: %j', async (stray) => {
+    const warnings = collectWarnings();
+    await using world = await World.open();
+    const counter = (await world.client()).counter('n');
+
+    expect(await world.run(counter.add(1, stray as never))).toBe(1n);
+    expect(warnings).toEqual([]);
+  });
+
+  it.each<[readonly string[], (conclave: Conclave) => unknown]>([
+    [['counter.add', 'timeoutMs'], (c) => c.counter('n').add(1, { timeoutMs: 1 } as never)],
+    [['counter.get', 'Did you mean signal'], (c) => c.counter('n').get({ abortSignal: 1 } as never)],
+    [['counter.set', '{ signal }'], (c) => c.counter('n').set(1, AbortSignal.abort() as never)],
+    [['gate.open', 'AbortSignal'], (c) => c.gate('n').open({ signal: new AbortController() } as never)],
+    [['conclave.counter', 'initial'], (c) => c.counter(...(['n', { initial: 5 }] as unknown as [string]))],
+    [['conclave.election', 'ttl'], (c) => c.election(...(['n', { ttl: 5 }] as unknown as [string]))],
+    [['put', 'ttl'], () => put('k', 'v', { ttl: 5 } as never)],
+    [['config "sets"', 'value.tags', 'Set'], (c) => c.config('sets').set({ tags: new Set([1]) })],
+  ])('causes one warning that mentions %j', async (parts, call) => {
+    const warnings = collectWarnings();
+    await using world = await World.open();
+
+    for (let i = 0; i < 2; i++)
+      await world.run(Promise.resolve(call(await world.client({ namespace: `n${i}` }))));
+
+    expect(warnings).toEqual([expect.stringMatching(mentioning(...parts))]);
+  });
+});
