@@ -19,6 +19,11 @@ export interface CronOnceOptions
  */
 const rescheduleMs = 60_000;
 
+/** Returns the start of the queue name of every `@CronOnce` in an application. */
+export function cronQueuePrefix(application: string): string {
+  return `cron/${application}/`;
+}
+
 /**
  * Calls a method in one replica at each occurrence of a schedule. The method receives the `Delivery` of a job
  * that `queue.schedule` enqueued. A run is retried if it throws or its replica is lost.
@@ -46,7 +51,7 @@ export function CronOnce(
       throw new TypeError(
         "an application name is required to separate its jobs from those of other applications. Pass one to ConclaveModule, as in { application: 'shop' }.",
       );
-    const queueName = `cron/${application}/${name}`;
+    const queueName = cronQueuePrefix(application) + name;
     const queue = conclave.queue<null>(queueName, { timeoutMs });
     const schedule = (): Promise<unknown> => queue.schedule(name, timing, null, { ...others, overlap });
     // Every replica stores its schedule at startup, and the last one to start may run an old version. The

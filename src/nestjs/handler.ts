@@ -34,10 +34,14 @@ export interface Handler extends Method {
  */
 export const declaredHandlers: Map<object, readonly Handler[]> = new Map();
 
+export function decoratorText(kind: string, name: string): string {
+  return `${kind}(${JSON.stringify(name)})`;
+}
+
 export function handlerDecorator(kind: string, name: string, prepare: Handler['prepare']): MethodDecorator {
   if (typeof name !== 'string' || name === '')
     throw new TypeError(`${kind} requires a name, which must be a non-empty string`);
-  const decorator = `${kind}(${JSON.stringify(name)})`;
+  const decorator = decoratorText(kind, name);
   return (...decoratorArgs) => {
     const method = decoratedMethod(decorator, decoratorArgs);
     injectOwner(method);

@@ -32,7 +32,7 @@ export interface ConclaveModuleAsyncOptions {
   /** The providers to pass as arguments to `useFactory`. */
   readonly inject?: FactoryProvider['inject'];
   /** Returns the argument that you would pass to `forRoot`. */
-  readonly useFactory: FactoryProvider<string | ConclaveModuleOptions>['useFactory'];
+  readonly useFactory: FactoryProvider<string | URL | ConclaveModuleOptions>['useFactory'];
 }
 
 export interface CheckedOptions {
@@ -51,9 +51,10 @@ export interface CheckedOptions {
  * @throws TypeError, RangeError
  */
 export function checkModuleOptions(
-  target: string | ConclaveModuleOptions | null | undefined,
+  target: string | URL | ConclaveModuleOptions | null | undefined,
 ): CheckedOptions {
-  const options: typeof target = typeof target === 'string' ? { endpoints: target } : target;
+  const options: ConclaveModuleOptions | null | undefined =
+    typeof target === 'string' || target instanceof URL ? { endpoints: String(target) } : target;
   if (typeof options !== 'object' || options === null)
     throw new TypeError(
       `ConclaveModule requires an endpoint such as 'http://127.0.0.1:2379' or an options object, got ${String(options)}`,

@@ -2,9 +2,11 @@ import { inspect } from 'node:util';
 import { Logger } from '@nestjs/common';
 import { settledWithin } from '../base/wait.js';
 import { ClosedError, type Conclave } from '../index.js';
+import { abandonedSchedules } from './abandoned-schedules.js';
 import type { Owner } from './binding.js';
+import { cronQueuePrefix } from './cron-once.js';
 import { type BoundHandler, handlersIn, handlersOutside, type Provided } from './discovery.js';
-import { handlersOf, type Loop } from './handler.js';
+import { decoratorText, handlersOf, type Loop } from './handler.js';
 import { checkResult } from './method.js';
 import type { CheckedOptions } from './options.js';
 
@@ -17,6 +19,8 @@ export class Supervisor implements Owner {
   readonly #closed = new AbortController();
   /** The running loops and calls, with their titles. */
   readonly #running = new Map<Promise<unknown>, string>();
+  /** The titles of the handlers that have stopped permanently. */
+  readonly #failed = new Set<string>();
   #hasStarted = false;
   #failure: string | undefined;
   #drained: Promise<void> | undefined;
@@ -64,6 +68,8 @@ export class Supervisor implements Owner {
     const prepared = new Map<BoundHandler, Loop[]>();
     for (const handler of handlersIn(provided)) prepared.set(handler, await this.#prepare(handler));
     for (const [{ title }, loops] of prepared) for (const loop of loops) void this.#run(title, loop);
+    // The search only gives advice, and the next start repeats it.
+    this.#warnOfAbandonedSchedules([...prepared.keys()]).catch(() => {});
   }
 
   /**
@@ -111,10 +117,24 @@ export class Supervisor implements Owner {
         loop({ signal: this.#stop.signal, drainTimeoutMs: this.#options.drainTimeoutMs }),
       );
     } catch (error) {
-      if (this.#stop.signal.aborted) return;
+      // A `@CronOnce` has two loops, which usually fail for the same reason.
+      if (this.#stop.signal.aborted || this.#failed.has(title)) return;
+      this.#failed.add(title);
       this.#failure = `${title} has stopped until this replica is restarted`;
       this.#log(this.#failure, error);
     }
+  }
+
+  async #warnOfAbandonedSchedules(handlers: readonly BoundHandler[]): Promise<void> {
+    const { application } = this.#options;
+    if (application === undefined) return;
+    const warnings = abandonedSchedules({
+      conclave: this.conclave,
+      queuePrefix: cronQueuePrefix(application),
+      isDeclared: (name) => handlers.some(({ decorator }) => decorator === decoratorText('@CronOnce', name)),
+      signal: this.#stop.signal,
+    });
+    for await (const warning of warnings) this.#logger.warn(warning);
   }
 
   async #drain(): Promise<void> {

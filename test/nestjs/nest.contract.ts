@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import {
+  type DynamicModule,
   type INestApplicationContext,
   type OnApplicationBootstrap,
   type Provider,
@@ -22,8 +23,10 @@ import {
   Processor,
 } from '../../src/nestjs/index.js';
 import { handlerHooks } from '../../src/nestjs/lifecycle.js';
+import { checkModuleOptions } from '../../src/nestjs/options.js';
 import { World } from '../../src/testing/index.js';
 import { mentioning } from '../support/mentioning.js';
+import { collectWarnings } from '../support/warnings.js';
 import { Fleet, moduleOf, type Service, service } from './fixture.js';
 
 let world: World;
@@ -69,6 +72,14 @@ function theModule(): void {
     [{ drainTimeoutMs: -1 }, 'drainTimeoutMs'],
   ])('rejects %j', async (options, message) => {
     await expect(fleet.start({}, options as object)).rejects.toThrow(message);
+  });
+
+  it('connects to the endpoint of a URL, and warns of options in a second argument', async () => {
+    const warnings = collectWarnings();
+    const forRoot = ConclaveModule.forRoot.bind(null) as (...args: unknown[]) => DynamicModule;
+    forRoot('memory:', { namespace: 'shop' });
+    expect(warnings).toEqual([expect.stringMatching(mentioning('forRoot', 'namespace'))]);
+    expect(checkModuleOptions(new URL('memory:shop')).connection).toEqual({ endpoints: 'memory:shop' });
   });
 
   it('runs handlers only while all providers are ready, and lets all hooks use the connection', async () => {
@@ -230,6 +241,37 @@ function handlers(): void {
     );
   });
 
+  it('warn once of queue options that apply only to enqueue', async () => {
+    const warnings = collectWarnings();
+    const Invoices = service([
+      Processor('invoices', { queue: { attempts: 7, backoff: { minMs: 50 }, maxSize: 9 } }),
+    ]);
+    await start(Invoices, service([Processor('mails', { queue: { timeoutMs: 5_000 } })]));
+    await start(Invoices);
+    expect(warnings).toEqual([
+      expect.stringMatching(mentioning('@Processor("invoices")', 'attempts: 7', 'minMs: 50', 'maxSize: 9')),
+    ]);
+  });
+
+  it.each([
+    ['@Processor', () => Processor('mails')],
+    ['@OnLeader', () => OnLeader('scheduler')],
+    ['@CronOnce', () => CronOnce('report', { everyMs: 10_000 })],
+  ])('log the error of a %s method once, and its permanent stop once', async (kind, decorator) => {
+    const warnings = collectWarnings();
+    const body = vi.fn().mockRejectedValueOnce(new Error('out of paper'));
+    const conclave = (await start(service([decorator(), Locked('printer')], body))).get(Conclave);
+    await conclave.queue('mails').enqueue(1);
+    await world.advance(15_000);
+    await world.run(conclave.close());
+    await world.settle();
+    expect(fleet.logged.filter((line) => !line.includes('does not run'))).toEqual([
+      expect.stringMatching(mentioning(kind, 'out of paper')),
+      expect.stringMatching(mentioning(kind, 'has stopped')),
+    ]);
+    expect(warnings).toEqual([]);
+  });
+
   it("start once if the hooks are called twice, as a microservice's init() does", async () => {
     const send = vi.fn(() => fleet.pause(1_000));
     const app = await start(service([Processor('mails')], send));
@@ -300,6 +342,27 @@ function cronOnce(): void {
     await world.run(old.close());
     expect(await runsWithin(10_000)).toEqual(['added', 'kept']);
     await expect(fresh.get(Conclave).queue('cron/shop/removed').schedules()).resolves.toHaveLength(1);
+  });
+
+  it('warns once of a removed job after its last replica has stopped, and only in its own application', async () => {
+    const warnings = (): string[] => fleet.logged.filter((line) => line.includes('unschedule'));
+    const other = await fleet.start({ providers: [every(10_000, 'digest')] }, { application: 'shop2' });
+    await world.run(other.close());
+    const old = await start(every(10_000, 'kept'), every(10_000, 'old report'));
+    const fresh = await start(every(10_000, 'kept'));
+    await world.advance(90_000);
+    expect(warnings()).toEqual([]);
+
+    await world.run(old.close());
+    await world.advance(180_000);
+    const command = "conclave queue unschedule 'cron/shop/old report' 'old report' --namespace conclave";
+    expect(warnings()).toEqual([expect.stringContaining(command)]);
+
+    await start();
+    expect(warnings()).toHaveLength(2);
+    expect(await fresh.get(Conclave).queue('cron/shop/old report').unschedule('old report')).toBe(true);
+    await start();
+    expect(warnings()).toHaveLength(2);
   });
 
   it('converges on the timing of the remaining replicas', async () => {

@@ -1,16 +1,15 @@
 import { toBytes, toText } from '../../base/bytes.js';
-import { decodeName, folderPrefix } from '../../base/keys.js';
+import { decodeName, encodeName, folderPrefix } from '../../base/keys.js';
 import type { ClientContext } from '../../hold/client-context.js';
 import { prefix, prefixEnd } from '../../store/model/operations.js';
 
-/** See `Conclave.queues`. Costs one single-key read per queue. */
-export async function* listQueues({
-  store,
-  namespace,
-  closing,
-}: ClientContext): AsyncGenerator<string, void, undefined> {
+/** See `Conclave.queues`. Costs one single-key read per queue whose name starts with `namePrefix`. */
+export async function* listQueues(
+  { store, namespace, closing }: ClientContext,
+  namePrefix?: string,
+): AsyncGenerator<string, void, undefined> {
   const start = folderPrefix(namespace, 'queue');
-  const all = prefix(start);
+  const all = prefix(namePrefix === undefined ? start : start + encodeName(namePrefix));
   let rest = all;
   for (;;) {
     closing.throwIfAborted();

@@ -29,7 +29,7 @@ const mayImport: Layers = {
   'first-answer.ts': ['conclave.ts', ...foundation],
   'connect.ts': ['first-answer.ts', 'conclave.ts', 'memory', 'etcd', 'thread', ...foundation],
   'index.ts': [...library, 'shutdown', 'etcd'],
-  nestjs: ['index.ts', 'shutdown', 'base'],
+  nestjs: ['index.ts', 'queue/read/list-queues.ts', 'shutdown', 'base'],
   overview: ['conclave.ts', 'primitives.ts', ...primitives, ...foundation],
   ui: ['overview', 'index.ts', ...foundation],
   otel: ['index.ts', 'base'],
